@@ -1,13 +1,14 @@
 //! Builds the binaries under test and configures the [`TestEnv`] of a test.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use lws_testenv::{
-    Certificates, Component, Kubernetes, ManagerOptions, Options, TestEnv, name_in_checkout,
+    Certificates, Component, Kubernetes, ManagerOptions, Options, Target, TestEnv, name_in_checkout,
 };
 use serde_json::{Value, json};
 
@@ -92,6 +93,13 @@ pub fn build_manager() -> Result<PathBuf> {
 /// Builds the kubectl plugin once per process and returns its path.
 pub fn build_plugin() -> Result<PathBuf> {
     build("kubectl-lws")
+}
+
+/// Returns a command that runs the kubectl plugin as a cluster's administrator.
+pub fn plugin_command(target: &Target) -> Result<Command> {
+    let mut command = Command::new(build_plugin()?);
+    command.arg("--kubeconfig").arg(target.kubeconfig());
+    Ok(command)
 }
 
 fn build(binary: &str) -> Result<PathBuf> {

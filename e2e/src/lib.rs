@@ -8,6 +8,7 @@
 //! A failing test prints the namespace's objects, their history and the end of the manager's log.
 //! A test also fails if RBAC denied any request of the manager.
 
+mod background;
 mod builders;
 mod cluster;
 mod context;
@@ -17,8 +18,11 @@ mod scrape;
 mod state;
 mod tls;
 
+pub use background::BackgroundCommand;
 pub use builders::{DsBuilder, LwsBuilder};
-pub use cluster::{build_manager, build_plugin, client_config, stored_max_unavailable};
+pub use cluster::{
+    build_manager, build_plugin, client_config, plugin_command, stored_max_unavailable,
+};
 pub use context::{
     CommandOutput, Denial, RESERVED, TestContext, on_new_installation, on_own_cluster,
     on_own_cluster_in, on_own_cluster_with, on_shared_cluster, run_exclusively, wait_for,

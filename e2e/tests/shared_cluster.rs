@@ -44,6 +44,7 @@ mod operations {
     mod fake_nodes;
     mod helm_wait;
     mod plugin;
+    mod plugin_conventions;
     mod plugin_preview;
     mod plugin_validate;
 }

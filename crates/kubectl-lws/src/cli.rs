@@ -9,12 +9,14 @@ use clap_complete::Shell;
 
 use crate::cluster::Connection;
 use crate::output::{self, Colors};
-use crate::{completion, doctor, preview, recover, rollout, status, validate};
+use crate::{completion, doctor, logs, preview, recover, rollout, status, validate};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status llm               Show groups and pods, and why they are not ready
+  kubectl lws logs llm 0 -f            Follow the logs of all pods in group 0
   kubectl lws preview -f llm.yaml      Show what applying a manifest would do
   kubectl lws rollout status llm       Wait for a rollout to complete
+  kubectl lws rollout undo llm         Roll back to the previous revision
   kubectl lws recover llm              Recreate groups that exhausted their restart budget
   kubectl lws validate -f llm.yaml     Validate a manifest without a cluster
   kubectl lws doctor                   Check the installation";
@@ -33,7 +35,9 @@ struct Arguments {
 enum Command {
     /// Show groups and pods, and why they are not ready.
     Status(status::Arguments),
-    /// Follow, restart, pause and resume rollouts.
+    /// Print the logs of whole groups.
+    Logs(logs::Arguments),
+    /// Follow, control and undo rollouts.
     #[command(subcommand)]
     Rollout(rollout::Command),
     /// Show what applying a manifest would do.
@@ -74,33 +78,12 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     };
     match outcome {
         Ok(code) => code,
+        Err(error) if output::is_broken_pipe(&error) => ExitCode::FAILURE,
         Err(error) => {
-            output::print_stderr(&format!("error: {}", format_error(&error)));
+            output::print_stderr(&format!("error: {}", output::format_error(&error)));
             ExitCode::FAILURE
         }
     }
-}
-
-/// Formats an error and its causes without repetitions. Shows only the message of an API error.
-fn format_error(error: &anyhow::Error) -> String {
-    let mut message = String::new();
-    for cause in error.chain() {
-        let api_message = match cause.downcast_ref() {
-            Some(kube::Error::Api(status)) => Some(status.message.clone()),
-            _ => None,
-        };
-        let is_last = api_message.is_some();
-        let cause = api_message.unwrap_or_else(|| cause.to_string());
-        if message.is_empty() {
-            message = cause;
-        } else if !message.contains(&cause) {
-            message = format!("{message}: {cause}");
-        }
-        if is_last {
-            break;
-        }
-    }
-    message
 }
 
 fn complete(args: Vec<OsString>) -> Result<ExitCode> {
@@ -128,7 +111,8 @@ async fn execute(arguments: Arguments) -> Result<ExitCode> {
     let colors = Colors::detect();
     match command {
         Command::Status(arguments) => status::run(&connection, &arguments, colors).await,
-        Command::Rollout(command) => rollout::run(&connection, &command).await,
+        Command::Logs(arguments) => logs::run(&connection, &arguments).await,
+        Command::Rollout(command) => rollout::run(&connection, &command, colors).await,
         Command::Preview(arguments) => preview::run(&connection, &arguments, colors).await,
         Command::Recover(arguments) => recover::run(&connection, &arguments).await,
         Command::Validate(arguments) => validate::run(&arguments),
@@ -162,10 +146,14 @@ mod tests {
             "kubectl-lws -n demo status llm -o json",
             "kubectl-lws status lws/llm --context c --kubeconfig k",
             "kubectl-lws status -A -o wide",
-            "kubectl-lws rollout status ds/llm --timeout 5m",
+            "kubectl-lws rollout status dset/llm --timeout 5m",
             "kubectl-lws rollout status --watch=false llm",
             "kubectl-lws rollout status -w llm",
             "kubectl-lws rollout pause llm",
+            "kubectl-lws status -w -A -l a=b --as u --as-group g --as-group h",
+            "kubectl-lws rollout restart a dset/b",
+            "kubectl-lws rollout undo -l a=b --to-revision 2",
+            "kubectl-lws logs llm 0 -f -c a --tail -1",
             "kubectl-lws rollout resume llm --partition 2",
             "kubectl-lws rollout restart llm",
             "kubectl-lws preview -f x.yaml -o yaml",
@@ -184,7 +172,15 @@ mod tests {
             "kubectl-lws status -o xml",
             "kubectl-lws preview",
             "kubectl-lws preview -f x --offline --from y",
-            "kubectl-lws rollout undo llm",
+            "kubectl-lws status llm -l a=b",
+            "kubectl-lws rollout undo",
+            "kubectl-lws rollout undo llm -l a=b",
+            "kubectl-lws rollout undo llm --to-revision -1",
+            "kubectl-lws rollout undo llm --to-revision x",
+            "kubectl-lws rollout restart --selector=",
+            "kubectl-lws rollout restart llm --as=",
+            "kubectl-lws logs llm -f -p",
+            "kubectl-lws logs llm --tail -2",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }
@@ -197,34 +193,18 @@ mod tests {
             completion::lines(Arguments::command(), args.map(OsString::from).collect()).unwrap()
         };
         for (args, line) in [
-            (
-                "roll",
-                "rollout\tFollow, restart, pause and resume rollouts\n",
-            ),
+            ("roll", "rollout\tFollow, control and undo rollouts\n"),
             ("rollout ", "status\t"),
             ("status -o j", "json\t"),
             ("preview --off", "--offline\t"),
             ("rollout status llm --ti", "--timeout\t"),
+            ("rollout u", "undo\t"),
+            ("logs llm --pre", "--previous\t"),
             ("validate ", ":4\n"),
             ("nothing", ":4\n"),
         ] {
             assert!(lines(args).starts_with(line), "{args}: {}", lines(args));
         }
-    }
-
-    #[test]
-    fn error_lists_each_cause_once() {
-        let error = anyhow::anyhow!("no file").context("cannot read x: no file");
-        let error = error.context("no cluster");
-        assert_eq!(format_error(&error), "no cluster: cannot read x: no file");
-    }
-
-    #[test]
-    fn api_error_shows_only_its_message() {
-        let status = kube::core::Status::failure("sets \"x\" not found", "NotFound");
-        let error = anyhow::Error::new(kube::Error::Api(status.boxed()));
-        let error = error.context("cannot read x");
-        assert_eq!(format_error(&error), "cannot read x: sets \"x\" not found");
     }
 
     #[test]

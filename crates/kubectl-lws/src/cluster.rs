@@ -1,12 +1,17 @@
-//! Connects to a cluster and parses object names, following kubectl's conventions.
+//! Connects to a cluster, following kubectl's conventions.
 
-use std::fmt;
 use std::path::PathBuf;
-use std::str::FromStr;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use clap::builder::NonEmptyStringValueParser;
+use kube::api::{Api, ApiResource, DynamicObject};
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Client, Config};
+use kube::core::NamespaceResourceScope;
+use kube::{Client, Config, Resource};
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::{ds_label, label};
+use lws_core::model::decode::Lenient;
 
 /// Flags that every command takes.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -21,6 +26,12 @@ pub struct Connection {
     /// Path to the kubeconfig. Defaults to $KUBECONFIG or ~/.kube/config.
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
+    /// User or ServiceAccount to impersonate.
+    #[arg(long = "as", global = true, value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
+    as_user: Option<String>,
+    /// Group to impersonate. Can be repeated.
+    #[arg(long, global = true, value_name = "GROUP")]
+    as_group: Vec<String>,
 }
 
 /// A client and the selected namespace.
@@ -28,6 +39,21 @@ pub struct Connection {
 pub struct Cluster {
     pub client: Client,
     pub namespace: String,
+}
+
+impl Cluster {
+    /// Returns the API for a kind in the namespace.
+    pub fn api<K>(&self) -> Api<Lenient<K>>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// Returns the untyped API for LeaderWorkerSets or DisaggregatedSets in the namespace.
+    pub fn sets(&self, kind: Kind) -> Api<Lenient<DynamicObject>> {
+        Api::namespaced_with(self.client.clone(), &self.namespace, &kind.resource())
+    }
 }
 
 impl Connection {
@@ -39,6 +65,14 @@ impl Connection {
             .context("cannot load the cluster configuration; set KUBECONFIG or --kubeconfig")?;
         if let Some(namespace) = &self.namespace {
             config.default_namespace.clone_from(namespace);
+        }
+        let auth = &mut config.auth_info;
+        if self.as_user.is_some() {
+            auth.impersonate.clone_from(&self.as_user);
+        }
+        if !self.as_group.is_empty() {
+            ensure!(auth.impersonate.is_some(), "--as-group requires --as");
+            auth.impersonate_groups = Some(self.as_group.clone());
         }
         let namespace = config.default_namespace.clone();
         let client = Client::try_from(config).context("cannot create the API client")?;
@@ -87,71 +121,28 @@ pub enum Kind {
     DisaggregatedSet,
 }
 
-/// A `NAME` or `KIND/NAME` argument. The kind defaults to LeaderWorkerSet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObjectName {
-    pub kind: Kind,
-    pub name: String,
-}
+impl Kind {
+    pub const ALL: [Self; 2] = [Self::LeaderWorkerSet, Self::DisaggregatedSet];
 
-impl FromStr for ObjectName {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (kind, name) = text.split_once('/').unwrap_or(("lws", text));
-        let kind = match kind.to_ascii_lowercase().as_str() {
-            "lws" | "leaderworkerset" | "leaderworkersets" => Kind::LeaderWorkerSet,
-            "ds" | "dset" | "disaggset" | "disaggregatedset" | "disaggregatedsets" => {
-                Kind::DisaggregatedSet
-            }
-            other => return Err(format!("unknown kind {other:?}, expected lws or ds")),
-        };
-        if name.is_empty() {
-            return Err("the name is empty".to_owned());
-        }
-        let name = name.to_owned();
-        Ok(Self { kind, name })
-    }
-}
-
-impl ObjectName {
-    /// Formats the name as a command-line argument.
-    pub fn to_arg(&self) -> String {
-        match self.kind {
-            Kind::LeaderWorkerSet => self.name.clone(),
-            Kind::DisaggregatedSet => format!("ds/{}", self.name),
+    pub fn resource(self) -> ApiResource {
+        match self {
+            Self::LeaderWorkerSet => ApiResource::erase::<LeaderWorkerSet>(&()),
+            Self::DisaggregatedSet => ApiResource::erase::<DisaggregatedSet>(&()),
         }
     }
-}
 
-impl fmt::Display for ObjectName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind, self.name)
+    pub fn short_name(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => "lws",
+            Self::DisaggregatedSet => "dset",
+        }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_names_and_kind_aliases() {
-        for (text, kind, name) in [
-            ("llm", Kind::LeaderWorkerSet, "llm"),
-            ("lws/llm", Kind::LeaderWorkerSet, "llm"),
-            ("LeaderWorkerSets/llm", Kind::LeaderWorkerSet, "llm"),
-            ("dset/llm", Kind::DisaggregatedSet, "llm"),
-            ("ds/llm", Kind::DisaggregatedSet, "llm"),
-            ("disaggregatedset/llm", Kind::DisaggregatedSet, "llm"),
-        ] {
-            let name = name.to_owned();
-            assert_eq!(text.parse(), Ok(ObjectName { kind, name }), "{text}");
-        }
-        for text in ["llm", "ds/llm"] {
-            assert_eq!(text.parse::<ObjectName>().unwrap().to_arg(), text);
-        }
-        for text in ["pod/llm", "", "lws/"] {
-            assert!(text.parse::<ObjectName>().is_err(), "{text}");
+    /// Returns the label that holds an object's name on its dependents.
+    pub fn name_label(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => label::NAME,
+            Self::DisaggregatedSet => ds_label::NAME,
         }
     }
 }

@@ -3,6 +3,7 @@
 //! kubectl runs `kubectl_complete-lws` with the arguments typed so far, and offers the printed
 //! lines as completions of the last one. That command is a symlink to this binary.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Debug;
 use std::path::Path;
@@ -20,7 +21,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_core::model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
-use crate::cluster::{Cluster, Connection};
+use crate::cluster::{Cluster, Connection, Kind};
 
 const NAME: &str = "kubectl_complete-lws";
 /// Keeps an unreachable cluster from freezing the shell.
@@ -81,15 +82,21 @@ fn with_names(command: Command, connection: &Connection) -> Command {
 }
 
 fn sets(connection: &Connection) -> Vec<CompletionCandidate> {
-    let sets = names::<LeaderWorkerSet>(connection, |cluster| {
-        Api::namespaced(cluster.client, &cluster.namespace)
-    });
-    let ds_names = names::<DisaggregatedSet>(connection, |cluster| {
-        Api::namespaced(cluster.client, &cluster.namespace)
-    });
-    let ds_names = ds_names.iter().map(|name| format!("ds/{name}"));
-    let all = sets.into_iter().chain(ds_names);
-    all.map(CompletionCandidate::new).collect()
+    let lws = names::<LeaderWorkerSet>(connection, |cluster| cluster.api());
+    let ds = names::<DisaggregatedSet>(connection, |cluster| cluster.api());
+    let (lws, ds) = (BTreeSet::from_iter(lws), BTreeSet::from_iter(ds));
+    let unambiguous = lws.symmetric_difference(&ds).map(CompletionCandidate::new);
+    let qualified = Kind::ALL
+        .into_iter()
+        .zip([&lws, &ds])
+        .flat_map(|(kind, names)| {
+            names
+                .iter()
+                .map(move |name| format!("{}/{name}", kind.short_name()))
+        });
+    unambiguous
+        .chain(qualified.map(CompletionCandidate::new))
+        .collect()
 }
 
 fn namespaces(connection: &Connection) -> Vec<CompletionCandidate> {

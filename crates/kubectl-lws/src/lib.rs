@@ -10,7 +10,9 @@ mod completion;
 mod doctor;
 #[cfg(test)]
 mod examples;
+mod logs;
 mod manifest;
+mod names;
 mod objects;
 mod output;
 mod preview;
@@ -18,6 +20,8 @@ mod recover;
 mod rollout;
 mod schema;
 mod status;
+mod update;
 mod validate;
+mod watch;
 
 pub use cli::run;

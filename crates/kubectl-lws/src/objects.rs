@@ -3,15 +3,17 @@
 use std::fmt::Debug;
 
 use anyhow::{Result, bail};
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::{annotation, label};
 use lws_core::model::Meta;
 use lws_core::model::decode::Lenient;
 use lws_core::model::membership::retain_members;
 use serde::de::DeserializeOwned;
 
-use crate::output;
+use crate::output::{self, SHORT_KEY_LEN};
 
 /// Lists objects, and warns about each that has undecodable fields.
 pub async fn list<K>(api: &Api<Lenient<K>>, params: &ListParams) -> kube::Result<Vec<K>>
@@ -63,4 +65,14 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
         Meta::filtered(pod.meta())
     });
     pods
+}
+
+/// Returns whether `group` is the index, the abbreviated key or the leader of a pod's group.
+pub fn is_in_group(pod: &Pod, group: &str) -> bool {
+    let index = pod.labels().get(label::GROUP_INDEX);
+    let is_key = group.len() >= SHORT_KEY_LEN;
+    let leader = pod.annotations().get(annotation::LEADER_NAME);
+    let leader = leader.or(pod.metadata.name.as_ref());
+    leader.is_some_and(|leader| leader == group)
+        || index.is_some_and(|index| index == group || is_key && index.starts_with(group))
 }

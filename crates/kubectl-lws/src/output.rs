@@ -19,8 +19,21 @@ pub enum Format {
     Table,
     /// Text with additional columns.
     Wide,
+    /// Machine-readable JSON.
     Json,
+    /// Machine-readable YAML.
     Yaml,
+}
+
+impl Format {
+    /// Returns the string between two reports.
+    pub fn separator(self) -> &'static str {
+        match self {
+            Self::Table | Self::Wide => "\n",
+            Self::Json => "",
+            Self::Yaml => "---\n",
+        }
+    }
 }
 
 /// The color setting of the output.
@@ -180,6 +193,39 @@ pub fn print_stderr(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Formats an error and its causes without repetitions. Shows only the message of an API error.
+pub fn format_error(error: &anyhow::Error) -> String {
+    let mut message = String::new();
+    for cause in error.chain() {
+        let api_message = match cause.downcast_ref() {
+            Some(kube::Error::Api(status)) => Some(status.message.clone()),
+            _ => None,
+        };
+        let is_last = api_message.is_some();
+        let cause = api_message.unwrap_or_else(|| cause.to_string());
+        if message.is_empty() {
+            message = cause;
+        } else if !message.contains(&cause) {
+            message = format!("{message}: {cause}");
+        }
+        if is_last {
+            break;
+        }
+    }
+    message
+}
+
+/// Reports an error after which the command continues.
+pub fn warn(error: &anyhow::Error) {
+    print_stderr(&format!("warning: {}", format_error(error)));
+}
+
+/// Returns whether the reader of stdout has exited, as `head` does.
+pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
+    let error = error.downcast_ref::<std::io::Error>();
+    error.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
 /// Formats an age like kubectl: 12s, 5m, 3h, 2d.
 pub fn age(seconds: i64) -> String {
     let (minute, hour, day) = (60, 3600, 86400);
@@ -208,6 +254,21 @@ mod tests {
             painted.contains("├─ a          \u{1b}[32m1/1\u{1b}[0m\n"),
             "{painted}"
         );
+    }
+
+    #[test]
+    fn error_lists_each_cause_once() {
+        let error = anyhow::anyhow!("no file").context("cannot read x: no file");
+        let error = error.context("no cluster");
+        assert_eq!(format_error(&error), "no cluster: cannot read x: no file");
+    }
+
+    #[test]
+    fn api_error_shows_only_its_message() {
+        let status = kube::core::Status::failure("sets \"x\" not found", "NotFound");
+        let error = anyhow::Error::new(kube::Error::Api(status.boxed()));
+        let error = error.context("cannot read x");
+        assert_eq!(format_error(&error), "cannot read x: sets \"x\" not found");
     }
 
     #[test]

@@ -7,16 +7,16 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Api, ListParams, Patch};
+use kube::api::{ListParams, Patch};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, label};
-use lws_core::model::decode::Lenient;
 use serde_json::{Value, json};
 
-use crate::cluster::{Connection, Kind, ObjectName};
+use crate::cluster::{Connection, Kind};
+use crate::names::NameArg;
 use crate::objects;
-use crate::output::{self, SHORT_KEY_LEN};
-use crate::rollout::patch_params;
+use crate::output;
+use crate::update::patch_params;
 
 /// Arguments of `kubectl lws recover`.
 #[derive(clap::Args)]
@@ -27,7 +27,7 @@ use crate::rollout::patch_params;
 Recovery resets the restart budget and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
     /// NAME or lws/NAME.
-    name: ObjectName,
+    name: NameArg,
     /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
 }
@@ -46,11 +46,7 @@ pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod
     let Some(group) = group else {
         return Ok(leaders.iter().filter(is_exhausted).collect());
     };
-    let is_key = group.len() >= SHORT_KEY_LEN;
-    let is_match = |leader: &&Pod| {
-        let index = index(leader);
-        leader.name_any() == group || index == group || is_key && index.starts_with(group)
-    };
+    let is_match = |leader: &&Pod| objects::is_in_group(leader, group);
     let Some(leader) = leaders.iter().find(is_match) else {
         return Err(format!("group {group} not found"));
     };
@@ -78,21 +74,22 @@ fn request(leader: &Pod) -> Value {
 /// Runs the command.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
     let Arguments { name, group } = arguments;
+    let cluster = connection.connect().await?;
+    let name = name.resolve_preferring_lws(&cluster).await?;
     if name.kind == Kind::DisaggregatedSet {
         bail!(
-            "specify the LeaderWorkerSet of the role: kubectl get lws -l disaggregatedset.x-k8s.io/name={}",
-            name.name
+            "specify the LeaderWorkerSet of the role: kubectl get lws -l {} -n {}",
+            name.selector(),
+            cluster.namespace
         );
     }
-    let cluster = connection.connect().await?;
-    let pods: Api<Lenient<Pod>> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let pods = cluster.api::<Pod>();
     let selector = format!("{}={},{}=0", label::NAME, name.name, label::WORKER_INDEX);
     let leaders = objects::list(&pods, &ListParams::default().labels(&selector))
         .await
         .context("cannot list leader pods")?;
-    let sets: Api<Lenient<LeaderWorkerSet>> =
-        Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let lws = sets
+    let lws = cluster
+        .api::<LeaderWorkerSet>()
         .get(&name.name)
         .await
         .with_context(|| format!("cannot read {name}"))?;

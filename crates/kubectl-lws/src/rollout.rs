@@ -1,9 +1,9 @@
-//! `kubectl lws rollout`: follow, restart, pause and resume.
+//! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 //!
 //! Pausing sets the partition in the spec, so other tools can see and revert it. Hash identity and
-//! DisaggregatedSets have no partition and cannot be paused. There is no history or undo, because
-//! old revisions are not kept.
+//! DisaggregatedSets have no partition and cannot be paused.
 
+mod history;
 mod verify;
 
 use std::process::ExitCode;
@@ -15,8 +15,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use kube::api::{Api, Patch, PatchParams};
-use kube::core::Status;
+use kube::api::{Api, Patch};
 use kube::runtime::watcher::watch_object;
 use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -25,11 +24,12 @@ use lws_core::model::decode::Lenient;
 use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Connection, Kind, ObjectName};
-use crate::{objects, output};
+use crate::cluster::{Cluster, Connection, Kind};
+use crate::names::{self, ObjectName, Selection};
+use crate::output::{self, Colors};
+use crate::update::{Update, update};
+use crate::{objects, watch};
 
-/// Field manager of the plugin's writes.
-const FIELD_MANAGER: &str = "kubectl-lws";
 /// Annotation that `kubectl rollout restart` uses for other kinds.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -40,14 +40,16 @@ const STALE_AFTER: Duration = Duration::from_secs(5);
 #[derive(clap::Subcommand)]
 #[command(after_help = "Examples:
   kubectl lws rollout status llm --timeout 10m
-  kubectl lws rollout restart ds/llm
+  kubectl lws rollout history llm
+  kubectl lws rollout undo dset/llm
+  kubectl lws rollout restart -l app=llm
   kubectl lws rollout pause llm
   kubectl lws rollout resume llm")]
 pub enum Command {
     /// Follow a rollout until it is complete.
     Status {
-        /// NAME, lws/NAME or ds/NAME.
-        name: ObjectName,
+        #[command(flatten)]
+        selection: Selection,
         /// Wait for completion. With --watch=false, print the current status and exit.
         #[arg(
             short, long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set,
@@ -58,10 +60,23 @@ pub enum Command {
         #[arg(long, value_parser = duration)]
         timeout: Option<Duration>,
     },
+    /// List revisions, or show one or the difference between two.
+    History(history::Arguments),
+    /// Roll back to an earlier revision.
+    Undo {
+        #[command(flatten)]
+        selection: Selection,
+        /// Revision number from `rollout history`. The default, 0, selects the previous revision.
+        #[arg(
+            long, value_name = "N", default_value_t = 0, allow_negative_numbers = true,
+            value_parser = clap::value_parser!(i64).range(0..)
+        )]
+        to_revision: i64,
+    },
     /// Recreate all groups, following the rollout strategy.
     Restart {
-        /// NAME, lws/NAME or ds/NAME.
-        name: ObjectName,
+        #[command(flatten)]
+        selection: Selection,
     },
     /// Stop updating further groups.
     #[command(
@@ -69,16 +84,16 @@ pub enum Command {
 If no rollout is in progress, sets it to replicas, so that the next change creates only surge groups."
     )]
     Pause {
-        /// NAME or lws/NAME.
-        name: ObjectName,
+        #[command(flatten)]
+        selection: Selection,
     },
     /// Resume a paused rollout.
     #[command(after_help = "Examples:
   kubectl lws rollout resume llm                   Update all groups
   kubectl lws rollout resume llm --partition 3     Update only groups 3 and above, as a canary")]
     Resume {
-        /// NAME or lws/NAME.
-        name: ObjectName,
+        #[command(flatten)]
+        selection: Selection,
         /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,
@@ -295,7 +310,8 @@ fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
     let (name, partition) = (object.name_any(), object.spec.partition());
     if partition > 0 && object.spec.group_identity() == GroupIdentity::Ordinal {
         bail!(
-            "it is paused at partition {partition}; run `kubectl lws rollout resume {name}` first"
+            "it is paused at partition {partition}; run `kubectl lws rollout resume {name} -n {}` first",
+            object.namespace().unwrap_or_default()
         );
     }
     Ok(())
@@ -353,149 +369,145 @@ fn format_timestamp(now: Timestamp) -> String {
 }
 
 /// Runs a command.
-pub async fn run(connection: &Connection, command: &Command) -> Result<ExitCode> {
-    let cluster = connection.connect().await?;
+pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> Result<ExitCode> {
+    let cluster = &connection.connect().await?;
+    let lws_only = [Kind::LeaderWorkerSet];
     match command {
         Command::Status {
-            name,
+            selection,
             watch,
             timeout,
-        } => follow(&cluster, name, *watch, *timeout).await,
-        Command::Restart { name } => restart_now(&cluster, name).await,
-        Command::Pause { name } => {
-            let object = get_pausable_lws(&cluster, name).await?;
-            let leaders: Api<Lenient<StatefulSet>> =
-                Api::namespaced(cluster.client.clone(), &cluster.namespace);
-            let leaders = leaders
-                .get_opt(&name.name)
-                .await?
-                .map(objects::with_warning);
-            write_partition(
-                &cluster,
-                &object,
-                pause(&object, leaders.as_ref()),
-                "paused",
-            )
-            .await
+        } => {
+            let names = selection.resolve(cluster, &Kind::ALL).await?;
+            follow(cluster, &names, *watch, *timeout).await?;
         }
-        Command::Resume { name, partition } => {
-            let object = get_pausable_lws(&cluster, name).await?;
-            write_partition(&cluster, &object, resume(&object, *partition), "resumed").await
+        Command::History(arguments) => history::run(cluster, arguments, colors).await?,
+        Command::Undo {
+            selection,
+            to_revision,
+        } => {
+            let plan =
+                async |name: &ObjectName| history::fetch(cluster, name).await?.undo(*to_revision);
+            update(cluster, selection, &Kind::ALL, "roll back", plan).await?;
+        }
+        Command::Restart { selection } => {
+            let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
+            update(cluster, selection, &Kind::ALL, "restart", plan).await?;
+        }
+        Command::Pause { selection } => {
+            let plan = async |name: &ObjectName| {
+                let object = get_pausable_lws(cluster, name).await?;
+                let leaders = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
+                let leaders = leaders.map(objects::with_warning);
+                plan_partition(&object, pause(&object, leaders.as_ref()), "paused")
+            };
+            update(cluster, selection, &lws_only, "pause", plan).await?;
+        }
+        Command::Resume {
+            selection,
+            partition,
+        } => {
+            let plan = async |name: &ObjectName| {
+                let object = get_pausable_lws(cluster, name).await?;
+                plan_partition(&object, resume(&object, *partition), "resumed")
+            };
+            update(cluster, selection, &lws_only, "resume", plan).await?;
         }
     }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads a LeaderWorkerSet. Fails if a DisaggregatedSet manages its rollout.
+async fn get_standalone_lws(cluster: &Cluster, name: &ObjectName) -> Result<LeaderWorkerSet> {
+    let object = objects::with_complete_spec(cluster.api().get(&name.name).await?)?;
+    if let Some(parent) = names::parent(&object) {
+        bail!(
+            "its rollout is managed by {parent}; use {}",
+            parent.to_args(&cluster.namespace)
+        );
+    }
+    Ok(object)
 }
 
 async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<LeaderWorkerSet> {
     if name.kind == Kind::DisaggregatedSet {
-        bail!("{name} cannot be paused: a DisaggregatedSet has no partition");
+        bail!("a DisaggregatedSet has no partition");
     }
-    lws_api(cluster)
-        .get(&name.name)
-        .await
-        .with_context(|| format!("cannot read {name}"))
-        .and_then(objects::with_complete_spec)
+    objects::with_complete_spec(cluster.api().get(&name.name).await?)
 }
 
-fn lws_api(cluster: &Cluster) -> Api<Lenient<LeaderWorkerSet>> {
-    Api::namespaced(cluster.client.clone(), &cluster.namespace)
-}
-
-fn ds_api(cluster: &Cluster) -> Api<Lenient<DisaggregatedSet>> {
-    Api::namespaced(cluster.client.clone(), &cluster.namespace)
-}
-
-async fn write_partition(
-    cluster: &Cluster,
+fn plan_partition(
     object: &LeaderWorkerSet,
     partition: Result<i32, String>,
     done: &str,
-) -> Result<ExitCode> {
+) -> Result<Update> {
     let partition = partition.map_err(anyhow::Error::msg)?;
-    let name = object.name_any();
-    let spec_partition = object.spec.partition();
-    let patch = Patch::Merge(partition_patch(object, partition));
-    lws_api(cluster)
-        .patch(&name, &patch_params(), &patch)
-        .await
-        .context("cannot update the partition")?;
-    output::print(&format!(
-        "leaderworkerset/{name} {done}: partition {spec_partition} -> {partition}\n"
-    ))?;
-    Ok(ExitCode::SUCCESS)
+    Ok(Update {
+        patch: Some(Patch::Merge(partition_patch(object, partition))),
+        summary: format!(
+            "{done}: partition {} -> {partition}",
+            object.spec.partition()
+        ),
+    })
 }
 
-/// Returns the parameters for a patch by the plugin.
-pub fn patch_params() -> PatchParams {
-    PatchParams {
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-        ..PatchParams::default()
-    }
-}
-
-async fn restart_now(cluster: &Cluster, name: &ObjectName) -> Result<ExitCode> {
-    let now = Timestamp::now();
-    let failed = || format!("cannot restart {name}");
-    let kind = match name.kind {
+async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
+    let patch = match name.kind {
         Kind::LeaderWorkerSet => {
-            let sets = lws_api(cluster);
-            let object = sets.get(&name.name).await.with_context(failed)?;
-            let object = objects::with_complete_spec(object)?;
-            ensure_not_paused(&object).with_context(failed)?;
-            let patch = Patch::Merge(restart(&object, now));
-            sets.patch(&name.name, &patch_params(), &patch)
-                .await
-                .with_context(failed)?;
-            "leaderworkerset"
+            let object = get_standalone_lws(cluster, name).await?;
+            ensure_not_paused(&object)?;
+            restart(&object, Timestamp::now())
         }
         Kind::DisaggregatedSet => {
-            let sets = ds_api(cluster);
-            let object = sets.get(&name.name).await.with_context(failed)?;
-            let object = objects::with_complete_spec(object)?;
-            let patch = Patch::Merge(restart_roles(serde_json::to_value(object)?, now));
-            sets.patch(&name.name, &patch_params(), &patch)
-                .await
-                .with_context(failed)?;
-            "disaggregatedset"
+            let object = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
+            let object = serde_json::to_value(objects::with_complete_spec(object)?)?;
+            restart_roles(object, Timestamp::now())
         }
     };
-    output::print(&format!("{kind}/{} restarted\n", name.name))?;
-    Ok(ExitCode::SUCCESS)
+    Ok(Update {
+        patch: Some(Patch::Merge(patch)),
+        summary: "restarted".to_owned(),
+    })
 }
 
+/// Follows the rollouts in turn. The timeout applies to all of them together.
 async fn follow(
     cluster: &Cluster,
-    name: &ObjectName,
+    names: &[ObjectName],
     watch: bool,
     timeout: Option<Duration>,
-) -> Result<ExitCode> {
-    let result = follow_and_verify(cluster, name, watch);
-    match timeout {
-        None => result.await,
-        Some(limit) => match tokio::time::timeout(limit, result).await {
-            Ok(result) => result,
-            Err(_) => bail!(
-                "timed out after {limit:?} waiting for the rollout of {name}; run `kubectl lws status {}` for details",
-                name.to_arg()
-            ),
-        },
+) -> Result<()> {
+    let (start, timeout) = (Instant::now(), timeout.unwrap_or(Duration::MAX));
+    for name in names {
+        let remaining = timeout.saturating_sub(start.elapsed());
+        let Ok(result) =
+            tokio::time::timeout(remaining, follow_and_verify(cluster, name, watch)).await
+        else {
+            bail!(
+                "timed out after {timeout:?} waiting for the rollout of {name}; run `kubectl lws status {}` for details",
+                name.to_args(&cluster.namespace)
+            );
+        };
+        result?;
     }
+    Ok(())
 }
 
 /// Follows the status, and reports success only if the pods confirm it.
-async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) -> Result<ExitCode> {
+async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) -> Result<()> {
     let mut contradicted = Duration::ZERO;
     loop {
         let done = match name.kind {
-            Kind::LeaderWorkerSet => follow_in(lws_api(cluster), name, watch, progress).await?,
-            Kind::DisaggregatedSet => follow_in(ds_api(cluster), name, watch, ds_progress).await?,
+            Kind::LeaderWorkerSet => follow_in(cluster.api(), name, watch, progress).await?,
+            Kind::DisaggregatedSet => follow_in(cluster.api(), name, watch, ds_progress).await?,
         };
         let Some(done) = done else {
-            return Ok(ExitCode::SUCCESS);
+            return Ok(());
         };
         let start = Instant::now();
         let Some(shortfall) = verify::shortfall(cluster, name).await? else {
             output::print(&format!("{done}\n"))?;
-            return Ok(ExitCode::SUCCESS);
+            return Ok(());
         };
         if contradicted >= STALE_AFTER {
             bail!(
@@ -567,15 +579,7 @@ async fn follow_changes<K>(
         let object = match changes.next().await.context("the watch ended")? {
             Ok(object) => object.with_context(|| format!("{name} was deleted"))?,
             Err(error) => {
-                let response = api_status(&error);
-                let message =
-                    response.map_or_else(|| error.to_string(), |status| status.message.clone());
-                if response.is_some_and(|status| matches!(status.code, 401 | 403)) {
-                    bail!("cannot watch {name}: {message}");
-                }
-                output::print_stderr(&format!(
-                    "warning: cannot watch {name}, retrying: {message}"
-                ));
+                watch::check_error(&error, &name.to_string())?;
                 continue;
             }
         };
@@ -586,17 +590,6 @@ async fn follow_changes<K>(
             return Ok(done);
         }
         last = next;
-    }
-}
-
-/// Returns the API server's status, if it caused the watch error.
-fn api_status(error: &watcher::Error) -> Option<&Status> {
-    match error {
-        watcher::Error::InitialListFailed(kube::Error::Api(status))
-        | watcher::Error::WatchStartFailed(kube::Error::Api(status))
-        | watcher::Error::WatchFailed(kube::Error::Api(status))
-        | watcher::Error::WatchError(status) => Some(status),
-        _ => None,
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::process::Command;
 use tokio::task::spawn_blocking;
 
 use super::TestContext;
-use crate::cluster::build_plugin;
+use crate::cluster::{build_plugin, plugin_command};
 
 /// The result of running the plugin.
 #[derive(Clone, Debug)]
@@ -31,9 +31,8 @@ impl TestContext {
 
     /// Runs the plugin with `input` on stdin.
     pub async fn plugin_with(&self, arguments: &[&str], input: &str) -> Result<CommandOutput> {
-        let mut child = Command::new(spawn_blocking(build_plugin).await??)
-            .args(["-n", self.namespace(), "--kubeconfig"])
-            .arg(self.env().target().kubeconfig())
+        let mut child = Command::from(plugin_command(self.env().target())?)
+            .args(["-n", self.namespace()])
             .args(arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -104,7 +104,7 @@ async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
             ctx.plugin(&["rollout", "status", name, "--timeout=90s"])
                 .await
         };
-        for name in ["demo", "ds/pd"] {
+        for name in ["demo", "dset/pd"] {
             let output = status(name).await?;
             assert!(output.success, "{output:?}");
         }
@@ -124,7 +124,7 @@ async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
             &role_pod,
         ])
         .await?;
-        let (set, roles) = tokio::try_join!(status("demo"), status("ds/pd"))?;
+        let (set, roles) = tokio::try_join!(status("demo"), status("dset/pd"))?;
         for (output, count) in [(set, "only 1 of 3"), (roles, "only 0 of 1")] {
             assert!(
                 !output.success && !output.stdout.contains("rolled out"),

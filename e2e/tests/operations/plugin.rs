@@ -106,7 +106,10 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
         .await?;
         let output = ctx.plugin(&["status", "demo"]).await?;
         assert!(
-            output.stdout.contains("kubectl lws recover demo 1"),
+            output.stdout.contains(&format!(
+                "kubectl lws recover demo 1 -n {}",
+                ctx.namespace()
+            )),
             "{}{}",
             output.stdout,
             output.stderr

@@ -1,6 +1,7 @@
 //! Runs the release image and distributed workloads in real containers.
 
 mod host;
+mod logs;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -243,6 +244,7 @@ fn run_workloads(manager: &Image) -> Result<()> {
     let cluster = Cluster::temporary(&options)?;
     install(&cluster, manager)?;
     check_nginx_example(&cluster)?;
+    logs::check(&cluster, "nginx:1.27")?;
     check_ray_cluster(&cluster)?;
     cluster.import_image(&python_image(PYTHON)?)?;
     check_rendezvous_example(&cluster)

@@ -97,7 +97,7 @@ fn healthy_installation_passes() {
     assert_eq!(problems(&installation), []);
     let text = render(&checks(&installation), Colors::default());
     assert!(
-        text.contains("leader election         good      held by m-1\n"),
+        text.contains("leader election         good     held by m-1\n"),
         "{text}"
     );
 }

@@ -9,8 +9,7 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use kube::Resource;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams, PostParams};
-use kube::core::{ApiResource, NamespaceResourceScope, Request};
-use lws_api::disaggregatedset::DisaggregatedSet;
+use kube::core::{NamespaceResourceScope, Request};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
@@ -60,10 +59,7 @@ pub enum Running {
 /// Dry-runs `manifest` and reads the objects that it would affect.
 pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> {
     let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
-    let resource = match manifest.kind {
-        Kind::LeaderWorkerSet => ApiResource::erase::<LeaderWorkerSet>(&()),
-        Kind::DisaggregatedSet => ApiResource::erase::<DisaggregatedSet>(&()),
-    };
+    let resource = manifest.kind.resource();
     let api: Api<Lenient<DynamicObject>> =
         Api::namespaced_with(cluster.client.clone(), namespace, &resource);
     let old = api

@@ -1,11 +1,12 @@
 use futures::{FutureExt, stream};
+use kube::core::Status;
 
 use super::*;
 
 fn lws(patch: Value) -> LeaderWorkerSet {
     let mut object = json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
-        "metadata": {"name": "llm", "generation": 2, "uid": "u", "resourceVersion": "7"},
+        "metadata": {"name": "llm", "namespace": "demo", "generation": 2, "uid": "u", "resourceVersion": "7"},
         "spec": {"replicas": 4, "leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}},
         "status": {
             "observedGeneration": 2, "replicas": 4, "readyReplicas": 4, "updatedReplicas": 4,
@@ -131,8 +132,13 @@ fn status_retries_only_transient_watch_errors() {
     let follow = |first: watcher::Result<Option<LeaderWorkerSet>>| {
         let changes = stream::iter([first, Ok(Some(lws(json!({}))))]);
         let in_progress = Progress::InProgress(String::new());
-        let result =
-            follow_changes(changes, &"llm".parse().unwrap(), in_progress, progress).now_or_never();
+        let result = follow_changes(
+            changes,
+            &ObjectName::new(Kind::LeaderWorkerSet, "llm"),
+            in_progress,
+            progress,
+        )
+        .now_or_never();
         result.unwrap().map(drop).map_err(|error| error.to_string())
     };
     assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
@@ -242,7 +248,10 @@ fn restart_is_rejected_while_paused() {
     assert!(ensure_not_paused(&lws(json!({}))).is_ok());
     for paused_at in [1, 4] {
         let error = ensure_not_paused(&lws(json!({"spec": partition(paused_at)}))).unwrap_err();
-        assert!(error.to_string().contains("rollout resume llm"), "{error}");
+        assert!(
+            error.to_string().contains("rollout resume llm -n demo"),
+            "{error}"
+        );
     }
 }
 

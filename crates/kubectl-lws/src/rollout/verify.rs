@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use kube::api::{Api, ListParams};
-use lws_api::names::{ds_label, label};
-use lws_core::model::decode::Lenient;
+use kube::api::ListParams;
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::label;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Lws, Pod, wire};
 
-use super::lws_api;
-use crate::cluster::{Cluster, Kind, ObjectName};
+use crate::cluster::{Cluster, Kind};
+use crate::names::ObjectName;
 use crate::{objects, output};
 
 /// Describes how the pods fall short of the desired groups, if they do.
@@ -30,19 +30,13 @@ pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Op
 }
 
 async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<String>> {
-    let labeled = |key| ListParams::default().labels(&format!("{key}={}", name.name));
-    let (sets, selector) = match name.kind {
-        Kind::LeaderWorkerSet => (
-            vec![lws_api(cluster).get(&name.name).await?.object],
-            labeled(label::NAME),
-        ),
-        Kind::DisaggregatedSet => {
-            let selector = labeled(ds_label::NAME);
-            (objects::list(&lws_api(cluster), &selector).await?, selector)
-        }
+    let selector = ListParams::default().labels(&name.selector());
+    let api = cluster.api::<LeaderWorkerSet>();
+    let sets = match name.kind {
+        Kind::LeaderWorkerSet => vec![api.get(&name.name).await?.object],
+        Kind::DisaggregatedSet => objects::list(&api, &selector).await?,
     };
-    let api: Api<Lenient<wire::Pod>> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let pods: Vec<Pod> = objects::list(&api, &selector)
+    let pods: Vec<Pod> = objects::list(&cluster.api::<wire::Pod>(), &selector)
         .await?
         .into_iter()
         .map(Pod::from)

@@ -4,20 +4,22 @@ use anyhow::{Context, Result};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
+use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 use lws_core::model::decode::Lenient;
 
 use super::report::Snapshot;
 use super::roles::DsReport;
-use crate::cluster::{Cluster, ObjectName};
+use crate::cluster::{Cluster, Kind};
+use crate::names::{ObjectName, list_if_accessible};
 use crate::objects;
 
 /// Reads a LeaderWorkerSet and its related objects.
 pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
-    let found = api::<LeaderWorkerSet>(cluster).get(&name.name).await;
+    let found = cluster.api::<LeaderWorkerSet>().get(&name.name).await;
     let found = found
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
@@ -26,13 +28,13 @@ pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
 
 /// Reads a DisaggregatedSet and its LeaderWorkerSets.
 pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
-    let found = api::<DisaggregatedSet>(cluster).get(&name.name).await;
+    let found = cluster.api::<DisaggregatedSet>().get(&name.name).await;
     let found = found
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
-    let selector = format!("{}={}", ds_label::NAME, name.name);
+    let selector = name.selector();
     let sets = objects::list(
-        &api::<LeaderWorkerSet>(cluster),
+        &cluster.api::<LeaderWorkerSet>(),
         &ListParams::default().labels(&selector),
     )
     .await?;
@@ -44,15 +46,46 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
     Ok(DsReport::new(&found, &related.events, &snapshot))
 }
 
-/// Lists the LeaderWorkerSets in the selected namespace or in all namespaces.
-pub async fn all(cluster: &Cluster, all_namespaces: bool) -> Result<Vec<LeaderWorkerSet>> {
-    let sets: Api<Lenient<LeaderWorkerSet>> = if all_namespaces {
+/// Returns the LeaderWorkerSet API for the selected namespace or for all namespaces.
+pub fn lws_api(cluster: &Cluster, all_namespaces: bool) -> Api<Lenient<LeaderWorkerSet>> {
+    if all_namespaces {
         Api::all(cluster.client.clone())
     } else {
-        api(cluster)
+        cluster.api()
+    }
+}
+
+/// Lists the LeaderWorkerSets that match `selector`, or whose DisaggregatedSet does.
+pub async fn all(
+    cluster: &Cluster,
+    all_namespaces: bool,
+    selector: Option<&str>,
+) -> Result<Vec<LeaderWorkerSet>> {
+    let list = async |api, selector: &str| {
+        let found = objects::list(&api, &ListParams::default().labels(selector)).await;
+        found.context("cannot list LeaderWorkerSets")
     };
-    let found = objects::list(&sets, &ListParams::default()).await;
-    found.context("cannot list LeaderWorkerSets")
+    let mut sets = list(
+        lws_api(cluster, all_namespaces),
+        selector.unwrap_or_default(),
+    )
+    .await?;
+    let Some(selector) = selector else {
+        return Ok(sets);
+    };
+    let kind = Kind::DisaggregatedSet;
+    let parents = if all_namespaces {
+        Api::all_with(cluster.client.clone(), &kind.resource())
+    } else {
+        cluster.sets(kind)
+    };
+    for ds in list_if_accessible(&parents, kind, selector).await? {
+        let api = Api::namespaced(cluster.client.clone(), &ds.namespace().unwrap_or_default());
+        sets.extend(list(api, &ObjectName::new(kind, &ds.name_any()).selector()).await?);
+    }
+    sets.sort_by_key(|lws| (lws.namespace(), lws.name_any()));
+    sets.dedup_by_key(|lws| lws.uid());
+    Ok(sets)
 }
 
 /// Objects listed without a label selector, to detect name conflicts with foreign objects.
@@ -68,10 +101,10 @@ async fn list_related(cluster: &Cluster) -> Result<RelatedObjects> {
     let all = ListParams::default();
     let nodes: Api<Lenient<Node>> = Api::all(cluster.client.clone());
     Ok(RelatedObjects {
-        stateful_sets: objects::list(&api::<StatefulSet>(cluster), &all).await?,
-        services: objects::list(&api::<Service>(cluster), &all).await?,
-        deployments: objects::list(&api::<Deployment>(cluster), &all).await?,
-        events: objects::list(&api::<Event>(cluster), &all).await?,
+        stateful_sets: objects::list(&cluster.api::<StatefulSet>(), &all).await?,
+        services: objects::list(&cluster.api::<Service>(), &all).await?,
+        deployments: objects::list(&cluster.api::<Deployment>(), &all).await?,
+        events: objects::list(&cluster.api::<Event>(), &all).await?,
         // Many users cannot list nodes. The report then omits node problems.
         nodes: objects::list(&nodes, &all).await.unwrap_or_default(),
     })
@@ -85,7 +118,7 @@ async fn fetch_snapshot(
     let name = object.metadata.name.clone().unwrap_or_default();
     let selector = format!("{}={name}", label::NAME);
     let pods = objects::list(
-        &api::<Pod>(cluster),
+        &cluster.api::<Pod>(),
         &ListParams::default().labels(&selector),
     )
     .await?;
@@ -103,12 +136,4 @@ async fn fetch_snapshot(
         now: Timestamp::now(),
         lws: object,
     })
-}
-
-fn api<K>(cluster: &Cluster) -> Api<Lenient<K>>
-where
-    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
-    K::DynamicType: Default,
-{
-    Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }

@@ -135,7 +135,8 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     if annotation_value(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
         let name = snapshot.lws.name_any();
         return vec![format!(
-            "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index}"
+            "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index} -n {}",
+            snapshot.lws.namespace().unwrap_or_default()
         )];
     }
     let mut reasons = Vec::new();

@@ -187,14 +187,9 @@ fn explains_why_workers_are_missing() {
 
     let mut snapshot = without_workers();
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    snapshot.pods[0] = from(pod("llm-0", "0", "0", exclusive.clone()));
+    snapshot.pods[0] = from(pod("llm-0", "0", "0", exclusive));
     assert!(reasons(&report(&snapshot)).contains("the leader's node n1 to have the label rack"));
-    snapshot.pods[0] = from(pod(
-        "llm-0",
-        "0",
-        "0",
-        merged(exclusive, json!({"spec": {"nodeName": null}})),
-    ));
+    snapshot.pods[0].spec.as_mut().unwrap().node_name = None;
     assert!(reasons(&report(&snapshot)).contains("waiting for the leader to be scheduled"));
 
     let mut snapshot = without_workers();
@@ -338,7 +333,7 @@ fn shows_restart_budget_and_backoff() {
     let exhausted =
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
     snapshot.pods[0] = from(pod("llm-0", "0", "0", merged(exhausted, unready())));
-    assert!(reasons(&report(&snapshot)).contains("kubectl lws recover llm 0"));
+    assert!(reasons(&report(&snapshot)).contains("kubectl lws recover llm 0 -n demo"));
 }
 
 #[test]

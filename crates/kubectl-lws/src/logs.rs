@@ -1,0 +1,199 @@
+//! `kubectl lws logs`: prints the logs of whole groups, with the pod's name on every line.
+
+mod select;
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, ensure};
+use futures::channel::mpsc;
+use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use kube::api::{Api, ListParams, LogParams};
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::label;
+
+use self::select::{Filter, Source};
+use crate::cluster::{Cluster, Connection, Kind};
+use crate::names::{NameArg, ObjectName, parse_selector};
+use crate::{objects, output, watch};
+
+/// Arguments of `kubectl lws logs`.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:
+  kubectl lws logs llm 1                    Print the logs of group 1
+  kubectl lws logs llm 1 -f                 Follow them, even if the group is recreated
+  kubectl lws logs llm -c vllm --tail 20    Print the last lines of one container in all groups
+  kubectl lws logs dset/llm -l disaggregatedset.x-k8s.io/role=decode")]
+pub struct Arguments {
+    /// NAME, lws/NAME or dset/NAME.
+    name: NameArg,
+    #[command(flatten)]
+    filter: Filter,
+    /// Include only pods with these labels.
+    #[arg(short = 'l', long, value_parser = parse_selector)]
+    selector: Option<String>,
+    /// Stream logs until interrupted, including those of containers that start later.
+    #[arg(short, long, conflicts_with = "previous")]
+    follow: bool,
+    /// Number of recent lines per container, or -1 for all.
+    #[arg(
+        long, value_name = "LINES", default_value_t = -1, allow_negative_numbers = true,
+        value_parser = clap::value_parser!(i64).range(-1..)
+    )]
+    tail: i64,
+    /// Include a timestamp on each line.
+    #[arg(long)]
+    timestamps: bool,
+    /// Maximum number of containers to follow.
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    max_log_requests: usize,
+}
+
+/// Runs the command.
+pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
+    let cluster = connection.connect().await?;
+    let name = arguments.name.resolve(&cluster).await?;
+    let logs = Logs {
+        cluster,
+        name,
+        arguments,
+    };
+    let sources = arguments
+        .filter
+        .select(&logs.pods().await?)
+        .with_context(|| {
+            let args = logs.name.to_args(&logs.cluster.namespace);
+            format!("no logs to show (see `kubectl lws status {args}`)")
+        })?;
+    if arguments.follow {
+        logs.follow(&sources).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let mut code = ExitCode::SUCCESS;
+    for source in &sources {
+        if !logs.print(source, true).await? {
+            code = ExitCode::FAILURE;
+        }
+    }
+    Ok(code)
+}
+
+struct Logs<'a> {
+    cluster: Cluster,
+    name: ObjectName,
+    arguments: &'a Arguments,
+}
+
+impl Logs<'_> {
+    /// Lists the member pods that match the label selector.
+    async fn pods(&self) -> Result<Vec<Pod>> {
+        let Self {
+            cluster,
+            name,
+            arguments,
+        } = self;
+        let (api, mut selector) = (cluster.api::<LeaderWorkerSet>(), name.selector());
+        let failed = || format!("cannot read {name}");
+        let sets = match name.kind {
+            Kind::LeaderWorkerSet => vec![api.get(&name.name).await.with_context(failed)?.object],
+            Kind::DisaggregatedSet => {
+                // This ends `--follow` once the DisaggregatedSet is deleted.
+                cluster
+                    .sets(name.kind)
+                    .get(&name.name)
+                    .await
+                    .with_context(failed)?;
+                objects::list(&api, &ListParams::default().labels(&selector)).await?
+            }
+        };
+        selector.extend(arguments.selector.iter().map(|labels| format!(",{labels}")));
+        let params = ListParams::default().labels(&selector);
+        let mut pods = objects::list(&cluster.api::<Pod>(), &params)
+            .await
+            .context("cannot list pods")?;
+        let members = sets.iter().flat_map(|lws| {
+            let is_labeled =
+                |pod: &mut Pod| pod.labels().get(label::NAME) == lws.metadata.name.as_ref();
+            objects::members(lws, pods.extract_if(.., is_labeled).collect())
+        });
+        Ok(members.collect())
+    }
+
+    /// Streams every run of the selected containers once. `--tail` applies only to `initial` runs.
+    async fn follow(&self, initial: &[Source]) -> Result<()> {
+        let Arguments {
+            filter,
+            max_log_requests,
+            ..
+        } = self.arguments;
+        let (sender, started) = mpsc::unbounded();
+        let mut known = BTreeSet::new();
+        let changes = watch::set_and_pods(&self.cluster, &self.name);
+        let discover = watch::on_change(changes, async || {
+            // Nothing matches while the group is being recreated.
+            let sources = filter.select(&self.pods().await?).unwrap_or_default();
+            ensure!(
+                sources.len() <= *max_log_requests,
+                "cannot follow {} containers; select a group or raise --max-log-requests",
+                sources.len()
+            );
+            for source in sources {
+                if source.has_started && known.insert(source.clone()) {
+                    sender.unbounded_send(source)?;
+                }
+            }
+            Ok(())
+        });
+        let print = started
+            .map(Ok)
+            .try_for_each_concurrent(None, |source: Source| async move {
+                self.print(&source, initial.contains(&source))
+                    .await
+                    .map(drop)
+            });
+        tokio::try_join!(discover, print).map(drop)
+    }
+
+    /// Prints one log and returns whether it was readable. An unreadable log is only a warning, so
+    /// that a pending pod or an unreachable node does not hide the rest of the group.
+    async fn print(&self, source: &Source, with_tail: bool) -> Result<bool> {
+        let copied = self.copy(source, with_tail).await;
+        let Err(error) = copied.with_context(|| format!("cannot read the log of {source}")) else {
+            return Ok(true);
+        };
+        let is_denied =
+            matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 403);
+        if is_denied || output::is_broken_pipe(&error) {
+            return Err(error);
+        }
+        output::warn(&error);
+        Ok(false)
+    }
+
+    async fn copy(&self, source: &Source, with_tail: bool) -> Result<()> {
+        ensure!(source.has_started, "the container has not started");
+        let Self {
+            cluster, arguments, ..
+        } = self;
+        let params = LogParams {
+            container: Some(source.container.clone()),
+            follow: arguments.follow,
+            previous: arguments.filter.previous,
+            tail_lines: (with_tail && arguments.tail >= 0).then_some(arguments.tail),
+            timestamps: arguments.timestamps,
+            ..LogParams::default()
+        };
+        let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+        let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
+        let mut line = Vec::new();
+        while log.read_until(b'\n', &mut line).await? > 0 {
+            let text = String::from_utf8_lossy(&line);
+            output::print(&format!("[{source}] {}\n", text.trim_end_matches('\n')))?;
+            line.clear();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,199 @@
+//! Selects the containers whose logs are printed.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use anyhow::{Result, bail, ensure};
+use k8s_openapi::api::core::v1::{ContainerState, Pod};
+use kube::ResourceExt;
+use lws_api::names::label;
+
+use crate::objects::is_in_group;
+
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+
+/// The arguments that select pods and containers.
+#[derive(clap::Args, Default)]
+pub struct Filter {
+    /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod. Defaults
+    /// to all groups.
+    group: Option<String>,
+    /// Container name. Pods without it are skipped. Defaults to each pod's default container.
+    #[arg(short, long)]
+    container: Option<String>,
+    /// Include all containers and init containers.
+    #[arg(long, conflicts_with = "container")]
+    all_containers: bool,
+    /// Print the previous run of the containers that restarted.
+    #[arg(short, long)]
+    pub previous: bool,
+}
+
+/// One run of a container.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Source {
+    pub pod: String,
+    pub container: String,
+    pub has_started: bool,
+    pod_uid: Option<String>,
+    restarts: i32,
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.pod, self.container)
+    }
+}
+
+impl Filter {
+    /// Returns the selected containers in group and worker order. Fails if there are none.
+    pub fn select(&self, pods: &[Pod]) -> Result<Vec<Source>> {
+        ensure!(!pods.is_empty(), "no pods found");
+        let mut pods: Vec<&Pod> = pods.iter().collect();
+        if let Some(group) = &self.group {
+            pods.retain(|pod| is_in_group(pod, group));
+            ensure!(!pods.is_empty(), "group {group} not found");
+        }
+        pods.sort_by_key(|&pod| {
+            // Comparing lengths first sorts indexes numerically.
+            [label::NAME, label::GROUP_INDEX, label::WORKER_INDEX]
+                .map(|key| pod.labels().get(key).map(|value| (value.len(), value)))
+        });
+        let names: BTreeSet<&str> = pods.iter().flat_map(|pod| containers(pod)).collect();
+        if let Some(name) = self
+            .container
+            .as_deref()
+            .filter(|name| !names.contains(name))
+        {
+            bail!(
+                "container {name} not found; choose from {}",
+                Vec::from_iter(names).join(", ")
+            );
+        }
+        let mut sources = Vec::new();
+        for pod in pods {
+            let chosen = self.container.as_deref().or_else(|| default_container(pod));
+            let names = containers(pod).filter(|name| self.all_containers || Some(*name) == chosen);
+            sources.extend(names.filter_map(|name| self.source(pod, name)));
+        }
+        ensure!(
+            !sources.is_empty(),
+            "no container has a previous run; the logs of a recreated group are deleted with its pods"
+        );
+        Ok(sources)
+    }
+
+    /// Returns `None` if the previous run is requested and there is none.
+    fn source(&self, pod: &Pod, container: &str) -> Option<Source> {
+        let lists = pod
+            .status
+            .iter()
+            .flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
+        let status = lists
+            .flatten()
+            .flatten()
+            .find(|status| status.name == container);
+        let has_run =
+            |state: &ContainerState| state.running.is_some() || state.terminated.is_some();
+        let has_current = status.is_some_and(|status| status.state.iter().any(has_run));
+        let has_previous = status.is_some_and(|status| status.last_state.iter().any(has_run));
+        (has_previous || !self.previous).then(|| Source {
+            pod: pod.name_any(),
+            container: container.to_owned(),
+            // During CrashLoopBackOff, the kubelet serves the last run as the current log.
+            has_started: has_current || has_previous,
+            pod_uid: pod.uid(),
+            restarts: status.map_or(0, |status| status.restart_count),
+        })
+    }
+}
+
+fn containers(pod: &Pod) -> impl Iterator<Item = &str> {
+    let all = pod.spec.iter().flat_map(|spec| {
+        spec.init_containers
+            .iter()
+            .flatten()
+            .chain(&spec.containers)
+    });
+    all.map(|container| container.name.as_str())
+}
+
+fn default_container(pod: &Pod) -> Option<&str> {
+    let annotated = pod.annotations().get(DEFAULT_CONTAINER).map(String::as_str);
+    let first = pod.spec.as_ref()?.containers.first()?.name.as_str();
+    containers(pod)
+        .find(|name| Some(*name) == annotated)
+        .or(Some(first))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+    use lws_api::names::annotation;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn pod(name: &str, group: &str, worker: &str, patch: Value) -> Pod {
+        let labels = json!({label::GROUP_INDEX: group, label::WORKER_INDEX: worker});
+        let mut pod = json!({
+            "metadata": {"name": name, "labels": labels},
+            "spec": {"containers": [{"name": "a"}]},
+        });
+        json_patch::merge(&mut pod, &patch);
+        serde_json::from_value(pod).unwrap()
+    }
+
+    fn pods() -> [Pod; 3] {
+        let crashed = json!({
+            "name": "a", "image": "", "imageID": "", "ready": false, "restartCount": 1,
+            "state": {"waiting": {}}, "lastState": {"terminated": {"exitCode": 1}},
+        });
+        let worker = json!({
+            "metadata": {"annotations": {annotation::LEADER_NAME: "x-2"}},
+            "status": {"containerStatuses": [crashed]},
+        });
+        let leader = json!({
+            "metadata": {"annotations": {DEFAULT_CONTAINER: "b"}},
+            "spec": {"initContainers": [{"name": "i"}], "containers": [{"name": "a"}, {"name": "b"}]},
+        });
+        [
+            pod("x-10", "10", "0", json!({})),
+            pod("x-2-1", "2", "1", worker),
+            pod("x-2", "2", "0", leader),
+        ]
+    }
+
+    #[test]
+    fn selects_groups_and_containers() {
+        for (line, expected) in [
+            ("logs", Ok("x-2/b x-2-1/a x-10/a")),
+            ("logs 2", Ok("x-2/b x-2-1/a")),
+            ("logs x-2 -c a", Ok("x-2/a x-2-1/a")),
+            ("logs -c i", Ok("x-2/i")),
+            ("logs 2 --all-containers", Ok("x-2/i x-2/a x-2/b x-2-1/a")),
+            ("logs --previous", Ok("x-2-1/a")),
+            ("logs 10 --previous", Err("no container has a previous run")),
+            ("logs 1", Err("group 1 not found")),
+            ("logs -c z", Err("choose from a, b, i")),
+        ] {
+            let matches =
+                Filter::augment_args(Command::new("logs")).get_matches_from(line.split(' '));
+            let sources = Filter::from_arg_matches(&matches).unwrap().select(&pods());
+            match expected {
+                Ok(expected) => {
+                    let names: Vec<_> = sources.unwrap().iter().map(Source::to_string).collect();
+                    assert_eq!(names.join(" "), expected, "{line}");
+                }
+                Err(part) => assert!(sources.unwrap_err().to_string().contains(part), "{line}"),
+            }
+        }
+    }
+
+    #[test]
+    fn container_in_backoff_has_a_log_and_a_pending_one_does_not() {
+        let sources = Filter::default().select(&pods()).unwrap();
+        let started: Vec<_> = sources.iter().map(|source| source.has_started).collect();
+        assert_eq!(started, [false, true, false]);
+    }
+}

@@ -1,0 +1,275 @@
+//! `kubectl lws rollout history` and `undo`: list, compare and restore revisions.
+
+mod fetch;
+
+use anyhow::{Context, Result, anyhow};
+use kube::api::Patch;
+use serde::Serialize;
+use serde_json::Value;
+use similar::TextDiff;
+
+pub use self::fetch::fetch;
+use crate::cluster::{Cluster, Kind};
+use crate::names::Selection;
+use crate::output::{self, Colors, Format, Style, Table};
+use crate::update::Update;
+
+const KEEP_MORE: &str = "set spec.revisionHistoryLimit to keep revisions that are no longer in use";
+
+/// Arguments of `kubectl lws rollout history`.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:
+  kubectl lws rollout history llm                          List the revisions
+  kubectl lws rollout history llm --revision 2             Show the templates of revision 2
+  kubectl lws rollout history llm --diff 1                 Show what changed since revision 1
+  kubectl lws rollout history llm --diff 1 --revision 2    Compare revisions 1 and 2")]
+pub struct Arguments {
+    #[command(flatten)]
+    selection: Selection,
+    /// Show the templates of this revision.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(1..))]
+    revision: Option<i64>,
+    /// Show the changes from this revision to --revision, or to the current spec.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(1..))]
+    diff: Option<i64>,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value_t, conflicts_with = "diff")]
+    output: Format,
+}
+
+/// The revisions of a LeaderWorkerSet or DisaggregatedSet.
+pub struct History {
+    /// Oldest first.
+    entries: Vec<Entry>,
+    /// The templates in the spec. They have no revision while the API server rejects them.
+    live: Value,
+    /// Groups below this index are not updated.
+    partition: i32,
+}
+
+/// A revision. Its fields define the JSON and YAML output.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Entry {
+    revision: i64,
+    /// The revision label of its pods.
+    hash: String,
+    is_current: bool,
+    is_in_use: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    change_cause: Option<String>,
+    /// An error if the stored data is unusable.
+    #[serde(skip)]
+    templates: Result<Value, String>,
+    /// The patch that restores the revision, or the reason why there is none.
+    #[serde(skip)]
+    undo: Result<Patch<Value>, String>,
+}
+
+/// Runs `rollout history`.
+pub async fn run(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Result<()> {
+    let mut reports = Vec::new();
+    for name in arguments.selection.resolve(cluster, &Kind::ALL).await? {
+        let failed = || format!("cannot show the history of {name}");
+        let history = fetch(cluster, &name).await.with_context(failed)?;
+        let report = history.render(arguments, colors).with_context(failed)?;
+        reports.push(match arguments.output {
+            Format::Table | Format::Wide => format!("{name}\n{report}"),
+            Format::Json | Format::Yaml => report,
+        });
+    }
+    output::print(&reports.join(arguments.output.separator()))
+}
+
+impl History {
+    /// Plans the return to revision `number`, or to the previous revision if it is 0.
+    pub fn undo(&self, number: i64) -> Result<Update> {
+        let entry = match number {
+            0 => self
+                .entries
+                .iter()
+                .rfind(|entry| !entry.is_current)
+                .with_context(|| format!("there is no previous revision; {KEEP_MORE}"))?,
+            number => self.find(number)?,
+        };
+        let number = entry.revision;
+        if entry.is_current {
+            let summary = format!("unchanged: revision {number} is already current");
+            return Ok(Update {
+                patch: None,
+                summary,
+            });
+        }
+        let patch = Some(entry.undo.clone().map_err(anyhow::Error::msg)?);
+        let mut summary = format!("rolled back to revision {number}");
+        if self.partition > 0 {
+            summary += &format!("; it remains paused at partition {}", self.partition);
+        }
+        Ok(Update { patch, summary })
+    }
+
+    fn find(&self, number: i64) -> Result<&Entry> {
+        let found = self.entries.iter().rfind(|entry| entry.revision == number);
+        found.ok_or_else(|| {
+            let known: Vec<_> = self.entries.iter().map(|entry| entry.revision).collect();
+            anyhow!("revision {number} not found; the available revisions are {known:?}")
+        })
+    }
+
+    /// Returns the templates of a revision, or those of the spec, with sorted keys.
+    fn templates(&self, number: Option<i64>) -> Result<Value> {
+        let mut templates = match number {
+            Some(number) => self
+                .find(number)?
+                .templates
+                .clone()
+                .map_err(anyhow::Error::msg)?,
+            None => self.live.clone(),
+        };
+        templates.sort_all_objects();
+        Ok(templates)
+    }
+
+    fn render(&self, arguments: &Arguments, colors: Colors) -> Result<String> {
+        match (arguments.diff, arguments.revision) {
+            (Some(from), to) => self.diff(from, to, colors),
+            (None, Some(number)) => {
+                let templates = self.templates(Some(number))?;
+                let yaml = serde_saphyr::to_string(&templates)?;
+                output::format(&templates, arguments.output, || yaml)
+            }
+            (None, None) => output::format(&self.entries, arguments.output, || self.table(colors)),
+        }
+    }
+
+    fn table(&self, colors: Colors) -> String {
+        let mut table = Table::new(&["REVISION", "HASH", "STATUS", "CHANGE-CAUSE"]);
+        for entry in &self.entries {
+            let status = match (entry.is_current, entry.is_in_use) {
+                (true, _) => "Current",
+                (false, true) => "InUse",
+                (false, false) => "Unused",
+            };
+            table.row(vec![
+                entry.revision.to_string().into(),
+                entry.hash.as_str().into(),
+                status.into(),
+                entry.change_cause.as_deref().unwrap_or("<none>").into(),
+            ]);
+        }
+        table.render(colors)
+    }
+
+    fn diff(&self, from: i64, to: Option<i64>, colors: Colors) -> Result<String> {
+        let old = serde_saphyr::to_string(&self.templates(Some(from))?)?;
+        let new = serde_saphyr::to_string(&self.templates(to)?)?;
+        if old == new {
+            return Ok("No differences.\n".to_owned());
+        }
+        let to = to.map_or("current".to_owned(), |number| format!("revision {number}"));
+        let diff = TextDiff::from_lines(&old, &new);
+        let diff = diff
+            .unified_diff()
+            .header(&format!("revision {from}"), &to)
+            .to_string();
+        let lines = diff.lines().map(|line| {
+            let style = match line.chars().next() {
+                Some('+') => Style::Success,
+                Some('-') => Style::Error,
+                _ => Style::Plain,
+            };
+            colors.paint(style, line) + "\n"
+        });
+        Ok(lines.collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn history(numbers: &[i64], current: i64) -> History {
+        let templates = |number| json!({"image": format!("v{number}"), "size": 2});
+        let entries = numbers.iter().map(|&number| Entry {
+            revision: number,
+            hash: format!("h{number}"),
+            is_current: number == current,
+            is_in_use: number > 1,
+            change_cause: (number == 1).then(|| "first".to_owned()),
+            templates: Ok(templates(number)),
+            undo: Ok(Patch::Merge(number.into())),
+        });
+        History {
+            entries: entries.collect(),
+            live: templates(current),
+            partition: 0,
+        }
+    }
+
+    #[test]
+    fn undo_selects_the_requested_or_the_previous_revision() {
+        for (current, requested, expected) in [
+            (4, 0, Some(3)),
+            (4, 1, Some(1)),
+            (4, 4, None),
+            // The spec has no revision, so the newest one is the previous one.
+            (5, 0, Some(4)),
+        ] {
+            let update = history(&[1, 3, 4], current).undo(requested).unwrap();
+            assert_eq!(
+                update.patch,
+                expected.map(|number| Patch::Merge(json!(number)))
+            );
+        }
+    }
+
+    #[test]
+    fn undo_explains_a_missing_revision() {
+        let error = |numbers: &[i64], requested| {
+            history(numbers, 4).undo(requested).unwrap_err().to_string()
+        };
+        assert_eq!(
+            error(&[1, 4], 2),
+            "revision 2 not found; the available revisions are [1, 4]"
+        );
+        assert!(error(&[4], 0).contains("spec.revisionHistoryLimit"));
+    }
+
+    #[test]
+    fn undo_mentions_a_partition() {
+        let paused = History {
+            partition: 3,
+            ..history(&[1, 2], 2)
+        };
+        assert!(
+            paused
+                .undo(0)
+                .unwrap()
+                .summary
+                .ends_with("paused at partition 3")
+        );
+    }
+
+    #[test]
+    fn lists_and_compares_revisions() {
+        let (history, colors) = (history(&[1, 2, 3], 3), Colors::default());
+        let table = "REVISION   HASH   STATUS    CHANGE-CAUSE\n\
+                     1          h1     Unused    first\n\
+                     2          h2     InUse     <none>\n\
+                     3          h3     Current   <none>\n";
+        assert_eq!(history.table(colors), table);
+        let diff =
+            "--- revision 1\n+++ current\n@@ -1,2 +1,2 @@\n-image: v1\n+image: v3\n size: 2\n";
+        assert_eq!(history.diff(1, None, colors).unwrap(), diff);
+        assert!(
+            history
+                .diff(1, Some(2), colors)
+                .unwrap()
+                .contains("+image: v2")
+        );
+        assert_eq!(history.diff(3, None, colors).unwrap(), "No differences.\n");
+        assert!(history.diff(1, Some(9), colors).is_err());
+    }
+}

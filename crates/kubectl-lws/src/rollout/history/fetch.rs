@@ -1,0 +1,121 @@
+//! Reads the revisions of either kind into one [`History`].
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use anyhow::Result;
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use kube::Resource;
+use kube::api::{ListParams, Patch};
+use kube::core::NamespaceResourceScope;
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
+use lws_api::names::label;
+use lws_core::controllers::disaggregatedset::children::Children;
+use lws_core::controllers::disaggregatedset::history as ds_history;
+use lws_core::controllers::leaderworkerset::history as lws_history;
+use lws_core::model::membership::retain_members;
+use lws_core::model::{Ds, Lws, Pod, Revision, wire};
+use lws_core::resources::revision::revision_data;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{Entry, History};
+use crate::cluster::{Cluster, Kind};
+use crate::names::ObjectName;
+use crate::objects;
+use crate::rollout::get_standalone_lws;
+
+/// Reads the history of an object.
+pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<History> {
+    let selector = name.selector();
+    let revisions = list::<ControllerRevision, Revision>(cluster, &selector).await?;
+    match name.kind {
+        Kind::LeaderWorkerSet => {
+            let lws = Lws::from(get_standalone_lws(cluster, name).await?);
+            let selector = format!("{selector},{}=0", label::WORKER_INDEX);
+            let mut leaders = list::<wire::Pod, Pod>(cluster, &selector).await?;
+            retain_members(&lws, &mut leaders, |pod| pod.meta.clone());
+            Ok(from_lws(&lws, &revisions, &leaders))
+        }
+        Kind::DisaggregatedSet => {
+            let children = list::<LeaderWorkerSet, Lws>(cluster, &selector).await?;
+            let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
+            let ds = Ds::from(objects::with_complete_spec(ds)?);
+            let children = Children::owned_by(&ds.meta.uid, children.iter());
+            Ok(from_ds(&ds, &children, &revisions))
+        }
+    }
+}
+
+async fn list<K, T: From<K>>(cluster: &Cluster, selector: &str) -> Result<Vec<Arc<T>>>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let found = objects::list::<K>(&cluster.api(), &ListParams::default().labels(selector)).await?;
+    Ok(found.into_iter().map(T::from).map(Arc::new).collect())
+}
+
+fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> History {
+    let entries = lws_history::entries(lws, revisions, leaders);
+    let entries = entries.iter().map(|entry| Entry {
+        revision: entry.revision.number,
+        hash: entry.revision.key().to_owned(),
+        is_current: entry.is_current,
+        is_in_use: entry.groups > 0,
+        change_cause: entry.revision.change_cause().map(str::to_owned),
+        templates: Ok(templates(&entry.spec)),
+        undo: serde_json::from_value(lws_history::undo_patch(lws, entry))
+            .map(Patch::Json)
+            .map_err(|error| error.to_string()),
+    });
+    History {
+        entries: entries.collect(),
+        live: templates(&lws.spec),
+        partition: match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => lws.spec.partition(),
+            GroupIdentity::Hash => 0,
+        },
+    }
+}
+
+/// Returns the fields that a revision stores, without their patch directives.
+fn templates(spec: &LeaderWorkerSetSpec) -> Value {
+    let mut data = revision_data(spec);
+    let spec = data.get_mut("spec").and_then(Value::as_object_mut);
+    let fields = spec.into_iter().flat_map(|spec| spec.values_mut());
+    for field in fields.filter_map(Value::as_object_mut) {
+        field.remove("$patch");
+    }
+    data
+}
+
+fn from_ds(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> History {
+    let entries = ds_history::list(ds, children, revisions);
+    let current = entries.iter().find(|entry| entry.is_current);
+    let entries = entries.iter().map(|entry| Entry {
+        revision: entry.number,
+        hash: entry.revision.clone(),
+        is_current: entry.is_current,
+        is_in_use: entry.is_in_use,
+        change_cause: entry
+            .object
+            .as_deref()
+            .and_then(Revision::change_cause)
+            .map(str::to_owned),
+        templates: entry.templates().map_err(|error| error.to_string()),
+        undo: ds_history::undo_patch(ds, children, entry)
+            .map(Patch::Merge)
+            .map_err(|error| error.to_string()),
+    });
+    History {
+        entries: entries.collect(),
+        live: current
+            .and_then(|entry| entry.templates().ok())
+            .unwrap_or_default(),
+        partition: 0,
+    }
+}

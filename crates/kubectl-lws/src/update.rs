@@ -1,0 +1,76 @@
+//! Patches the objects that a command selects.
+
+use anyhow::{Context, Result};
+use kube::api::{Patch, PatchParams};
+use serde_json::Value;
+
+use crate::cluster::{Cluster, Kind};
+use crate::names::{ObjectName, Selection};
+use crate::output;
+
+/// Field manager of the plugin's writes.
+const FIELD_MANAGER: &str = "kubectl-lws";
+/// Number of retries after a conflict. The controller's status writes cause them during a rollout.
+const MAX_RETRIES: u32 = 10;
+
+/// A planned change to one object.
+#[derive(Debug)]
+pub struct Update {
+    /// `None` if there is nothing to change.
+    pub patch: Option<Patch<Value>>,
+    /// The result to print after the object's name, such as "restarted".
+    pub summary: String,
+}
+
+/// Returns the parameters for a patch by the plugin.
+pub fn patch_params() -> PatchParams {
+    PatchParams {
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+        ..PatchParams::default()
+    }
+}
+
+/// Plans an update for every selected object and then applies them, so that nothing changes if one
+/// cannot be planned. `verb` names the operation in errors.
+pub async fn update(
+    cluster: &Cluster,
+    selection: &Selection,
+    kinds: &[Kind],
+    verb: &str,
+    plan: impl AsyncFn(&ObjectName) -> Result<Update>,
+) -> Result<()> {
+    let failed = |name: &ObjectName| format!("cannot {verb} {name}");
+    let mut updates = Vec::new();
+    for name in selection.resolve(cluster, kinds).await? {
+        updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
+    }
+    for (update, name) in updates {
+        let summary = apply(cluster, &name, update, &plan)
+            .await
+            .with_context(|| failed(&name))?;
+        let kind = name.kind.to_string().to_lowercase();
+        output::print(&format!("{kind}/{} {summary}\n", name.name))?;
+    }
+    Ok(())
+}
+
+/// Applies an update, planning it again after a conflict, and returns its summary.
+async fn apply(
+    cluster: &Cluster,
+    name: &ObjectName,
+    mut update: Update,
+    plan: &impl AsyncFn(&ObjectName) -> Result<Update>,
+) -> Result<String> {
+    let (api, mut retries) = (cluster.sets(name.kind), 0);
+    while let Some(patch) = update.patch.take() {
+        match api.patch(&name.name, &patch_params(), &patch).await {
+            Ok(_) => break,
+            Err(kube::Error::Api(status)) if status.code == 409 && retries < MAX_RETRIES => {
+                retries += 1;
+                update = plan(name).await?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(update.summary)
+}

@@ -1,0 +1,120 @@
+//! Repeats a read whenever watched objects change, for `status --watch` and `logs --follow`.
+
+use std::fmt::Debug;
+use std::future::ready;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
+use k8s_openapi::api::core::v1::Pod;
+use kube::Resource;
+use kube::api::{Api, PartialObjectMeta};
+use kube::core::Status;
+use kube::runtime::{WatchStreamExt, watcher};
+use serde::de::DeserializeOwned;
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::Cluster;
+use crate::names::ObjectName;
+use crate::output;
+
+/// Minimum time between two reads.
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum time between two reads, because a read may depend on objects that are not watched.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A stream with one item per watch event. Its errors are permanent.
+pub type Changes = BoxStream<'static, Result<()>>;
+
+/// Watches the objects that `config` selects.
+pub fn objects<K>(api: Api<K>, config: watcher::Config, description: String) -> Changes
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    let events = watcher(api, config).default_backoff();
+    let changes = events.filter_map(move |event| {
+        ready(match event {
+            Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => None,
+            Ok(_) => Some(Ok(())),
+            Err(error) => check_error(&error, &description).err().map(Err),
+        })
+    });
+    changes.boxed()
+}
+
+/// Watches a LeaderWorkerSet or DisaggregatedSet and its pods.
+pub fn set_and_pods(cluster: &Cluster, name: &ObjectName) -> Changes {
+    let by_name = watcher::Config::default().fields(&format!("metadata.name={}", name.name));
+    let by_label = watcher::Config::default().labels(&name.selector());
+    let set = objects(cluster.sets(name.kind), by_name, name.to_string());
+    let pods = cluster.api::<PartialObjectMeta<Pod>>();
+    let pods = objects(pods, by_label, format!("the pods of {name}"));
+    stream::select(set, pods).boxed()
+}
+
+/// Calls `read` after every batch of changes, until the watch or `read` fails permanently.
+pub async fn on_change(
+    mut changes: Changes,
+    mut read: impl AsyncFnMut() -> Result<()>,
+) -> Result<()> {
+    loop {
+        if let Ok(change) = timeout(RESYNC_INTERVAL, changes.next()).await {
+            change.context("the watch ended")??;
+        }
+        while let Some(Some(change)) = changes.next().now_or_never() {
+            change?;
+        }
+        let start = Instant::now();
+        match read().await {
+            Err(error) if is_transient(&error) => output::warn(&error),
+            result => result?,
+        }
+        // Slow reads indicate a large cluster, so they are repeated less often.
+        sleep((start.elapsed() * 4).clamp(MIN_INTERVAL, RESYNC_INTERVAL)).await;
+    }
+}
+
+fn is_transient(error: &anyhow::Error) -> bool {
+    match error.downcast_ref() {
+        Some(kube::Error::Api(status)) => status.code == 429 || status.code >= 500,
+        other => other.is_some(),
+    }
+}
+
+/// Fails on 401 and 403, and warns about any other watch error, which the watcher retries.
+pub fn check_error(error: &watcher::Error, description: &str) -> Result<()> {
+    let response = api_status(error);
+    let message = response.map_or_else(|| error.to_string(), |status| status.message.clone());
+    if response.is_some_and(|status| matches!(status.code, 401 | 403)) {
+        return Err(anyhow!("cannot watch {description}: {message}"));
+    }
+    output::warn(&anyhow!("cannot watch {description}, retrying: {message}"));
+    Ok(())
+}
+
+/// Returns the API server's status, if it caused the watch error.
+fn api_status(error: &watcher::Error) -> Option<&Status> {
+    match error {
+        watcher::Error::InitialListFailed(kube::Error::Api(status))
+        | watcher::Error::WatchStartFailed(kube::Error::Api(status))
+        | watcher::Error::WatchFailed(kube::Error::Api(status))
+        | watcher::Error::WatchError(status) => Some(status),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_server_side_failures_of_a_read_are_retried() {
+        for (code, expected) in [(403, false), (404, false), (429, true), (503, true)] {
+            let status = Status::failure("no", "R").with_code(code).boxed();
+            let error = anyhow::Error::new(kube::Error::Api(status)).context("cannot read");
+            assert_eq!(is_transient(&error), expected, "{code}");
+        }
+        assert!(!is_transient(&anyhow!("stdout is closed")));
+    }
+}

@@ -1,0 +1,199 @@
+//! The parts of `kubectl lws` that mirror kubectl: names, selectors, watches, history and undo.
+
+use anyhow::{Result, ensure};
+use lws_e2e::{
+    BackgroundCommand, DsBuilder, Kind, LwsBuilder, TestContext, on_shared_cluster, plugin_command,
+    wait_for,
+};
+use serde_json::{Value, json};
+
+/// Runs a command line, checks that it succeeds and prints `expected`, and returns its stdout.
+async fn succeeds(ctx: &TestContext, line: &str, expected: &str) -> Result<String> {
+    let output = ctx.plugin(&Vec::from_iter(line.split_whitespace())).await?;
+    ensure!(
+        output.success && output.stdout.contains(expected),
+        "{line}: {output:?}"
+    );
+    Ok(output.stdout)
+}
+
+async fn fails(ctx: &TestContext, line: &str, expected: &str) -> Result<()> {
+    let output = ctx.plugin(&Vec::from_iter(line.split_whitespace())).await?;
+    ensure!(
+        !output.success && output.stderr.contains(expected),
+        "{line}: {output:?}"
+    );
+    Ok(())
+}
+
+async fn spec(ctx: &TestContext, kind: Kind, name: &str) -> Result<Value> {
+    Ok(ctx.api(kind).get(name).await?.data["spec"].take())
+}
+
+fn ds(name: &str) -> DsBuilder {
+    DsBuilder::new(name, &[("prefill", 1), ("decode", 1)])
+}
+
+/// Rolls out three images to the object `demo`, and returns to the first two.
+async fn check_history_and_undo(
+    ctx: &TestContext,
+    kind: Kind,
+    manifest: impl Fn(&str) -> Value,
+) -> Result<()> {
+    let wait = async || succeeds(ctx, "rollout status demo --timeout=90s", "rolled out").await;
+    let mut specs = Vec::new();
+    for image in ["app:1", "app:2", "app:3"] {
+        let mut object = manifest(image);
+        object["spec"]["revisionHistoryLimit"] = json!(5);
+        object["metadata"]["annotations"] = json!({"kubernetes.io/change-cause": image});
+        ctx.apply(object).await?;
+        wait().await?;
+        if specs.is_empty() {
+            fails(ctx, "rollout undo demo", "no previous revision").await?;
+        }
+        specs.push(spec(ctx, kind, "demo").await?);
+    }
+    succeeds(ctx, "rollout history demo", "Current   app:3\n").await?;
+    succeeds(ctx, "rollout history demo --revision 2", "app:2").await?;
+    let diff = succeeds(ctx, "rollout history demo --diff 1", "+++ current").await?;
+    for (sign, image) in [("- ", "app:1"), ("+ ", "app:3")] {
+        let mut changed = diff.lines().filter(|line| line.starts_with(sign));
+        assert!(
+            diff.contains(image) && changed.all(|line| line.contains(image)),
+            "{diff}"
+        );
+    }
+
+    fails(ctx, "rollout undo demo --to-revision 9", "[1, 2, 3]").await?;
+    fails(ctx, "rollout undo demo --to-revision -1", "invalid value").await?;
+    fails(ctx, "rollout undo demo missing", "not found").await?;
+    succeeds(ctx, "rollout undo demo --to-revision 3", "unchanged").await?;
+    assert_eq!(spec(ctx, kind, "demo").await?, specs[2]);
+
+    for (flag, number) in [("", 2), ("--to-revision 1", 1)] {
+        let expected = format!("demo rolled back to revision {number}");
+        succeeds(ctx, &format!("rollout undo demo {flag}"), &expected).await?;
+        assert_eq!(spec(ctx, kind, "demo").await?, specs[number - 1]);
+        wait().await?;
+    }
+    succeeds(ctx, "rollout history demo", "Current   app:1\n").await?;
+    fails(ctx, "rollout history demo --revision 1", "[3, 4, 5]").await
+}
+
+#[tokio::test]
+async fn undo_restores_a_listed_lws_revision() -> Result<()> {
+    for identity in ["Ordinal", "Hash"] {
+        let lws = LwsBuilder::new("demo", 1, 1).spec(json!({"groupIdentity": identity}));
+        let manifest = |image: &str| lws.clone().image(image).json();
+        on_shared_cluster(async |ctx| check_history_and_undo(ctx, Kind::Lws, manifest).await)
+            .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn undo_restores_a_listed_ds_revision() -> Result<()> {
+    let manifest = |image: &str| ds("demo").image(image).into();
+    on_shared_cluster(async |ctx| {
+        check_history_and_undo(ctx, Kind::DisaggregatedSet, manifest).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn names_and_selectors_find_both_kinds() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(ds("pd")).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        succeeds(ctx, "status pd", "DisaggregatedSet ").await?;
+        fails(ctx, "status ds/pd", "use dset/").await?;
+        let args = format!("dset/pd -n {}", ctx.namespace());
+        let child = ctx.state().child_names("pd")[0].to_owned();
+        fails(ctx, &format!("rollout undo {child}"), &args).await?;
+        fails(ctx, "logs pd 7", "group 7 not found").await?;
+        fails(ctx, "logs pd 0 -c other", "choose from c").await?;
+        fails(ctx, "logs pd -f --max-log-requests=1", "2 containers").await?;
+
+        for name in ["pd", "other"] {
+            ctx.create_and_wait(LwsBuilder::new(name, 1, 1)).await?;
+        }
+        fails(ctx, "rollout restart pd", "use lws/pd or dset/pd").await?;
+        assert!(
+            ctx.completions(&["logs", "dset/"])
+                .await?
+                .starts_with("dset/pd\n")
+        );
+        let names = ctx
+            .kubectl(&["label", "lws/pd", "dset/pd", "a=b", "-oname"])
+            .await?;
+        let output = succeeds(ctx, &format!("rollout status {names}"), "prefill").await?;
+        assert_eq!(output.matches("is rolled out").count(), 2, "{output}");
+        let output = succeeds(ctx, "status -l a=b", &child).await?;
+        assert!(
+            output.contains("\npd ") && !output.contains("other"),
+            "{output}"
+        );
+        fails(ctx, "rollout restart -l a=c", "nothing matches").await?;
+        fails(ctx, "rollout restart -l a=(", "unable to parse").await?;
+
+        succeeds(ctx, "rollout pause pd", "paused").await?;
+        let before = spec(ctx, Kind::Lws, "other").await?;
+        fails(ctx, "rollout restart other lws/pd", "is paused").await?;
+        succeeds(ctx, "rollout resume -l a=b", "resumed").await?;
+        let expected = "leaderworkerset/pd restarted\ndisaggregatedset/pd restarted\n";
+        succeeds(ctx, "rollout restart -l a=b", expected).await?;
+        assert_eq!(spec(ctx, Kind::Lws, "other").await?, before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn impersonated_user_needs_access_to_only_one_kind() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
+        let role = "--clusterrole=lws-leaderworkerset-viewer-role";
+        ctx.kubectl(&["create", "rolebinding", "view", role, "--group=team"])
+            .await?;
+        fails(ctx, "status demo --as jo", "User \"jo\" cannot get").await?;
+        wait_for("the group can read the rollout", async || {
+            let line = "rollout status demo --as jo --as-group team";
+            Ok(succeeds(ctx, line, "rolled out").await.is_ok())
+        })
+        .await?;
+        fails(
+            ctx,
+            "--as jo rollout restart demo --as-group team",
+            "cannot patch",
+        )
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn status_watch_prints_changes_until_the_object_is_deleted() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
+        let watch = |names: &[&str]| {
+            let mut command = plugin_command(ctx.env().target())?;
+            BackgroundCommand::start(
+                command
+                    .args(["status", "-w", "-n", ctx.namespace()])
+                    .args(names),
+            )
+        };
+        let prints = async |command: &BackgroundCommand, text: &str| {
+            wait_for(text, async || Ok(command.output()?.contains(text))).await
+        };
+        let (list, mut tree) = (watch(&[])?, watch(&["demo"])?);
+        prints(&list, "\ndemo ").await?;
+        prints(&tree, "1 of 1 groups ready").await?;
+        ctx.scale("demo", 2).await?;
+        prints(&tree, "2 of 2 groups ready").await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        prints(&list, "No LeaderWorkerSets found").await?;
+        wait_for("the watch stops", async || tree.has_exited()).await
+    })
+    .await
+}
