@@ -1,4 +1,6 @@
 # Two groups of two hosts with eight GPUs each, using vLLM's built-in launcher instead of Ray.
+# This minimal manifest uses only upstream fields. It does not drain requests; see production.yaml.
+# Run with the real engine on CPUs and a small model, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -22,7 +24,7 @@ spec:
           args:
           - --port=8080
           - --tensor-parallel-size=8
-          - --pipeline-parallel-size=2
+          - --pipeline-parallel-size=$(LWS_GROUP_SIZE)
           - --nnodes=$(LWS_GROUP_SIZE)
           - --node-rank=$(LWS_WORKER_INDEX)
           - --master-addr=$(LWS_LEADER_ADDRESS)
@@ -52,7 +54,7 @@ spec:
           args:
           - --headless
           - --tensor-parallel-size=8
-          - --pipeline-parallel-size=2
+          - --pipeline-parallel-size=$(LWS_GROUP_SIZE)
           - --nnodes=$(LWS_GROUP_SIZE)
           - --node-rank=$(LWS_WORKER_INDEX)
           - --master-addr=$(LWS_LEADER_ADDRESS)

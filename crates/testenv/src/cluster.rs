@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -275,6 +276,14 @@ impl Cluster {
     pub fn import_image(&self, image: &Image) -> Result<()> {
         self.running_state()?.process(Component::Node)?;
         node::import(&self.layout, image)
+    }
+
+    /// Returns a command that runs a program of the host where it can reach the real node's pods.
+    pub(crate) fn command_on_node_network(&self, program: &str) -> Result<Command> {
+        let pid = self.running_state()?.process(Component::Node)?.id.pid;
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--target", &pid.to_string(), program]);
+        Ok(command)
     }
 
     fn running_state(&self) -> Result<State> {

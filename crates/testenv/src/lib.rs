@@ -6,6 +6,7 @@
 //! - [`Installation`] installs the CRDs, RBAC and webhook configurations of `manifests.yaml`.
 //! - [`Manager`] runs `lws-manager` as a local process.
 //! - [`TestEnv`] combines all three, and [`AuditLog`] lists the requests that clients sent.
+//! - [`Vllm`] runs the vLLM examples with the real engine on the real node.
 //!
 //! A local cluster listens on loopback only and ignores `$KUBECONFIG`. Processes are stopped by
 //! their recorded PID and start time, never by name.
@@ -32,6 +33,7 @@ mod release;
 mod state;
 mod target;
 mod tools;
+mod vllm;
 mod workspace;
 
 pub use audit::{AuditLog, Request};
@@ -51,4 +53,5 @@ pub use progress::Progress;
 pub use release::ReleaseBuild;
 pub use target::Target;
 pub use tools::{Tool, Tools};
+pub use vllm::{Recovery, Stream, Vllm};
 pub use workspace::{build_binaries, cargo, clear_package_env, name_in_checkout, workspace_root};

@@ -26,6 +26,8 @@ use crate::progress::Progress;
 use crate::workspace::workspace_root;
 use crate::{files, process};
 
+pub(crate) use self::conda::create_conda_environment;
+
 /// The version of Kubernetes that is pinned in `xtask/tools/conda.lock`.
 const PREBUILT: Kubernetes = Kubernetes::V1_34;
 
@@ -321,7 +323,12 @@ fn is_on_path(program: &str) -> bool {
 }
 
 /// Runs a long command and reports its progress. The log is kept only if the command fails.
-fn run_logged(command: &mut Command, task: String, log: &Path, progress: Progress) -> Result<()> {
+pub(crate) fn run_logged(
+    command: &mut Command,
+    task: String,
+    log: &Path,
+    progress: Progress,
+) -> Result<()> {
     if let Some(dir) = log.parent() {
         files::create_dir(dir)?;
     }

@@ -45,6 +45,11 @@ impl Packages {
         ],
         with_dependencies: true,
     };
+    /// The system libraries and programs that vLLM uses, such as `lscpu`.
+    pub(crate) const VLLM: Self = Self {
+        names: &["coreutils", "dash", "libstdc++6", "util-linux"],
+        with_dependencies: true,
+    };
 
     /// Returns the cache directory of these packages, whether or not it exists.
     pub(crate) fn dir(self, cache: &Cache) -> PathBuf {

@@ -17,6 +17,7 @@ use crate::progress::Progress;
 use crate::workspace::cargo;
 
 const CHANNEL: &str = "conda-forge";
+const MICROMAMBA: &str = "micromamba";
 const LOCK_FILE: &str = include_str!("../../../../xtask/tools/conda.lock");
 
 /// One build of a conda package, as pinned in `xtask/tools/conda.lock`.
@@ -75,8 +76,10 @@ impl Package {
         files::remove(&staging)?;
         let (prefix, log) = (staging.join("prefix"), staging.join("install.log"));
         let task = format!("installing {} {} from {CHANNEL}", self.name, self.version);
-        if is_on_path("micromamba") {
-            run_logged(&mut self.micromamba(cache, &prefix), task, &log, progress)?;
+        if is_on_path(MICROMAMBA) {
+            let spec = format!("{}={}={}", self.name, self.version, self.build);
+            let mut command = create_conda_environment(cache, &prefix, progress)?;
+            run_logged(command.args(["--no-deps", &spec]), task, &log, progress)?;
             self.verify_record(&prefix)?;
         } else {
             run_logged(&mut self.rattler(cache, &prefix), task, &log, progress)?;
@@ -85,21 +88,6 @@ impl Package {
         files::remove(&dir)?;
         files::rename(&prefix, &dir)?;
         files::remove(&staging)
-    }
-
-    fn micromamba(self, cache: &Cache, prefix: &Path) -> Command {
-        let root = cache.binaries("micromamba");
-        let mut command = Command::new("micromamba");
-        command
-            .args(["create", "--yes", "--no-deps", "--override-channels"])
-            .args(["--channel", CHANNEL, "--prefix"])
-            .arg(prefix)
-            .arg(format!("{}={}={}", self.name, self.version, self.build))
-            .env("MAMBA_ROOT_PREFIX", &root)
-            .env("XDG_CACHE_HOME", &root)
-            // Otherwise micromamba writes ~/.conda/environments.txt.
-            .env("MAMBA_REGISTER_ENVS", "false");
-        command
     }
 
     fn rattler(self, cache: &Cache, prefix: &Path) -> Command {
@@ -126,6 +114,36 @@ impl Package {
         );
         Ok(())
     }
+}
+
+/// Returns a command that creates an environment from the package specs that the caller appends.
+///
+/// Installs the pinned micromamba if there is none on `PATH`.
+pub(crate) fn create_conda_environment(
+    cache: &Cache,
+    prefix: &Path,
+    progress: Progress,
+) -> Result<Command> {
+    let mut program = PathBuf::from(MICROMAMBA);
+    if !is_on_path(MICROMAMBA) {
+        let package = Package::pinned(MICROMAMBA).context("micromamba is not on PATH")?;
+        let _lock = files::lock(&cache.binaries("lock"))?;
+        program = package.binary(cache, MICROMAMBA);
+        if !program.is_file() {
+            package.install(cache, progress)?;
+        }
+    }
+    let root = cache.binaries(MICROMAMBA);
+    let mut command = Command::new(program);
+    command
+        .args(["create", "--yes", "--override-channels"])
+        .args(["--channel", CHANNEL, "--prefix"])
+        .arg(prefix)
+        .env("MAMBA_ROOT_PREFIX", &root)
+        .env("XDG_CACHE_HOME", &root)
+        // Otherwise micromamba writes ~/.conda/environments.txt.
+        .env("MAMBA_REGISTER_ENVS", "false");
+    Ok(command)
 }
 
 fn entries() -> impl Iterator<Item = &'static str> {

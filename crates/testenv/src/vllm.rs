@@ -1,0 +1,207 @@
+//! Runs the manifests in `examples/vllm` with real vLLM on the CPUs of a real node.
+
+mod install;
+mod overlay;
+mod stream;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::cache::Cache;
+use crate::cluster::Options;
+use crate::env::TestEnv;
+use crate::installation::Certificates;
+use crate::manager::{Manager, ManagerOptions};
+use crate::node::{Image, Packages, prepare_real_node};
+use crate::progress::Progress;
+use crate::workspace::workspace_root;
+
+pub use stream::Stream;
+
+/// A group starts in under a minute on two idle cores, but takes several on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(900);
+/// Sends the signal named by the argument to the process that runs the pod's part of the model.
+const SIGNAL_RANK: &str = "import psutil, signal, sys
+[rank] = [p for p in psutil.process_iter() if p.name().startswith('VLLM::Worker')]
+rank.send_signal(signal.Signals[sys.argv[1]])";
+
+/// A temporary cluster with a real node and a manager, for a LeaderWorkerSet named `vllm`.
+pub struct Vllm {
+    env: TestEnv,
+    installation: PathBuf,
+}
+
+/// The times from the failure of a rank to the stages of its group's recovery.
+#[derive(Clone, Copy, Debug)]
+pub struct Recovery {
+    /// The containers of all replacement pods are running.
+    pub running: Duration,
+    /// The new group has answered a request.
+    pub serving: Duration,
+}
+
+impl Vllm {
+    /// Installs the missing parts of the node, vLLM and the model, and returns vLLM's directory.
+    ///
+    /// Fails before any download unless this process is root on x86-64 Linux.
+    pub fn prepare(progress: Progress) -> Result<PathBuf> {
+        ensure!(
+            cfg!(all(target_os = "linux", target_arch = "x86_64"))
+                && rustix::process::geteuid().is_root(),
+            "running vLLM on a local node needs root on x86-64 Linux"
+        );
+        prepare_real_node(progress)?;
+        install::ensure(&Cache::from_env()?, progress)
+    }
+
+    /// Starts the cluster and the manager. The real node replaces the fake nodes of `options`.
+    pub fn start(mut options: Options, manager: ManagerOptions) -> Result<Self> {
+        let installation = Self::prepare(options.progress)?;
+        let system = Packages::VLLM.ensure(&Cache::from_env()?, options.progress)?;
+        options.nodes = 0;
+        options.real_node = true;
+        let env = TestEnv::temporary(&options, Certificates::Files, manager)?;
+        env.start_manager()?;
+        env.cluster()
+            .import_image(&Image::new(overlay::IMAGE).with(&system, "/"))?;
+        env.target().kubectl(&[
+            "create",
+            "secret",
+            "generic",
+            "hf-token",
+            "--from-literal=token=",
+        ])?;
+        Ok(Self { env, installation })
+    }
+
+    /// Returns the cluster and the manager.
+    pub fn env(&self) -> &TestEnv {
+        &self.env
+    }
+
+    /// Returns the objects of a file in `examples/vllm`, adapted to CPUs. The first one is the
+    /// LeaderWorkerSet.
+    pub fn example(&self, file: &str, replicas: usize) -> Result<Vec<Value>> {
+        let path = workspace_root().join("examples/vllm").join(file);
+        let mut objects = self.env.target().render(&path)?;
+        let lws = objects.first_mut().context("the example is empty")?;
+        overlay::apply(lws, &self.installation)?;
+        *overlay::field(lws, "/spec/replicas")? = json!(replicas);
+        Ok(objects)
+    }
+
+    /// Polls `condition`. Fails on a timeout or an interrupt, or if the manager exits.
+    pub fn wait_until(
+        &self,
+        description: &str,
+        mut condition: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
+        let interrupt = self.env.cluster().interrupt();
+        interrupt.wait_until(description, TIMEOUT, || {
+            self.env.with_manager(Manager::check_running)?;
+            condition()
+        })
+    }
+
+    /// Returns the `host:port` of each ready endpoint in the EndpointSlices of the Service.
+    pub fn endpoints(&self) -> Result<Vec<String>> {
+        self.query(
+            &["endpointslices", "-lkubernetes.io/service-name=vllm-leader"],
+            "{{$ports := .ports}}{{range .endpoints}}{{if .conditions.ready}}\
+             {{index .addresses 0}}:{{(index $ports 0).port}} {{end}}{{end}}",
+        )
+    }
+
+    /// Waits until the Service has a ready endpoint and returns it.
+    pub fn wait_for_endpoint(&self) -> Result<String> {
+        let mut endpoint = None;
+        self.wait_until("the Service has an endpoint", || {
+            endpoint = self.endpoints()?.pop();
+            Ok(endpoint.is_some())
+        })?;
+        endpoint.context("the Service has no endpoint")
+    }
+
+    /// Returns the UIDs of all pods, including terminating ones.
+    pub fn pods(&self) -> Result<Vec<String>> {
+        self.query(&["pods"], "{{.metadata.uid}}")
+    }
+
+    fn running_pods(&self) -> Result<Vec<String>> {
+        let template = r#"{{if eq .status.phase "Running"}}{{.metadata.uid}}{{end}}"#;
+        self.query(&["pods"], template)
+    }
+
+    /// Returns the words that a Go template produces for the items of `kubectl get`.
+    fn query(&self, arguments: &[&str], template: &str) -> Result<Vec<String>> {
+        let format = ["-ogo-template={{range .items}}", template, " {{end}}"].concat();
+        let output = self
+            .env
+            .target()
+            .kubectl(&[&["get", &format], arguments].concat())?;
+        Ok(output.split_whitespace().map(str::to_owned).collect())
+    }
+
+    /// Waits for an endpoint and requests a short answer from it.
+    pub fn ask(&self, question: &str) -> Result<Stream> {
+        self.chat(&self.wait_for_endpoint()?, question, 48, false)
+    }
+
+    /// Requests exactly `tokens` tokens from an endpoint.
+    pub fn generate(&self, endpoint: &str, tokens: u32) -> Result<Stream> {
+        self.chat(endpoint, "Tell a story.", tokens, true)
+    }
+
+    fn chat(&self, endpoint: &str, prompt: &str, tokens: u32, ignore_eos: bool) -> Result<Stream> {
+        let request = json!({
+            "messages": [{"role": "user", "content": prompt}],
+            "max_tokens": tokens,
+            "ignore_eos": ignore_eos,
+            "temperature": 0,
+            "stream": true,
+        });
+        Stream::open(self.env.cluster(), endpoint, &request)
+    }
+
+    /// Sends `signal`, such as `SIGKILL`, to rank 1 of the only group while a stream is in flight.
+    /// Waits until the group has recovered, and reports each stage to `progress`.
+    pub fn fail_rank(&self, signal: &str, progress: Progress) -> Result<Recovery> {
+        let mut in_flight = self.generate(&self.wait_for_endpoint()?, 1900)?;
+        in_flight.next_text()?;
+        let old = self.pods()?;
+        self.env.target().kubectl(&[
+            "exec",
+            "vllm-0-1",
+            "--",
+            "python3",
+            "-c",
+            SIGNAL_RANK,
+            signal,
+        ])?;
+
+        let start = Instant::now();
+        let report = |stage: &str| {
+            let elapsed = start.elapsed();
+            progress.step(&format!("{:5.1} s  {stage}", elapsed.as_secs_f64()));
+            elapsed
+        };
+        let wait_for = |stage, condition: &dyn Fn() -> Result<bool>| {
+            self.wait_until(stage, condition).map(|()| report(stage))
+        };
+        let all_new = |pods: &[String]| pods.iter().all(|uid| !old.contains(uid));
+        report(&format!("rank 1 receives {signal}"));
+        wait_for("the group has left the Service", &|| {
+            Ok(self.endpoints()?.is_empty())
+        })?;
+        wait_for("the old pods are gone", &|| Ok(all_new(&self.pods()?)))?;
+        let running = wait_for("new containers are running", &|| {
+            Ok(self.running_pods()?.len() == old.len())
+        })?;
+        self.generate(&self.wait_for_endpoint()?, 1)?.finish()?;
+        let serving = report("the new group answers");
+        Ok(Recovery { running, serving })
+    }
+}
