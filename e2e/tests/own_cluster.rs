@@ -34,4 +34,5 @@ mod operations {
     mod unrelated_objects;
     mod upgrade;
     mod upstream_takeover;
+    mod vllm;
 }

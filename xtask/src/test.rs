@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use lws_testenv::{
-    Cache, Cluster, Interrupt, Kubernetes, Options, Progress, Tool, Tools, name_in_checkout,
+    Cache, Cluster, Interrupt, Kubernetes, Options, Progress, Tool, Tools, Vllm, name_in_checkout,
     prepare_real_node,
 };
 
@@ -65,6 +65,8 @@ enum Suite {
     Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
     RealNode,
+    /// Real vLLM through rollouts, evictions and failed ranks. Needs root on Linux.
+    Vllm,
     /// Leader election while managers and the API server are killed or paused.
     Failover,
     /// Rollouts of 100 and 200 groups.
@@ -133,6 +135,10 @@ impl Suite {
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::stderr())?;
                 on_own_clusters(report, &["--ignored", "real_node::"])
+            }),
+            Self::Vllm => report.step("vLLM", |report| {
+                Vllm::prepare(Progress::stderr())?;
+                on_own_clusters(report, &["--ignored", "vllm::"])
             }),
             Self::Failover => report.step("failover", |report| {
                 on_own_clusters(report, &["--ignored", "leader_election::"])
