@@ -13,6 +13,7 @@ use lws_testenv::{
 use crate::lag::status_lags;
 use crate::objects::{FIRST, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, KWOK, Recorder, Recording, is_counted};
+use crate::recovery;
 use crate::report::{Limit, Measurement, Unit, median};
 
 /// The number of samples for the recreation latency.
@@ -49,6 +50,8 @@ pub enum Case {
     Groups1000,
     /// Start the manager while 1,000 groups exist.
     ColdStart,
+    /// Kill a rank of real vLLM, with and without failurePolicy. Needs root; runs only if named.
+    VllmRecovery,
 }
 
 impl Case {
@@ -65,7 +68,16 @@ impl Case {
             Self::Sets50 => (50, 4, 4),
             Self::Groups500 => (1, 500, 8),
             Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
+            Self::VllmRecovery => (1, 1, 2),
         }
+    }
+
+    fn label(self, mut results: Vec<Measurement>, workload: &str) -> Vec<Measurement> {
+        for result in &mut results {
+            result.case = self.name();
+            result.workload = workload.to_owned();
+        }
+        results
     }
 
     fn needs_baseline(self) -> bool {
@@ -98,14 +110,15 @@ impl Benchmark {
         selected.retain(|case| self.cases.contains(case));
         let mut results = Vec::new();
         for cases in selected.chunk_by(|a, b| a.size() == b.size()) {
+            if let [case @ Case::VllmRecovery] = cases {
+                let measurements = recovery::measure(&self.cluster, &self.manager)?;
+                results.extend(case.label(measurements, "1 group of 2"));
+                continue;
+            }
             let fixture = self.set_up(cases)?;
             for case in cases {
                 self.cluster.progress.step(&case.name());
-                for mut result in fixture.measure(*case)? {
-                    result.case = case.name();
-                    result.workload = fixture.shape.to_string();
-                    results.push(result);
-                }
+                results.extend(case.label(fixture.measure(*case)?, &fixture.shape.to_string()));
             }
         }
         Ok(results)
@@ -175,6 +188,7 @@ impl Fixture {
             Case::Sets50 => self.creation(25.0)?,
             Case::Groups500 => self.creation(45.0)?,
             Case::Groups1000 => self.creation(80.0)?,
+            Case::VllmRecovery => unreachable!("this case starts its own cluster"),
             Case::SteadyState => vec![self.steady_state()?],
             Case::Recreate => vec![self.recreate()?],
             Case::Rollout => self.rollout()?,

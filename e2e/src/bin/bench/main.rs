@@ -6,6 +6,7 @@ mod cases;
 mod lag;
 mod objects;
 mod recorder;
+mod recovery;
 mod report;
 mod watch;
 
@@ -27,9 +28,10 @@ const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
 const EXAMPLES: &str = "Examples:
-  cargo xtask bench                              all cases, in about 15 minutes
+  cargo xtask bench                              the default cases, in about 15 minutes
   cargo xtask bench --small --case groups-200    a quick smoke test
   cargo xtask bench --case rollout --json out.json
+  cargo xtask bench --case vllm-recovery --chart docs/images/recovery.svg
   cargo xtask bench --manager ./other-manager --manager-arg=--zap-log-level=error
 
 Relative paths are resolved from the repository root. Requires Linux.";
@@ -57,6 +59,9 @@ struct Arguments {
     /// Also write the results to a file, with request counts by verb and resource.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Draw the results of vllm-recovery as an SVG file.
+    #[arg(long, value_name = "FILE", requires = "cases")]
+    chart: Option<PathBuf>,
     /// Update the table in docs/reference/performance.md.
     #[arg(long, conflicts_with_all = ["cases", "small", "manager"])]
     write_docs: bool,
@@ -92,6 +97,10 @@ fn main() -> Result<()> {
         fs::write(path, format!("{json:#}\n"))
             .with_context(|| format!("failed to write {}", path.display()))?;
     }
+    if let Some(path) = &arguments.chart {
+        fs::write(path, recovery::chart(&results)?)
+            .with_context(|| format!("failed to write {}", path.display()))?;
+    }
     if arguments.write_docs {
         let path = workspace_root().join(PAGE);
         let page = replace_report(&fs::read_to_string(&path)?, &report);
@@ -115,7 +124,11 @@ fn configure(arguments: &Arguments) -> Result<Benchmark> {
     };
     Ok(Benchmark {
         cases: match arguments.cases.as_slice() {
-            [] => Case::value_variants().to_vec(),
+            [] => Case::value_variants()
+                .iter()
+                .copied()
+                .filter(|case| *case != Case::VllmRecovery)
+                .collect(),
             cases => cases.to_vec(),
         },
         small: arguments.small,

@@ -42,7 +42,7 @@ pub struct Measurement {
     pub name: &'static str,
     pub unit: Unit,
     pub value: f64,
-    /// The value for plain StatefulSets.
+    /// The value for plain StatefulSets, or without the feature that the case measures.
     pub baseline: Option<f64>,
     pub limit: Option<Limit>,
     /// Request counts by verb and resource, from the first run.
