@@ -17,10 +17,12 @@ use crate::repository;
 
 mod rollout;
 mod uids;
+mod vllm;
 
 const EXAMPLES: &str = "Examples:
   cargo xtask demo                      on a local cluster; stays up until Ctrl-C
   cargo xtask demo --exit               exits after the last step
+  cargo xtask demo --vllm               real vLLM recovers from a killed rank
   cargo xtask demo --context my-kind    on an existing cluster
 
 Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
@@ -44,6 +46,9 @@ pub struct Arguments {
     /// Exit after the last step instead of waiting for Ctrl-C.
     #[arg(long)]
     exit: bool,
+    /// Serve a small model with real vLLM on CPUs. Needs root on Linux, and installs about 4 GB.
+    #[arg(long, conflicts_with_all = ["kubeconfig", "context", "webhook_host"])]
+    vllm: bool,
     /// Use the cluster of this kubeconfig instead of a local one.
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
@@ -65,7 +70,9 @@ impl Arguments {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let interrupt = Interrupt::on_signal()?;
-    let outcome = if arguments.uses_existing_cluster() {
+    let outcome = if arguments.vllm {
+        vllm::run(arguments, &interrupt)
+    } else if arguments.uses_existing_cluster() {
         on_existing_cluster(arguments, &interrupt)
     } else {
         on_local_cluster(arguments, &interrupt)
@@ -164,7 +171,9 @@ fn run_steps(
     rollout::show(target, &plugin, &manager, interrupt)?;
 
     if !arguments.exit {
-        wait_for_interrupt(target, &manager, interrupt)?;
+        let scale = format!("kubectl scale lws {SET} --replicas=4");
+        let delete = format!("kubectl delete pod {VICTIM} --force --grace-period=0");
+        wait_for_interrupt(target, &manager, interrupt, &[&scale, &delete])?;
     }
     if arguments.uses_existing_cluster() {
         target.kubectl(&[
@@ -233,15 +242,21 @@ fn show_status(target: &Target, plugin: &Path, name: &str) -> Result<()> {
 }
 
 /// Prints commands to try and waits for Ctrl-C.
-fn wait_for_interrupt(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
+fn wait_for_interrupt(
+    target: &Target,
+    manager: &Manager,
+    interrupt: &Interrupt,
+    commands: &[&str],
+) -> Result<()> {
     heading("6. Your turn");
     println!("In another terminal:\n");
     for line in shell(target) {
         println!("  {line}");
     }
     println!("  kubectl get lws,sts,pods -L {GROUP_LABEL}");
-    println!("  kubectl scale lws {SET} --replicas=4");
-    println!("  kubectl delete pod {VICTIM} --force --grace-period=0");
+    for command in commands {
+        println!("  {command}");
+    }
     println!("  tail -f {}\n", manager.log().display());
     println!("Ctrl-C here stops everything.");
     while !interrupt.is_set() {

@@ -1,0 +1,67 @@
+//! `cargo xtask demo --vllm`: serves a model with real vLLM, kills a rank and shows the recovery.
+
+use std::io::{self, Write};
+
+use anyhow::Result;
+use lws_testenv::{Interrupt, ManagerOptions, Options, Progress, Vllm};
+
+use super::{Arguments, CLUSTER, heading, show, show_status, wait_for_interrupt};
+use crate::repository;
+
+const SUGGESTIONS: [&str; 3] = [
+    "kubectl logs vllm-0",
+    "kubectl port-forward service/vllm-leader 8080",
+    "kubectl scale lws vllm --replicas=2",
+];
+
+/// Runs the demo on a temporary cluster with a real node.
+pub fn run(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
+    heading("1. vLLM, a small model and a container runtime");
+    let progress = Progress::stderr();
+    println!(
+        "vLLM is installed in {}.",
+        Vllm::prepare(progress)?.display()
+    );
+
+    heading("2. A control plane, a real node and the manager");
+    let binary = repository::build_manager()?;
+    let options = Options {
+        progress,
+        interrupt: interrupt.clone(),
+        ..Options::new(CLUSTER)
+    };
+    let vllm = Vllm::start(options, ManagerOptions::new(&binary))?;
+    let target = vllm.env().target();
+
+    heading("3. One group of examples/vllm/production.yaml, on CPUs");
+    target.apply(&vllm.example("production.yaml", 1)?)?;
+    println!("Each of the two pods loads half of the model. This takes about a minute.");
+    vllm.wait_for_endpoint()?;
+    show(target, "lws,pods")?;
+    ask(&vllm, "What is the capital of France?")?;
+
+    heading("4. The worker's rank is killed during a request");
+    vllm.fail_rank("SIGKILL", progress)?;
+    ask(&vllm, "What is the capital of Italy?")?;
+
+    heading("5. The status names the cause");
+    show_status(target, &binary.with_file_name("kubectl-lws"), "vllm")?;
+    if !arguments.exit {
+        vllm.env()
+            .with_manager(|manager| wait_for_interrupt(target, manager, interrupt, &SUGGESTIONS))?;
+    }
+    println!("\nStopping the cluster.");
+    vllm.env().cluster().down()
+}
+
+/// Prints the answer to a question as it is generated.
+fn ask(vllm: &Vllm, question: &str) -> Result<()> {
+    println!("\n> {question}");
+    let mut answer = vllm.ask(question)?;
+    while let Some(text) = answer.next_text()? {
+        print!("{text}");
+        io::stdout().flush()?;
+    }
+    println!();
+    Ok(())
+}
