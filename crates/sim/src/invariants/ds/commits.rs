@@ -407,6 +407,10 @@ fn immutable_fields(child: &Value) -> Value {
     if let Some(spec) = bare["spec"].as_object_mut() {
         spec.remove("replicas");
         spec.remove("rolloutStrategy");
+        // The limit may change, but adding or removing the policy can change the leaders.
+        if let Some(policy) = spec.get_mut("disruptionPolicy") {
+            policy.take();
+        }
     }
     if let Some(members) = bare.as_object_mut() {
         members.remove("status");
