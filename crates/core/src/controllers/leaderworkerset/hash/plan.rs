@@ -24,6 +24,7 @@ use crate::controllers::leaderworkerset::scheduling::GangReadiness;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
 use crate::model::{Kind, Pod, PodGroupRef};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
+use crate::plan::ownership::check_owner;
 use crate::plan::{OnError, Reason, scheduling_gate};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
 
@@ -167,7 +168,9 @@ impl<'a> HashPlanner<'a> {
             self.limits,
         );
         let mut inherited = false;
-        if template.max_group_restarts.is_some() || template.restart_backoff.is_some() {
+        let is_counting =
+            template.max_group_restarts.is_some() || template.restart_backoff.is_some();
+        if is_counting {
             for leader in admitted {
                 inherited |= inherit(&mut counts, leaders, leader);
             }
@@ -175,6 +178,11 @@ impl<'a> HashPlanner<'a> {
         let reason = match (inherited, pruned) {
             (true, _) => Reason::CountInherited,
             (false, true) => Reason::CountsObsolete,
+            // The cached LWS may lack the count that the group controller has just stored.
+            (false, false) if is_counting && !admitted.is_empty() => {
+                let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
+                return Some(self.builder.push(check.on_error(OnError::SkipToStatus)));
+            }
             (false, false) => return None,
         };
         let step = write_counts(lws, &counts, reason).on_error(OnError::SkipToStatus);

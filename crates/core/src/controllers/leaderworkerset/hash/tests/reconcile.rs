@@ -293,6 +293,19 @@ fn restart_count_is_stored_before_the_gate_is_removed() {
 }
 
 #[test]
+fn absence_of_a_restart_count_is_confirmed_before_the_gate_is_removed() {
+    let lws = hash_lws(json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}}}));
+    let result = reconcile(&running(lws, vec![admitted("a"), gated("g", 10)]));
+    assert_eq!(
+        result.writes()[..2],
+        [
+            "patch LeaderWorkerSet owner_check",
+            "patch Pod gate_removed"
+        ]
+    );
+}
+
+#[test]
 fn restart_counts_are_pruned_without_a_restart_budget() {
     let key = key_of(&hash_lws(json!({})));
     let counts = json!({format!("{key}/gone"): 2}).to_string();
