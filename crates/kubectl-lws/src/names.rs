@@ -27,7 +27,7 @@ impl FromStr for NameArg {
             None => (None, text),
         };
         // The name becomes part of URLs and label selectors.
-        let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
         let is_allowed = |c| is_alphanumeric(c) || c == '-' || c == '.';
         if !name.starts_with(is_alphanumeric) || !name.chars().all(is_allowed) {
             return Err(format!("{name:?} is not a valid object name"));
@@ -184,7 +184,7 @@ async fn select(cluster: &Cluster, kinds: &[Kind], selector: &str) -> Result<Vec
     Ok(names)
 }
 
-/// Lists objects by label. Only warns about an inaccessible kind, as a user may need just the other.
+/// Lists objects by label. Skips an inaccessible kind with a warning.
 pub async fn list_if_accessible(
     api: &Api<Lenient<DynamicObject>>,
     kind: Kind,
