@@ -104,6 +104,7 @@ spec:
                 format: int64
                 type: integer
               replicas:
+                default: 0
                 description: Number of groups across all revisions.
                 format: int32
                 maximum: 2147483647

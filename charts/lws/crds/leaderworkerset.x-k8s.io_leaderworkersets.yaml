@@ -29,6 +29,26 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.availableReplicas
+      name: Available
+      priority: 1
+      type: integer
+    - jsonPath: .spec.leaderWorkerTemplate.size
+      name: Size
+      priority: 1
+      type: integer
+    - jsonPath: .spec.groupIdentity
+      name: Identity
+      priority: 1
+      type: string
+    - jsonPath: .spec.leaderWorkerTemplate.workerTemplate.spec.containers[0].image
+      name: Image
+      priority: 1
+      type: string
+    - jsonPath: .status.recentFailures[0].reason
+      name: Last-failure
+      priority: 1
+      type: string
     name: v1
     schema:
       openAPIV3Schema:
@@ -47,6 +67,153 @@ spec:
           spec:
             description: Desired state of the LeaderWorkerSet.
             properties:
+              disruptionPolicy:
+                description: Limits how many groups evictions can disrupt at once (extension).
+                properties:
+                  maxUnavailable:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable."
+                    x-kubernetes-int-or-string: true
+                  minAvailable:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: "Minimum available groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
+                    x-kubernetes-int-or-string: true
+                type: object
+              failurePolicy:
+                description: >-
+                  Detection of failed groups and the response to them (extension). A change
+                  applies to running groups without a rollout.
+                properties:
+                  nodeLost:
+                    description: Response to the loss of a node that runs a pod of the group.
+                    properties:
+                      afterSeconds:
+                        description: >-
+                          Seconds that a node may be not Ready before its groups are recreated. This does
+                          not count toward maxGroupRestarts.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      forceDeleteAfterSeconds:
+                        description: >-
+                          Seconds past its deletion time after which a pod on an unreachable node is
+                          force-deleted. Its containers may still be running. Disabled if unset.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                    type: object
+                  rules:
+                    description: >-
+                      Actions for container restarts and pod deletions. The first matching rule
+                      applies to a container, and the most severe action to the group. Without a match, the
+                      group is recreated.
+                    items:
+                      description: An action for the failures that meet all requirements of the rule.
+                      properties:
+                        action:
+                          description: >-
+                            Ignore leaves a container restart to the kubelet.
+                            RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter counts toward
+                            maxGroupRestarts. FailGroup stops the group as if its restart budget were exhausted.
+                          enum:
+                          - Ignore
+                          - RecreateGroupAndIgnoreMaxRestarts
+                          - RecreateGroup
+                          - FailGroup
+                          type: string
+                        containerNames:
+                          description: Containers or init containers that the rule applies to. Defaults to all.
+                          items:
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          maxItems: 32
+                          type: array
+                          x-kubernetes-list-type: set
+                        onExitCodes:
+                          description: Requirement on the exit code of the container.
+                          properties:
+                            operator:
+                              description: In matches the listed exit codes. NotIn matches all others except 0.
+                              enum:
+                              - In
+                              - NotIn
+                              type: string
+                            values:
+                              description: Exit codes.
+                              items:
+                                format: int32
+                                maximum: 2147483647
+                                minimum: -2147483648
+                                type: integer
+                              maxItems: 255
+                              minItems: 1
+                              type: array
+                              x-kubernetes-list-type: set
+                          required:
+                          - operator
+                          - values
+                          type: object
+                        onPodConditions:
+                          description: Pod conditions, of which at least one must be present.
+                          items:
+                            description: A pod condition to match.
+                            properties:
+                              status:
+                                description: Status of the condition. Defaults to True.
+                                enum:
+                                - "True"
+                                - "False"
+                                - Unknown
+                                type: string
+                              type:
+                                description: Type of the condition, such as DisruptionTarget.
+                                maxLength: 316
+                                minLength: 1
+                                type: string
+                            required:
+                            - type
+                            type: object
+                          maxItems: 20
+                          type: array
+                          x-kubernetes-list-type: atomic
+                      required:
+                      - action
+                      type: object
+                    maxItems: 20
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  startupDeadlineSeconds:
+                    description: >-
+                      Seconds that a group may take to become ready, counted from when all its pods
+                      are bound to nodes. The group is then recreated. Unlimited if unset.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  terminationGracePeriodSeconds:
+                    description: >-
+                      Grace period for all pods of a group in which a container crashed, if shorter
+                      than their own. Rollouts, scale-downs and evictions keep the full period.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  unreadyDeadlineSeconds:
+                    description: >-
+                      Seconds that a pod may be unready after its group was ready once. The group is
+                      then recreated. Unlimited if unset.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                type: object
               groupIdentity:
                 default: Ordinal
                 description: >-
@@ -8271,6 +8438,14 @@ spec:
                 required:
                 - workerTemplate
                 type: object
+              minReadySeconds:
+                description: >-
+                  Seconds that all pods of a group must be ready before it counts as available
+                  (extension). Defaults to 0.
+                format: int32
+                maximum: 2147483647
+                minimum: 0
+                type: integer
               networkConfig:
                 description: Network identity of the pods.
                 properties:
@@ -8347,6 +8522,14 @@ spec:
                 - Sequential
                 - Parallel
                 type: string
+              progressDeadlineSeconds:
+                description: >-
+                  Seconds without progress after which a rollout is reported as stalled
+                  (extension). It is not rolled back. Unlimited if unset.
+                format: int32
+                maximum: 2147483647
+                minimum: 1
+                type: integer
               replicas:
                 default: 1
                 description: >-
@@ -8354,6 +8537,12 @@ spec:
                   HorizontalPodAutoscaler. Defaults to 1.
                 format: int32
                 maximum: 1000000
+                minimum: 0
+                type: integer
+              revisionHistoryLimit:
+                description: Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+                format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
               rolloutStrategy:
@@ -8652,6 +8841,12 @@ spec:
               observedGeneration: 0
             description: Observed state of the LeaderWorkerSet.
             properties:
+              availableReplicas:
+                default: 0
+                description: Number of groups that have been ready for minReadySeconds (extension).
+                format: int32
+                maximum: 2147483647
+                type: integer
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
@@ -8710,16 +8905,78 @@ spec:
                 format: int64
                 type: integer
               readyReplicas:
+                default: 0
                 description: Number of groups whose pods are all ready, at any revision.
                 format: int32
                 maximum: 2147483647
                 type: integer
+              recentFailures:
+                description: Latest failures of groups, newest first (extension).
+                items:
+                  description: A failure that caused a group to be recreated or stopped.
+                  properties:
+                    container:
+                      description: Name of the container, if one terminated.
+                      type: string
+                    exitCode:
+                      description: Exit code of the container.
+                      format: int32
+                      maximum: 2147483647
+                      type: integer
+                    group:
+                      description: Index or key of the group.
+                      type: string
+                    message:
+                      description: >-
+                        End of the container's termination message, or else a description of the
+                        failure.
+                      maxLength: 1024
+                      type: string
+                    node:
+                      description: Node of the pod.
+                      type: string
+                    pod:
+                      description: Name of the pod that failed.
+                      type: string
+                    reason:
+                      description: CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.
+                      type: string
+                    time:
+                      description: Time of the failure.
+                      format: date-time
+                      type: string
+                  type: object
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
               replicas:
                 description: Total number of groups.
                 format: int32
                 maximum: 2147483647
                 type: integer
+              rolloutProgress:
+                description: Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+                properties:
+                  lastProgressTime:
+                    description: >-
+                      Time of the last progress. Absent once the rollout is complete or has reached
+                      its partition.
+                    format: date-time
+                    type: string
+                  replicas:
+                    description: Number of groups that the score refers to.
+                    format: int64
+                    type: integer
+                  score:
+                    description: Opaque measure of the furthest point that the rollout has reached.
+                    format: int64
+                    type: integer
+                  target:
+                    description: Opaque identifier of the rollout.
+                    type: string
+                type: object
               updatedReplicas:
+                default: 0
                 description: Number of groups at the desired revision, ready or not.
                 format: int32
                 maximum: 2147483647

@@ -63,7 +63,12 @@ const METRICS: [(&str, &str); 34] = [
 ];
 /// Labels that Prometheus gives every target.
 const TARGET_LABELS: [&str; 2] = ["job", "pod"];
-const FUNCTIONS: [&str; 3] = ["histogram_quantile", "min_over_time", "__rate_interval"];
+const FUNCTIONS: [&str; 4] = [
+    "avg_over_time",
+    "histogram_quantile",
+    "min_over_time",
+    "__rate_interval",
+];
 
 /// Returns the unquoted tokens of a PromQL expression.
 fn tokenize(expression: &str) -> BTreeSet<String> {
