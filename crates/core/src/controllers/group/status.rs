@@ -28,12 +28,12 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     }
     // The workers of a previous leader have the same names, so only owned ones can open a gate. An
     // open gate does not depend on owners, which may be uncached or awaiting adoption.
-    let is_owned = |pod: &Pod| {
-        sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid) && sts.has_one_revision())
-    };
+    let is_owned = |pod: &Pod| sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
     if named_workers(snapshot).all(is_owned) {
-        // The leader is last, because its readiness lets a rollout continue.
-        let pods = named_workers(snapshot).chain([leader.as_ref()]);
+        // The leader is last, because its readiness lets a rollout continue. Only it waits for an
+        // update of the worker StatefulSet, which cannot proceed until the workers are ready.
+        let is_updated = sts.is_none_or(StatefulSet::has_one_revision);
+        let pods = named_workers(snapshot).chain(is_updated.then_some(leader.as_ref()));
         let closed = pods.filter(|pod| pod.has_group_gate && pod.group_ready != Some(true));
         plan.steps.extend(closed.map(|pod| write(pod, true, now)));
     }

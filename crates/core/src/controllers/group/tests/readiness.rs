@@ -101,3 +101,14 @@ fn leader_does_not_wait_for_its_own_gate() {
         assert_eq!(fixture.reconcile("x-0").writes(), [expected]);
     }
 }
+
+#[test]
+fn gates_of_workers_do_not_block_an_update_of_their_stateful_set() {
+    let mut fixture = with_gates(&PODS);
+    for (current, expected) in [("a", &PODS[1..]), ("b", &PODS[..])] {
+        let status = json!({"status": {"currentRevision": current, "updateRevision": "b"}});
+        fixture.edit(Kind::StatefulSet, "x-0", status);
+        fixture.reconcile("x-0");
+        assert_eq!(open_gates(&fixture), expected);
+    }
+}
