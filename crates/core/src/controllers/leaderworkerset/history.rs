@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::names::label;
@@ -35,6 +36,9 @@ pub fn entries(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> 
         let annotations = own.clone().next().map(|leader| &leader.meta.annotations);
         let mut spec = restore(lws, revision).ok()?;
         spec.placement_policy = placement_of(lws, revision, annotations);
+        if !spec.leader_worker_template.recreates_groups() {
+            remove_restart_settings(&mut spec);
+        }
         Some(Entry {
             revision: revision.clone(),
             is_current: normalize(&revision_data(&spec)) == live,
@@ -47,6 +51,20 @@ pub fn entries(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> 
         .collect();
     entries.sort_by_key(|entry| entry.revision.number);
     entries
+}
+
+/// Removes the live settings that admission rejects together with `restartPolicy: None`.
+fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
+    spec.leader_worker_template.max_group_restarts = None;
+    spec.leader_worker_template.restart_backoff = None;
+    let node_lost = spec
+        .failure_policy
+        .take()
+        .and_then(|policy| policy.node_lost);
+    spec.failure_policy = node_lost.map(|node_lost| FailurePolicy {
+        node_lost: Some(node_lost),
+        ..FailurePolicy::default()
+    });
 }
 
 /// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement
@@ -64,6 +82,9 @@ pub fn undo_patch(lws: &Lws, entry: &Entry) -> Value {
     ];
     if spec.subdomain_policy() != lws.spec.subdomain_policy() {
         patch.push(add("/spec/networkConfig", json!(spec.network_config)));
+    }
+    if spec.failure_policy != lws.spec.failure_policy {
+        patch.push(add("/spec/failurePolicy", json!(spec.failure_policy)));
     }
     // A disruption policy can add a readiness gate, and with a different one the remaining groups
     // would restart. A revision does not store the policy's limit, so a cautious one is used.

@@ -125,3 +125,32 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
         }
     }
 }
+
+#[test]
+fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
+    let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"restartPolicy": "None"}}}));
+    let mut stored = demo();
+    let settings = json!({"spec": {
+        "failurePolicy": {"startupDeadlineSeconds": 60, "nodeLost": {"afterSeconds": 30}},
+        "leaderWorkerTemplate": {
+            "restartPolicy": "RecreateGroupOnPodRestart",
+            "maxGroupRestarts": 5,
+            "restartBackoff": {"baseSeconds": 5},
+        },
+    }});
+    json_patch::merge(&mut stored, &settings);
+    let live = lws(stored.clone());
+    let history = entries(&live, &[revision(&old, "a", 1)], &[]);
+    let patch: json_patch::Patch = serde_json::from_value(undo_patch(&live, &history[0])).unwrap();
+    json_patch::patch(&mut stored, &patch).unwrap();
+
+    let spec = &stored["spec"];
+    assert_eq!(
+        spec["failurePolicy"],
+        json!({"nodeLost": {"afterSeconds": 30}})
+    );
+    for field in ["maxGroupRestarts", "restartBackoff"] {
+        assert_eq!(spec["leaderWorkerTemplate"][field], Value::Null, "{field}");
+    }
+    assert_eq!(key_of(&lws(stored)), key_of(&old));
+}
