@@ -101,14 +101,28 @@ impl ControllerRef {
 
 /// Labels or annotations, stored as a sorted slice with interned keys to save memory.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct CompactMap(Box<[Pair]>);
+pub struct CompactMap(Box<[(Key, Box<str>)]>);
 
-type Pair = (Cow<'static, str>, Box<str>);
+/// A map key. It takes two words, whereas a `Cow` takes three.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Key {
+    Interned(&'static &'static str),
+    Owned(Box<str>),
+}
 
-impl From<Vec<Pair>> for CompactMap {
-    fn from(mut pairs: Vec<Pair>) -> Self {
-        pairs.sort_unstable();
-        Self(pairs.into())
+impl Key {
+    fn new(key: &str) -> Self {
+        let known = INTERNED.iter().find(|known| **known == key);
+        known.map_or_else(|| Self::Owned(key.into()), Self::Interned)
+    }
+}
+
+impl AsRef<str> for Key {
+    fn as_ref(&self) -> &str {
+        match self {
+            Self::Interned(key) => key,
+            Self::Owned(key) => key,
+        }
     }
 }
 
@@ -132,7 +146,7 @@ impl CompactMap {
             map.into_iter()
                 .flatten()
                 .filter(|(key, _)| keep_key(key))
-                .map(|(key, value)| (intern(key), value.as_str().into()))
+                .map(|(key, value)| (Key::new(key), value.as_str().into()))
                 .collect(),
         )
     }
