@@ -1,4 +1,5 @@
 # Two groups of two hosts. All ranks connect to port 20000 of the leader, which also serves HTTP.
+# Only applied to a cluster with fake nodes; not run with the real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

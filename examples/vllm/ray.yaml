@@ -1,4 +1,5 @@
 # vLLM on Ray. The leader is the head node and waits until all workers have joined.
+# Only applied to a cluster with fake nodes; not run with the real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

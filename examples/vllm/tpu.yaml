@@ -1,4 +1,5 @@
 # Two groups of four hosts. Each group is a 4x4 TPU slice, described by the TPU_* variables.
+# Only applied to a cluster with fake nodes; not run with the real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -29,12 +29,13 @@ const CONCURRENT: [(&str, &str); 7] = [
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
 /// Examples that share a name or need the same nodes, and so run sequentially.
-const SEQUENTIAL: [(&str, &str); 5] = [
+const SEQUENTIAL: [(&str, &str); 6] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
     ("gang/groups.yaml", "llm"),
     ("gang/whole-set.yaml", "llm"),
     ("hash/autoscaled.yaml", "llm"),
+    ("vllm/production.yaml", "vllm"),
 ];
 /// An example that needs a feature gate which the test cluster does not enable.
 const ONE_RACK: &str = "gang/one-rack.yaml";
@@ -44,7 +45,12 @@ const WITH_DISKS: [(&str, &str, usize); 2] = [
     ("volume-claims/lws.yaml", "with-disks", 4),
 ];
 /// DisaggregatedSets with their roles.
-const DISAGGREGATED: [(&str, &str, &[&str]); 5] = [
+const DISAGGREGATED: [(&str, &str, &[&str]); 6] = [
+    (
+        "vllm/prefill-decode.yaml",
+        "vllm-pd",
+        &["decode", "prefill"],
+    ),
     (
         "disaggregated/external-scaling.yaml",
         "autoscaled",

@@ -1,0 +1,159 @@
+# gpu.yaml plus draining, health checks, and policies for crashes, lost nodes and evictions.
+# The policies and the readiness gate are extensions; see docs/tasks/availability.md.
+# Run with the real engine on CPUs and a small model, but not on GPUs.
+apiVersion: leaderworkerset.x-k8s.io/v1
+kind: LeaderWorkerSet
+metadata:
+  name: vllm
+spec:
+  replicas: 2
+  rolloutStrategy:
+    type: RollingUpdate
+    # Needs no spare GPUs. If you have some, maxUnavailable: 0 and maxSurge: 1 keep full capacity.
+    rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}
+  disruptionPolicy:
+    maxUnavailable: 1                    # a drain moves one group at a time
+  failurePolicy:
+    terminationGracePeriodSeconds: 2     # a crashed group has nothing to drain
+    startupDeadlineSeconds: 3600         # includes pulling the image and downloading the model
+    unreadyDeadlineSeconds: 120
+    # A force-deleted pod may still be running if its node is only cut off from the control plane.
+    nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
+  leaderWorkerTemplate:
+    size: 2
+    restartPolicy: RecreateGroupOnPodRestart     # a failed rank blocks all others
+    leaderTemplate:
+      metadata:
+        labels: {role: leader}
+      spec:
+        readinessGates:                  # receive traffic only while the whole group is up
+        - conditionType: leaderworkerset.sigs.k8s.io/group-ready
+        terminationGracePeriodSeconds: 75    # more than preStop plus --shutdown-timeout
+        shareProcessNamespace: true      # as PID 1, vLLM would ignore SIGTERM during startup
+        containers:
+        - name: vllm
+          image: vllm/vllm-openai:v0.28.0
+          command: [vllm, serve, meta-llama/Llama-3.1-405B-Instruct]
+          args:
+          - --port=8080
+          - --shutdown-timeout=60        # finish running requests after SIGTERM
+          - --tensor-parallel-size=8
+          - --pipeline-parallel-size=$(LWS_GROUP_SIZE)
+          - --nnodes=$(LWS_GROUP_SIZE)
+          - --node-rank=$(LWS_WORKER_INDEX)
+          - --master-addr=$(LWS_LEADER_ADDRESS)
+          env:
+          - name: HF_TOKEN
+            valueFrom: {secretKeyRef: {name: hf-token, key: token}}
+          ports:
+          - containerPort: 8080
+          lifecycle:
+            # vLLM rejects new requests while it drains, so wait until clients drop the endpoint.
+            preStop: {sleep: {seconds: 10}}
+          startupProbe:
+            httpGet: {path: /health, port: 8080}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          readinessProbe:
+            httpGet: {path: /health, port: 8080}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          # /health succeeds while a rank is frozen, so generate a token. An overloaded group may
+          # queue that request, and is healthy as long as it makes progress on other requests.
+          livenessProbe:
+            exec:
+              command:
+              - python3
+              - -c
+              - |
+                import os, re
+                from http.client import HTTPConnection
+
+                def call(method, path, body=None):
+                    server = HTTPConnection("127.0.0.1", 8080, timeout=20)
+                    key = "Bearer " + os.environ.get("VLLM_API_KEY", "none")
+                    headers = {"Content-Type": "application/json", "Authorization": key}
+                    server.request(method, path, body, headers)
+                    return server.getresponse()
+
+                def progress():
+                    metrics = call("GET", "/metrics").read().decode()
+                    return re.findall("vllm:(?:generation_tokens_total|kv_cache_usage).*", metrics)
+
+                before = progress()
+                try:
+                    call("POST", "/v1/completions", '{"prompt": "Hi", "max_tokens": 1}')
+                    stalled = False
+                except TimeoutError:
+                    stalled = progress() == before
+                with open("/dev/termination-log", "w") as log:  # shown in status.recentFailures
+                    log.write("vLLM stopped generating tokens" if stalled else "")
+                raise SystemExit(stalled)
+            periodSeconds: 20
+            timeoutSeconds: 45
+            failureThreshold: 3
+            terminationGracePeriodSeconds: 2
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            limits: {nvidia.com/gpu: "8", memory: 1124Gi, ephemeral-storage: 800Gi}
+            requests: {cpu: "125", ephemeral-storage: 800Gi}
+          volumeMounts:
+          - {name: dshm, mountPath: /dev/shm}
+        volumes:
+        - name: dshm
+          emptyDir: {medium: Memory, sizeLimit: 15Gi}
+    workerTemplate:
+      spec:
+        terminationGracePeriodSeconds: 75
+        shareProcessNamespace: true
+        containers:
+        - name: vllm
+          image: vllm/vllm-openai:v0.28.0
+          command: [vllm, serve, meta-llama/Llama-3.1-405B-Instruct]
+          args:
+          - --headless
+          - --tensor-parallel-size=8
+          - --pipeline-parallel-size=$(LWS_GROUP_SIZE)
+          - --nnodes=$(LWS_GROUP_SIZE)
+          - --node-rank=$(LWS_WORKER_INDEX)
+          - --master-addr=$(LWS_LEADER_ADDRESS)
+          env:
+          - name: HF_TOKEN
+            valueFrom: {secretKeyRef: {name: hf-token, key: token}}
+          lifecycle:
+            # The leader needs every rank to finish its requests, so wait until its port closes.
+            preStop:
+              exec:
+                command:
+                - python3
+                - -c
+                - |
+                  import contextlib, os, socket, time
+
+                  leader = (os.environ["LWS_LEADER_ADDRESS"], 8080)
+                  with contextlib.suppress(OSError):
+                      while True:
+                          socket.create_connection(leader, timeout=2).close()
+                          time.sleep(1)
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            limits: {nvidia.com/gpu: "8", memory: 1124Gi, ephemeral-storage: 800Gi}
+            requests: {cpu: "125", ephemeral-storage: 800Gi}
+          volumeMounts:
+          - {name: dshm, mountPath: /dev/shm}
+        volumes:
+        - name: dshm
+          emptyDir: {medium: Memory, sizeLimit: 15Gi}
+---
+# Requests go to leaders only.
+apiVersion: v1
+kind: Service
+metadata:
+  name: vllm-leader
+spec:
+  selector:
+    leaderworkerset.sigs.k8s.io/name: vllm
+    role: leader
+  ports:
+  - {name: http, port: 8080, targetPort: 8080}
