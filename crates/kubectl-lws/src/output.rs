@@ -10,6 +10,8 @@ use serde::Serialize;
 
 /// Length to which group keys and revision hashes are abbreviated.
 pub const SHORT_KEY_LEN: usize = 8;
+/// The widest padded column, so that one huge cell does not inflate every other row.
+const MAX_COLUMN_WIDTH: usize = 256;
 
 /// The value of `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -59,20 +61,27 @@ impl Colors {
         }
     }
 
-    /// Wraps `text` in the escape codes of a color, if colors are enabled.
+    /// Makes `text` safe for a terminal, and colors it if colors are enabled.
     pub fn paint(self, style: Style, text: &str) -> String {
+        let text = printable(text);
         let style = match style {
             Style::Success => AnsiColor::Green.on_default(),
             Style::Warning => AnsiColor::Yellow.on_default(),
             Style::Error => AnsiColor::Red.on_default(),
-            Style::Plain => return text.to_owned(),
+            Style::Plain => return text,
         };
         if self.enabled && !text.is_empty() {
             format!("{style}{text}{style:#}")
         } else {
-            text.to_owned()
+            text
         }
     }
+}
+
+/// Replaces control characters other than newlines and tabs. Tenants write events and annotations,
+/// which must not control an administrator's terminal.
+fn printable(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), " ")
 }
 
 /// A cell of a table.
@@ -146,7 +155,7 @@ impl Table {
             let Line::Row(cells) = line else { continue };
             widths.resize(widths.len().max(cells.len()), 0);
             for (width, Cell(text, _)) in widths.iter_mut().zip(cells) {
-                *width = (*width).max(text.chars().count());
+                *width = (*width).max(text.chars().take(MAX_COLUMN_WIDTH).count());
             }
         }
         widths
@@ -190,7 +199,7 @@ pub fn print(text: &str) -> Result<()> {
 
 /// Writes a line to stderr. A failure to do so cannot be reported.
 pub fn print_stderr(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", printable(line));
 }
 
 /// Formats an error and its causes without repetitions. Shows only the message of an API error.
@@ -254,6 +263,21 @@ mod tests {
             painted.contains("├─ a          \u{1b}[32m1/1\u{1b}[0m\n"),
             "{painted}"
         );
+    }
+
+    #[test]
+    fn table_content_cannot_control_the_terminal() {
+        let mut table = Table::new(&["a\u{1b}[2J"]);
+        table.text(Style::Error, "b\r\u{9b}c");
+        assert_eq!(table.render(Colors::default()), "a [2J\nb  c\n");
+    }
+
+    #[test]
+    fn huge_cell_does_not_inflate_other_rows() {
+        let mut table = Table::new(&["A", "B"]);
+        table.row(vec!["x".repeat(100_000).into(), "y".into()]);
+        let text = table.render(Colors::default());
+        assert_eq!(text.find('B'), Some(MAX_COLUMN_WIDTH + 3));
     }
 
     #[test]
