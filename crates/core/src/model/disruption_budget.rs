@@ -1,15 +1,20 @@
 //! PodDisruptionBudgets.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::Meta;
+
+/// The most requirements and values in a cached selector. Kubernetes accepts hundreds of thousands,
+/// which would take over 10 MiB per budget and be compared with every leader of the namespace.
+const MAX_SELECTOR_TERMS: usize = 1000;
 
 /// A cached PodDisruptionBudget, without its status.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pdb {
     /// Metadata.
     pub meta: Meta,
-    /// The spec.
+    /// The spec. An oversized selector is dropped, so it matches no pod.
     pub spec: PodDisruptionBudgetSpec,
 }
 
@@ -39,9 +44,20 @@ impl Pdb {
 
 impl From<PodDisruptionBudget> for Pdb {
     fn from(pdb: PodDisruptionBudget) -> Self {
+        let mut spec = pdb.spec.unwrap_or_default();
+        spec.selector = spec
+            .selector
+            .filter(|selector| count_terms(selector) <= MAX_SELECTOR_TERMS);
         Self {
             meta: Meta::filtered(&pdb.metadata),
-            spec: pdb.spec.unwrap_or_default(),
+            spec,
         }
     }
+}
+
+fn count_terms(selector: &LabelSelector) -> usize {
+    let labels = selector.match_labels.iter().flatten().count();
+    let expressions = selector.match_expressions.iter().flatten();
+    let terms = expressions.map(|expression| 1 + expression.values.as_ref().map_or(0, Vec::len));
+    labels + terms.sum::<usize>()
 }

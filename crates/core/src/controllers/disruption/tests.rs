@@ -127,3 +127,18 @@ fn yields_to_a_budget_that_selects_leaders() {
         );
     }
 }
+
+#[test]
+fn ignores_a_budget_with_an_oversized_selector() {
+    for (expressions, values, expected) in [
+        (1, 999, "BudgetUserProvided"),
+        (1, 1000, BUDGET_MANAGED),
+        (501, 1, BUDGET_MANAGED),
+    ] {
+        let expression = json!({"key": "app", "operator": "In", "values": vec!["llm"; values]});
+        let selector = json!({"matchExpressions": vec![expression; expressions]});
+        let user = json!({"metadata": {"name": "mine"}, "spec": {"selector": selector}});
+        let (_, reason) = reconcile(one_at_a_time(), &[owned(json!({})), user]);
+        assert_eq!(reason, expected, "{expressions} x {values}");
+    }
+}
