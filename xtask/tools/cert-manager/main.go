@@ -86,9 +86,12 @@ func runInjector(ctx context.Context) error {
 	}
 	var options ctrl.Options
 	options.Metrics.BindAddress = "0"
-	// The injector watches only the metadata of Secrets, so cached data could lag behind its events.
+	// The injector watches only Secret metadata, so cached data could lag behind its events.
 	options.Client.Cache = &client.CacheOptions{DisableFor: []client.Object{&corev1.Secret{}}}
-	manager, err := ctrl.NewManager(ctrl.GetConfigOrDie(), options)
+	config := ctrl.GetConfigOrDie()
+	// The injector derives its field manager from the user agent.
+	config.UserAgent = "cert-manager-cainjector"
+	manager, err := ctrl.NewManager(config, options)
 	if err != nil {
 		return err
 	}
