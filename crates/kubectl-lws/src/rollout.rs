@@ -110,7 +110,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     Done(String),
-    InProgress(String),
+    Waiting(String),
     /// The rollout cannot complete without user action.
     Stalled(String),
 }
@@ -125,7 +125,7 @@ fn failure(object: &impl ResourceExt, conditions: &[Condition]) -> Option<Progre
     let retried = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
     message(STALLED)
         .map(Progress::Stalled)
-        .or(retried.map(Progress::InProgress))
+        .or(retried.map(Progress::Waiting))
 }
 
 /// Derives the rollout state of a LeaderWorkerSet from its status.
@@ -136,7 +136,7 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
         return failure;
     }
     if status.observed_generation < object.metadata.generation.unwrap_or_default() {
-        return Progress::InProgress(format!(
+        return Progress::Waiting(format!(
             "Waiting for the controller to observe the update of {name}"
         ));
     }
@@ -155,22 +155,22 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
         let text = format!(
             "{updated} of {to_update} groups of {name} are updated, {ready} of {desired} are ready"
         );
-        return Progress::InProgress(text);
+        return Progress::Waiting(text);
     }
     if surge > 0 && partition == 0 {
-        return Progress::InProgress(format!("{surge} groups of {name} are pending removal"));
+        return Progress::Waiting(format!("{surge} groups of {name} are pending removal"));
     }
     let (available, min_ready) = (status.available_replicas, object.spec.min_ready_seconds());
     if min_ready > 0 && ready >= desired && available < desired {
-        return Progress::InProgress(format!(
+        return Progress::Waiting(format!(
             "{available} of {desired} groups of {name} have been ready for {min_ready}s"
         ));
     }
     if ready < desired || !is_true(&status.conditions, "Available") {
-        return Progress::InProgress(format!("{ready} of {desired} groups of {name} are ready"));
+        return Progress::Waiting(format!("{ready} of {desired} groups of {name} are ready"));
     }
     if partition > 0 && is_true(&status.conditions, "UpdateInProgress") {
-        return Progress::InProgress(format!("{name} is waiting at partition {partition}"));
+        return Progress::Waiting(format!("{name} is waiting at partition {partition}"));
     }
     let held_at = match partition {
         0 => String::new(),
@@ -189,7 +189,7 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
         return failure;
     }
     if status.observed_generation < object.metadata.generation.unwrap_or_default() {
-        return Progress::InProgress(format!(
+        return Progress::Waiting(format!(
             "Waiting for the controller to observe the update of {name}"
         ));
     }
@@ -223,7 +223,7 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
     if is_settled && is_true(&status.conditions, "Available") {
         Progress::Done(format!("{name} is rolled out: {roles}"))
     } else {
-        Progress::InProgress(format!("{name}: {roles}"))
+        Progress::Waiting(format!("{name}: {roles}"))
     }
 }
 
@@ -529,7 +529,7 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
 fn show(progress: &Progress) -> Result<Option<String>> {
     match progress {
         Progress::Done(summary) => return Ok(Some(summary.clone())),
-        Progress::InProgress(text) => output::print(&format!("{text}\n"))?,
+        Progress::Waiting(text) => output::print(&format!("{text}\n"))?,
         Progress::Stalled(cause) => bail!("the rollout is stalled: {cause}"),
     }
     Ok(None)

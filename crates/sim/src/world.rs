@@ -55,7 +55,7 @@ enum Action {
     Release(Key, Value),
     Scale(Key, i64),
     Evict(Key),
-    UserAction,
+    User,
 }
 
 /// Faults that last for a period. Durations are virtual times since the start.

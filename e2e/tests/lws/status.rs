@@ -31,15 +31,21 @@ fn sequence(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
     states
 }
 
-/// Asserts that the status and every condition have observed the latest generation.
-fn assert_observed(ctx: &TestContext) {
+/// Waits for the status of the latest generation and asserts that every condition has observed it.
+async fn wait_for_current_status(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for("the status is current", |state| {
+        let lws = state.lws("demo");
+        lws.at("/status/observedGeneration") == lws.at("/metadata/generation")
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
     let state = ctx.state();
     let set = state.lws("demo");
     let generation = set.at("/metadata/generation");
-    assert_eq!(set.at("/status/observedGeneration"), generation);
     for condition in conditions(set) {
         assert_eq!(&condition["observedGeneration"], generation, "{condition}");
     }
+    Ok(())
 }
 
 fn conditions(set: &Object) -> &[serde_json::Value] {
@@ -54,15 +60,13 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
         ctx.create(LwsBuilder::new("demo", 2, 2).manual()).await?;
         ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 4)
             .await?;
-        ctx.wait_for_steady_state().await?;
-        assert_observed(ctx);
+        wait_for_current_status(ctx).await?;
         ctx.drive_rollout("demo").await?;
         ctx.wait_for_available("demo").await?;
         ctx.scale("demo", 4).await?;
         ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 8)
             .await?;
-        ctx.wait_for_steady_state().await?;
-        assert_observed(ctx);
+        wait_for_current_status(ctx).await?;
         ctx.drive_rollout("demo").await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(
@@ -78,8 +82,7 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
         let mark = ctx.mark();
         ctx.update_image("demo", "nginx:1.28").await?;
         loop {
-            ctx.wait_for_steady_state().await?;
-            assert_observed(ctx);
+            wait_for_current_status(ctx).await?;
             let group = ctx.state().unready_groups("demo").max();
             let Some(group) = group else {
                 break;
@@ -139,8 +142,7 @@ async fn last_transition_time_changes_only_with_the_status() -> Result<()> {
         )
         .await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        assert_observed(ctx);
+        wait_for_current_status(ctx).await?;
         assert_eq!(time(ctx), before);
         Ok(())
     })

@@ -85,7 +85,7 @@ fn reports_lws_progress() {
         ),
     ] {
         let progress = progress(&lws(patch.clone()));
-        let (Progress::Done(shown) | Progress::InProgress(shown) | Progress::Stalled(shown)) =
+        let (Progress::Done(shown) | Progress::Waiting(shown) | Progress::Stalled(shown)) =
             &progress;
         assert_eq!(
             (matches!(progress, Progress::Done(_)), shown.as_str()),
@@ -109,7 +109,7 @@ fn reports_ds_progress_per_role() {
     );
     assert_eq!(
         ds_progress(&object(1, 2)),
-        Progress::InProgress("pd: a: 2 updated and 1 ready of 2".to_owned())
+        Progress::Waiting("pd: a: 2 updated and 1 ready of 2".to_owned())
     );
     let mut soaking = object(2, 2);
     soaking.spec =
@@ -117,7 +117,7 @@ fn reports_ds_progress_per_role() {
     soaking.status.as_mut().unwrap().conditions.clear();
     assert_eq!(
         ds_progress(&soaking),
-        Progress::InProgress("pd: a: 2 updated and 2 ready of 2, 0 available".to_owned())
+        Progress::Waiting("pd: a: 2 updated and 2 ready of 2, 0 available".to_owned())
     );
 }
 
@@ -131,7 +131,7 @@ fn status_retries_only_transient_watch_errors() {
     };
     let follow = |first: watcher::Result<Option<LeaderWorkerSet>>| {
         let changes = stream::iter([first, Ok(Some(lws(json!({}))))]);
-        let in_progress = Progress::InProgress(String::new());
+        let in_progress = Progress::Waiting(String::new());
         let result = follow_changes(
             changes,
             &ObjectName::new(Kind::LeaderWorkerSet, "llm"),

@@ -42,7 +42,7 @@ impl World {
             Some(_) if self.now < self.wait_until => {}
             Some(UserAction::UntilAvailable) if !self.is_available() => {}
             Some(UserAction::UntilRolloutStep(rows)) if self.ds_history.steps.len() < *rows => {}
-            Some(_) => actions.push((Arc::new(Action::UserAction), 1)),
+            Some(_) => actions.push((Arc::new(Action::User), 1)),
         }
         self.enforce_lockstep(&mut actions);
         actions
@@ -285,7 +285,7 @@ impl World {
             Action::Release(key, patch) => self.release(&key, &patch),
             Action::Scale(key, replicas) => self.scale(&key, replicas),
             Action::Evict(key) => self.evict(&key),
-            Action::UserAction => {
+            Action::User => {
                 if let Some(user_action) = self.user_actions.pop_front() {
                     self.user_action(user_action);
                 }
