@@ -19,7 +19,7 @@ mod scheduling;
 mod triggers;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -172,3 +172,6 @@ fn wait_for(pod: &Pod, now: Timestamp) -> Decision {
         _ => Decision::Wait,
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,5 @@
 //! Minimal objects for cache tests. The LeaderWorkerSet is named `x`.
 
-mod evictions;
 mod hash;
 mod predicates;
 mod properties;
@@ -15,12 +14,12 @@ use serde_json::{Value, json};
 use super::{Cache, Change};
 use crate::model::{Lws, Meta, Node, ObjectKey, Pod, Revision, Service, StatefulSet, wire};
 
-fn key(name: &str) -> ObjectKey {
+pub(crate) fn key(name: &str) -> ObjectKey {
     ObjectKey::new("ns", name)
 }
 
 /// A JSON pointer and the value to set.
-type Edit<'a> = (&'a str, Value);
+pub(crate) type Edit<'a> = (&'a str, Value);
 
 fn edited(mut object: Value, edits: &[Edit<'_>]) -> Value {
     for (pointer, value) in edits {
@@ -45,7 +44,7 @@ fn metadata(name: &str, uid: &str) -> Value {
         "labels": {label::NAME: "x"}, "annotations": {}})
 }
 
-fn lws(edits: &[Edit<'_>]) -> Lws {
+pub(crate) fn lws(edits: &[Edit<'_>]) -> Lws {
     let spec = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}});
     let object = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
         "metadata": metadata("x", "x-uid"), "spec": spec});
@@ -55,7 +54,13 @@ fn lws(edits: &[Edit<'_>]) -> Lws {
         .into()
 }
 
-fn pod(name: &str, uid: &str, worker_index: &str, group_index: &str, edits: &[Edit<'_>]) -> Pod {
+pub(crate) fn pod(
+    name: &str,
+    uid: &str,
+    worker_index: &str,
+    group_index: &str,
+    edits: &[Edit<'_>],
+) -> Pod {
     let mut object =
         json!({"metadata": metadata(name, uid), "spec": {"containers": []}, "status": {}});
     object["metadata"]["labels"][label::WORKER_INDEX] = worker_index.into();
@@ -65,12 +70,12 @@ fn pod(name: &str, uid: &str, worker_index: &str, group_index: &str, edits: &[Ed
 }
 
 /// Builds the leader of group `index`.
-fn leader(index: &str, uid: &str, edits: &[Edit<'_>]) -> Pod {
+pub(crate) fn leader(index: &str, uid: &str, edits: &[Edit<'_>]) -> Pod {
     pod(&format!("x-{index}"), uid, "0", index, edits)
 }
 
 /// Builds worker 1 of group `index`, controlled by the StatefulSet with the given UID.
-fn worker(index: &str, uid: &str, sts: &str, edits: &[Edit<'_>]) -> Pod {
+pub(crate) fn worker(index: &str, uid: &str, sts: &str, edits: &[Edit<'_>]) -> Pod {
     let owner = owner("StatefulSet", &format!("x-{index}"), sts);
     let mut all = vec![("/metadata/ownerReferences", owner)];
     all.extend_from_slice(edits);
@@ -89,7 +94,7 @@ fn stateful_set(name: &str, uid: &str, owners: Value, edits: &[Edit<'_>]) -> Sta
 }
 
 /// Builds the worker StatefulSet of group `index`, controlled by the pod with UID `leader`.
-fn worker_sts(index: &str, uid: &str, leader: &str) -> StatefulSet {
+pub(crate) fn worker_sts(index: &str, uid: &str, leader: &str) -> StatefulSet {
     let name = format!("x-{index}");
     stateful_set(&name, uid, owner("Pod", &name, leader), &[])
 }
@@ -129,7 +134,7 @@ fn version(version: &str) -> Edit<'static> {
     ("/metadata/resourceVersion", version.into())
 }
 
-fn terminating() -> Edit<'static> {
+pub(crate) fn terminating() -> Edit<'static> {
     ("/metadata/deletionTimestamp", "2026-01-01T00:00:00Z".into())
 }
 

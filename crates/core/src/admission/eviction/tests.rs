@@ -1,9 +1,11 @@
 //! Eviction decisions as the cache follows a group through its replacement.
 
 use jiff::{SignedDuration, Timestamp};
+use serde_json::json;
 
-use super::*;
-use crate::admission::eviction::{Decision, Request, decide, is_draining};
+use super::{Decision, Request, decide, is_draining};
+use crate::cache::tests::{Edit, key, leader, lws, pod, terminating, worker, worker_sts};
+use crate::cache::{Cache, Change};
 
 const START: &str = "2026-01-01T00:00:00Z";
 
