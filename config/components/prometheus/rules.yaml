@@ -109,7 +109,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: "{{ $labels.namespace }}/{{ $labels.name }} has had unready groups for 30 minutes."
-        description: "{{ $value | humanize }} groups are ready. Run `kubectl lws status` for the cause."
+        description: "{{ $value | humanize }} groups are ready. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the cause."
     - alert: LeaderWorkerSetGroupsRecreated
       expr: sum by (namespace, name) (increase(lws_group_recreations_total[30m])) > 5
       labels: {severity: warning}
@@ -122,13 +122,13 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} exhausted their restart budget."
-        description: Inspect the retained pods, then run `kubectl lws recover`.
+        description: Inspect the retained pods, then run `kubectl lws recover {{ $labels.name }} -n {{ $labels.namespace }}`.
     - alert: LwsProgressDeadlineExceeded
       expr: max by (kind, namespace, name) (lws_progress_deadline_exceeded) > 0
       labels: {severity: warning}
       annotations:
         summary: "The rollout of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} exceeded its progress deadline."
-        description: Run `kubectl lws status` for the cause, and `kubectl lws rollout undo` to roll back.
+        description: Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the cause, and `kubectl lws rollout undo {{ $labels.name }} -n {{ $labels.namespace }}` to roll back.
     - alert: DisaggregatedSetRolloutBlocked
       expr: disaggregatedset_rollout_blocked > 0
       for: 15m

@@ -98,7 +98,7 @@ tests:
     - exp_labels: {severity: warning, namespace: n, name: short}
       exp_annotations:
         summary: n/short has had unready groups for 30 minutes.
-        description: 2 groups are ready. Run `kubectl lws status` for the cause.
+        description: 2 groups are ready. Run `kubectl lws status short -n n` for the cause.
   - eval_time: 40m
     alertname: LeaderWorkerSetGroupsRecreated
     exp_alerts:
@@ -113,7 +113,7 @@ tests:
     - exp_labels: {severity: warning, namespace: n, name: short}
       exp_annotations:
         summary: 2 groups of n/short exhausted their restart budget.
-        description: Inspect the retained pods, then run `kubectl lws recover`.
+        description: Inspect the retained pods, then run `kubectl lws recover short -n n`.
 - name: progress deadline
   interval: 1m
   input_series:
@@ -129,4 +129,4 @@ tests:
     - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: n, name: llm}
       exp_annotations:
         summary: The rollout of LeaderWorkerSet n/llm exceeded its progress deadline.
-        description: Run `kubectl lws status` for the cause, and `kubectl lws rollout undo` to roll back.
+        description: Run `kubectl lws status llm -n n` for the cause, and `kubectl lws rollout undo llm -n n` to roll back.
