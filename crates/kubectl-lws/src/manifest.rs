@@ -183,7 +183,14 @@ metadata: {name: c, namespace: prod}
         let names: Vec<_> = found.iter().map(Manifest::name).collect();
         assert_eq!(
             names,
-            ["vllm", "vllm-ray", "vllm-tpu", "leaderworkerset-sample"]
+            [
+                "vllm",
+                "vllm-pd",
+                "vllm",
+                "vllm-ray",
+                "vllm-tpu",
+                "leaderworkerset-sample"
+            ]
         );
         let error = read(&[examples]).unwrap_err().to_string();
         assert!(error.starts_with("no LeaderWorkerSet"), "{error}");
