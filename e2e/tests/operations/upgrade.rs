@@ -1,6 +1,5 @@
 //! Upgrades from earlier releases of this controller while their workloads run.
 
-use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, Result};
@@ -102,7 +101,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
                 .await?;
             let state = ctx.state();
-            let mut created: BTreeMap<Kind, usize> = BTreeMap::new();
+            let mut created = Vec::new();
             for change in &state.history()[mark..] {
                 let name = change.object.name();
                 let is_pod = change.kind == Kind::Pod;
@@ -111,10 +110,14 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
                     "{release}: {name}"
                 );
                 if change.verb == Verb::Added && change.kind != Kind::Event {
-                    *created.entry(change.kind).or_default() += 1;
+                    created.push((change.kind, name));
                 }
             }
-            assert_eq!(created, BTreeMap::new(), "{release}: objects were created");
+            // Release 0.1.0 kept no revision history for DisaggregatedSets.
+            assert!(
+                matches!(created[..], [(Kind::Revision, name)] if name.starts_with(DS_NAME)),
+                "{release}: created {created:?}"
+            );
             for set in LWS_NAMES {
                 assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
             }

@@ -1,7 +1,7 @@
 //! A soak test: random user operations and injected faults on a local cluster.
 //!
 //! [`users`] change objects and fail pods. A [`proxy`] between the manager and the API server
-//! injects [`faults`] and records the [`traffic`], and both processes are killed on a [`schedule`].
+//! injects [`faults`] and records the [`traffic`], and both processes are killed on a schedule.
 //! Afterwards the cluster must converge and pass the [`checks`], and the manager's [`memory`] must
 //! not have grown. `cargo xtask soak --cluster` runs this binary.
 
