@@ -208,6 +208,10 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
             })
             .await?;
         }
+        // Watches that were opened before a CRD changed briefly keep pruning by the old schema, and
+        // the API server never sends those events again. A new list has the field.
+        ctx.env().terminate_manager()?;
+        ctx.env().start_manager()?;
         ctx.patch(Kind::Lws, "demo", json!({"spec": network("Future")}))
             .await?;
         set_field(
