@@ -96,7 +96,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     for suite in suites {
         suite.run(&mut report);
     }
+    // Ctrl-C kills the test processes before they can stop their dedicated clusters.
+    let stopped = Cluster::stop_orphans();
     print!("{report}");
+    stopped?;
     ensure!(report.passed(), "not all steps passed");
     Ok(())
 }

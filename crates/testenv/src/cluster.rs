@@ -134,6 +134,22 @@ impl Cluster {
         Ok(clusters)
     }
 
+    /// Stops the temporary clusters whose owner has exited.
+    pub fn stop_orphans() -> Result<()> {
+        for cluster in Self::list()?.into_iter().filter(Self::is_orphaned) {
+            let _lock = cluster.lock()?;
+            // The previous holder of the lock may have started a new cluster with this name.
+            if cluster.is_orphaned() {
+                cluster.tear_down()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_orphaned(&self) -> bool {
+        matches!(self.state(), Ok(Some(state)) if state.is_orphaned())
+    }
+
     fn new(cache: &Cache, name: &str) -> Result<Self> {
         let is_allowed = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
         ensure!(
@@ -151,11 +167,7 @@ impl Cluster {
     fn up_for(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
         let cache = Cache::from_env()?;
         let tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
-        for cluster in Self::list()? {
-            if matches!(cluster.state(), Ok(Some(state)) if state.is_orphaned()) {
-                cluster.down()?;
-            }
-        }
+        Self::stop_orphans()?;
         remove_old_logs(&cache.clusters(), LOG_TTL)?;
 
         let name = &options.name;

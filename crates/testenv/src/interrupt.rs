@@ -1,12 +1,13 @@
 //! Polling that Ctrl-C can cancel, so that callers still stop the processes they started.
 
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -17,11 +18,18 @@ pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     /// Returns a flag that the first SIGINT or SIGTERM sets. A second signal exits the process.
+    /// Closing the terminal also sets the flag.
     pub fn on_signal() -> Result<Self> {
         let interrupt = Self::default();
         for signal in [SIGINT, SIGTERM] {
             flag::register_conditional_shutdown(signal, 1, interrupt.0.clone())
                 .and_then(|_| flag::register(signal, interrupt.0.clone()))
+                .context("failed to register a signal handler")?;
+        }
+        // Closing the terminal can send SIGHUP twice, so it never forces an exit. Under `nohup`,
+        // stdout is not a terminal and the signal stays ignored.
+        if io::stdout().is_terminal() {
+            flag::register(SIGHUP, interrupt.0.clone())
                 .context("failed to register a signal handler")?;
         }
         Ok(interrupt)
