@@ -32,7 +32,8 @@ pub(crate) fn dedicated(
     certificates: Certificates,
     flags: &[(Component, &str)],
 ) -> Result<TestEnv> {
-    let mut options = cluster_options(&format!("e2e-{name}-{}", std::process::id()));
+    // The name is the same in every run, so that a run replaces the logs of the previous one.
+    let mut options = cluster_options(&name_in_checkout(&format!("e2e-{name}")));
     for &(component, flag) in flags {
         options
             .flags

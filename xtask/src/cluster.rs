@@ -50,7 +50,7 @@ enum Command {
         #[arg(long)]
         no_gang_scheduling: bool,
     },
-    /// Stops a cluster and removes its data; its logs stay until it is started again.
+    /// Stops a cluster and removes its data, except for the logs.
     #[command(
         after_help = "Examples:\n  cargo xtask cluster down\n  cargo xtask cluster down --all"
     )]

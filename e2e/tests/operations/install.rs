@@ -1,7 +1,9 @@
 //! Applies the release manifests to a real API server. The nodes are fake, so no manager runs.
 
 use anyhow::{Result, ensure};
-use lws_testenv::{Cluster, Options, Progress, Target, Tool, Tools, workspace_root};
+use lws_testenv::{
+    Cluster, Options, Progress, Target, Tool, Tools, name_in_checkout, workspace_root,
+};
 use serde_json::Value;
 
 const APPLY: [&str; 2] = ["apply", "--filename"];
@@ -81,7 +83,7 @@ fn manifests_apply_in_both_ways() -> Result<()> {
         .join("manifests.yaml")
         .display()
         .to_string();
-    let options = Options::new(&format!("e2e-manifests-{}", std::process::id()));
+    let options = Options::new(&name_in_checkout("e2e-manifests"));
     let cluster = Cluster::temporary(&options)?;
     apply_twice(&cluster, &SERVER_SIDE, &file)?;
     apply_twice(&cluster, &APPLY, &file)?;

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use lws_e2e::run_exclusively;
 use lws_testenv::{
     Cache, Cluster, Image, Interrupt, Options, Packages, Progress, ReleaseBuild, Wheels,
-    can_run_containers, workspace_root,
+    can_run_containers, name_in_checkout, workspace_root,
 };
 use serde_json::{Value, json};
 
@@ -238,7 +238,7 @@ fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<
 }
 
 fn run_workloads(manager: &Image) -> Result<()> {
-    let mut options = Options::new(&format!("e2e-real-{}", std::process::id()));
+    let mut options = Options::new(&name_in_checkout("e2e-real"));
     options.nodes = 0;
     options.real_node = true;
     let cluster = Cluster::temporary(&options)?;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use lws_e2e::{build_manager, run_exclusively};
-use lws_testenv::{ManagerOptions, Options, Progress, Vllm};
+use lws_testenv::{ManagerOptions, Options, Progress, Vllm, name_in_checkout};
 use serde_json::{Value, json};
 
 /// Long enough that a stream outlasts the leader's `preStop` sleep and has to be drained.
@@ -17,7 +17,7 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 
 async fn with_vllm(test: fn(&Vllm) -> Result<()>) -> Result<()> {
     run_exclusively(move || {
-        let options = Options::new(&format!("e2e-vllm-{}", std::process::id()));
+        let options = Options::new(&name_in_checkout("e2e-vllm"));
         let vllm = Vllm::start(options, ManagerOptions::new(&build_manager()?))?;
         test(&vllm).inspect_err(|_| print_diagnostics(&vllm))?;
         vllm.env().check_rbac(0)
