@@ -21,8 +21,21 @@ pub struct Target {
     kubectl: PathBuf,
     kubeconfig: PathBuf,
     pub(crate) layout: Layout,
+    external: Option<Arc<External>>,
+}
+
+/// The copy of the user's credentials for an external cluster, which is deleted on drop.
+#[derive(Debug)]
+struct External {
+    kubeconfig: PathBuf,
     /// The lock on the directory that all external clusters share.
-    external: Option<Arc<File>>,
+    _lock: File,
+}
+
+impl Drop for External {
+    fn drop(&mut self) {
+        let _ = files::remove(&self.kubeconfig);
+    }
 }
 
 impl Target {
@@ -61,9 +74,12 @@ impl Target {
         files::write_secret(&kubeconfig, &process::output(&mut command)?)?;
         Ok(Self {
             kubectl,
-            kubeconfig,
+            kubeconfig: kubeconfig.clone(),
             layout: Layout { dir },
-            external: Some(Arc::new(lock)),
+            external: Some(Arc::new(External {
+                kubeconfig,
+                _lock: lock,
+            })),
         })
     }
 
