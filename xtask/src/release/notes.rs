@@ -22,8 +22,9 @@ pub fn write(root: &Path, version: &Version) -> Result<String> {
     let git = |arguments: &[&str]| {
         repository::output(Command::new("git").args(arguments).current_dir(root))
     };
-    // Before the first release there is no tag.
-    let last = git(&["describe", "--tags", "--abbrev=0", "--match=v*"]).ok();
+    // This release may already be tagged. Before the first release there is no other tag.
+    let exclude = format!("--exclude=v{version}");
+    let last = git(&["describe", "--tags", "--abbrev=0", "--match=v*", &exclude]).ok();
     let range = last
         .as_deref()
         .map_or("HEAD".to_owned(), |tag| format!("{}..HEAD", tag.trim()));
@@ -56,8 +57,26 @@ mod tests {
     }
 
     #[test]
-    fn log_of_this_repository_is_read() {
-        let notes = write(&repository::root(), &"1.2.3".parse().unwrap()).unwrap();
-        assert!(notes.lines().filter(|line| line.starts_with("- ")).count() > 0);
+    fn changes_start_after_the_previous_tag() {
+        let dir = tempfile::tempdir().unwrap();
+        let git = |arguments: &[&str]| {
+            let mut command = Command::new("git");
+            command
+                .args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
+                .args(arguments)
+                // Ignore the user's configuration, and the repository of a surrounding Git hook.
+                .env_clear()
+                .env("PATH", std::env::var_os("PATH").unwrap());
+            repository::output(command.current_dir(dir.path())).unwrap();
+        };
+        git(&["init"]);
+        for (version, subject) in [("1.0.0", "first"), ("1.1.0", "second")] {
+            let notes = || write(dir.path(), &version.parse().unwrap()).unwrap();
+            git(&["commit", "--allow-empty", "--message", subject]);
+            let untagged = notes();
+            assert!(untagged.contains(&format!("Changes\n\n- {subject}\n\n")));
+            git(&["tag", &format!("v{version}")]);
+            assert_eq!(notes(), untagged);
+        }
     }
 }
