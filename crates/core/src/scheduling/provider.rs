@@ -74,7 +74,7 @@ impl Provider {
 
 impl GangSnapshot {
     pub(crate) fn provider(&self) -> Provider {
-        match self.environment.scheduler_provider {
+        match self.capabilities.scheduler_provider {
             None => Provider::Disabled,
             Some(SchedulerProvider::Kubernetes) => Provider::Native,
             Some(SchedulerProvider::Volcano) => Provider::Volcano,

@@ -16,7 +16,7 @@ use crate::model::{
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct GangSnapshot {
     /// The configured provider and the kinds that the API server serves.
-    pub environment: Capabilities,
+    pub capabilities: Capabilities,
     /// The Workloads that the LeaderWorkerSet controls.
     pub workloads: Vec<Arc<Workload>>,
     /// The parent Workload, if the LeaderWorkerSet uses one.
@@ -95,7 +95,7 @@ impl GangSnapshot {
 
     fn new(lws: &Lws, cache: &Cache) -> Self {
         let mut gangs = Self {
-            environment: cache.capabilities(),
+            capabilities: cache.capabilities(),
             ..Self::default()
         };
         if lws.spec.scheduling.is_some() && !gangs.uses_volcano() {
@@ -106,7 +106,7 @@ impl GangSnapshot {
     }
 
     fn uses_volcano(&self) -> bool {
-        self.environment.scheduler_provider == Some(SchedulerProvider::Volcano)
+        self.capabilities.scheduler_provider == Some(SchedulerProvider::Volcano)
     }
 
     fn record_usage<T>(&mut self, all: &PodGroups<T>, group: &Meta) {

@@ -5,11 +5,11 @@
 //! it.
 
 pub(super) mod plan;
-pub mod resources;
+mod resources;
 
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
@@ -18,8 +18,6 @@ use crate::model::{Kind, Level, Lws, Pod, Target, VolcanoGroup};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{self, ExpectedController, Ownership, controller};
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::resources::group_size;
-use crate::scheduling::volcano::resources::{VolcanoGroupBody, volcano_group};
 
 /// Builds a PodGroup name from the name, group index and revision labels of its pods.
 pub(crate) fn name(lws_name: &str, group: &str, revision: &str) -> String {
@@ -170,64 +168,21 @@ fn unexpected_owner(regarding: Reference, message: String) -> Event {
 }
 
 /// Builds the step that creates the PodGroup. If it already exists, the executor applies the same
-/// checks as [`classify`].
+/// checks as [`check_existing`].
 fn create(desired: &DesiredPodGroup<'_>) -> Step {
-    let DesiredPodGroup {
-        lws,
-        spec,
-        name,
-        group,
-        revision,
-        owner,
-        regarding,
-    } = desired;
-    // A leader that predates the provider never joins, so a full gang could not form. Its workers
-    // are scheduled individually.
-    let predates_provider = matches!(owner, Owner::Leader(leader) if !is_member(leader));
-    let body = volcano_group(&VolcanoGroupBody {
-        lws,
-        spec,
-        name,
-        group,
-        revision,
-        min_member: if predates_provider {
-            1
-        } else {
-            min_member(spec)
-        },
-        reserves: !predates_provider,
-        owner: match owner {
-            Owner::Leader(leader) => (Kind::Pod, &leader.meta),
-            Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta),
-        },
-    });
-    let by = owner.expected();
-    let message = conflict_message(name, &by);
+    let controller = desired.owner.expected();
+    let message = conflict_message(desired.name, &controller);
     let intent = Intent::Create {
         target: Target {
             kind: Kind::VolcanoPodGroup,
-            key: lws.key().sibling(name),
+            key: desired.lws.key().sibling(desired.name),
         },
-        body: Arc::new(body),
+        body: Arc::new(resources::volcano_group(desired)),
         on_already_exists: OnAlreadyExists::AcceptUnlessTerminating {
-            controller: by,
-            foreign: Box::new(unexpected_owner(regarding.clone(), message)),
+            controller,
+            foreign: Box::new(unexpected_owner(desired.regarding.clone(), message)),
         },
         upgrade_managed_fields: false,
     };
     Step::new(Reason::PodGroupMissing, intent)
-}
-
-/// Returns `spec.minMember`.
-///
-/// If workers are created only once the leader is scheduled or ready, waiting for them would
-/// deadlock. An explicit `spec.scheduling` always requests the full gang.
-fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
-    let is_leader_first =
-        spec.startup_policy() == StartupPolicy::LeaderReady || spec.group_topology().is_some();
-    if spec.scheduling.is_none() && is_leader_first {
-        1
-    } else {
-        group_size(spec)
-    }
 }

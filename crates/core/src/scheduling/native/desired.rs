@@ -3,7 +3,7 @@
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
 
-use super::drift::{compare, drift_error};
+use super::drift::compare_template;
 use super::templates::{Sizes, templates};
 use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
 use crate::scheduling::{
@@ -106,7 +106,7 @@ fn from_own_workload<'a>(
         if scope == PodGroupScope::Workers && size < 2 {
             continue;
         }
-        check(workload, &template)?;
+        compare_template(workload, &template)?;
         let mut labels = group_labels(lws, level, leader);
         labels.extend(match scope {
             PodGroupScope::Lws | PodGroupScope::Group => None,
@@ -128,14 +128,6 @@ fn from_own_workload<'a>(
         });
     }
     Ok(desired)
-}
-
-fn check(workload: &Workload, template: &Template) -> Result<(), SchedulingError> {
-    let message = format!("Workload {}", workload.key().name);
-    let stored = workload
-        .template(template.name)
-        .ok_or_else(|| drift_error(&message))?;
-    compare(&stored.settings, &template.settings, &message).map(drop)
 }
 
 fn labels(lws: &Lws, level: Level) -> Vec<(&'static str, String)> {

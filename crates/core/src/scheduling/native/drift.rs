@@ -1,7 +1,7 @@
 //! Compares existing and desired scheduling settings, of which only `minCount` is mutable.
 
-use crate::model::{Disruption, PodGroupSettings, Policy};
-use crate::scheduling::{SchedulingError, SchedulingReason};
+use crate::model::{Disruption, PodGroupSettings, Policy, Workload};
+use crate::scheduling::{SchedulingError, SchedulingReason, Template};
 
 /// A difference that a patch can resolve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,20 +42,21 @@ pub(super) fn compare(
         return Err(drift_error(object));
     }
     match (stored.policy, desired.policy) {
-        (Policy::Basic, Policy::Basic) => Ok(Difference::None),
-        (
-            Policy::Gang {
-                min_count: current_count,
-            },
-            Policy::Gang {
-                min_count: desired_count,
-            },
-        ) if current_count == desired_count => Ok(Difference::None),
+        (stored, desired) if stored == desired => Ok(Difference::None),
         (Policy::Gang { .. }, Policy::Gang { .. }) => Ok(Difference::Count),
-        (Policy::Basic, Policy::Gang { .. }) | (Policy::Gang { .. }, Policy::Basic) => {
-            Err(drift_error(object))
-        }
+        _ => Err(drift_error(object)),
     }
+}
+
+/// Compares the Workload's template of the same name with `desired`. Fails if there is none.
+pub(super) fn compare_template(
+    workload: &Workload,
+    desired: &Template,
+) -> Result<Difference, SchedulingError> {
+    let object = format!("Workload {}", workload.key().name);
+    let stored = workload.template(desired.name);
+    let stored = stored.ok_or_else(|| drift_error(&object))?;
+    compare(&stored.settings, &desired.settings, &object)
 }
 
 /// Builds the error for a difference in an immutable field.

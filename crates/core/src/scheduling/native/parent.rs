@@ -42,7 +42,11 @@ impl<'a> TemplateSource<'a> {
     ) -> Result<Option<Self>, SchedulingError> {
         match parent {
             Some(Ok(workload)) => {
-                let template = named_template(lws, workload)?;
+                let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
+                let template = workload.template(name).ok_or_else(|| {
+                    let workload = &workload.key().name;
+                    not_ready(format!("Workload {workload} has no template {name}"))
+                })?;
                 Ok(Some(Self::Parent { workload, template }))
             }
             Some(Err(error)) => Err(error.clone()),
@@ -69,20 +73,6 @@ impl<'a> TemplateSource<'a> {
             Self::Parent { .. } => None,
         }
     }
-}
-
-fn named_template<'a>(
-    lws: &Lws,
-    workload: &'a Workload,
-) -> Result<&'a StoredTemplate, SchedulingError> {
-    let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
-    let found = workload.template(name);
-    found.ok_or_else(|| {
-        not_ready(format!(
-            "Workload {} has no template {name}",
-            workload.key().name
-        ))
-    })
 }
 
 /// Finds the Workload of the nearest ancestor that has one. Returns `None` if `lws` selects no

@@ -241,7 +241,7 @@ pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
 }
 
 fn check_served(gangs: &GangSnapshot) -> Result<(), SchedulingError> {
-    let served = gangs.environment.served;
+    let served = gangs.capabilities.served;
     if served.workload && served.pod_group {
         Ok(())
     } else {

@@ -5,12 +5,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::drift::{Difference, compare, drift_error};
-use crate::model::{Kind, Lws, Meta, ObjectKey, PodGroup, PodGroupSettings, Target};
+use crate::model::{Kind, Lws, Meta, PodGroup, PodGroupSettings, Target};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::scheduling::native::resources::{
-    PodGroupBody, pod_group, pod_group_policy_patch, workload_reference,
-};
+use crate::scheduling::native::resources::{pod_group, pod_group_policy_patch, workload_reference};
 use crate::scheduling::{SchedulingError, SchedulingReason};
 
 /// A desired PodGroup.
@@ -27,10 +25,6 @@ pub(crate) struct DesiredPodGroup<'a> {
 }
 
 impl DesiredPodGroup<'_> {
-    fn key(&self) -> ObjectKey {
-        self.lws.key().sibling(&self.name)
-    }
-
     fn display_name(&self) -> String {
         format!("PodGroup {}", self.name)
     }
@@ -60,21 +54,12 @@ pub(crate) fn ensure(
 }
 
 fn create(desired: &DesiredPodGroup<'_>) -> Step {
-    let (workload, template) = &desired.workload_ref;
-    let body = pod_group(&PodGroupBody {
-        lws: desired.lws,
-        name: &desired.name,
-        labels: &desired.labels,
-        workload: desired.workload,
-        workload_ref: (workload, template),
-        settings: &desired.settings,
-    });
     let intent = Intent::Create {
         target: Target {
             kind: Kind::PodGroup,
-            key: desired.key(),
+            key: desired.lws.key().sibling(&desired.name),
         },
-        body: Arc::new(body),
+        body: Arc::new(pod_group(desired)),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
             controller: controller(desired.lws),
             foreign: desired.conflict_message(),
@@ -103,11 +88,11 @@ pub(crate) fn check_existing(
         ));
     }
     let (workload, template) = &desired.workload_ref;
-    let is_from = stored
+    let has_reference = stored
         .workload_ref
         .as_ref()
-        .is_some_and(|(from, item)| **from == **workload && **item == **template);
-    if !is_from {
+        .is_some_and(|names| *names.0 == **workload && *names.1 == **template);
+    if !has_reference {
         return Err(drift_error(&desired.display_name()));
     }
     compare(&stored.settings, &desired.settings, &desired.display_name())

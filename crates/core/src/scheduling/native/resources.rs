@@ -10,24 +10,7 @@ use crate::model::{
 };
 use crate::plan::ownership::controller_reference;
 use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
-use crate::scheduling::Template;
-
-/// The inputs of a PodGroup.
-#[derive(Clone, Copy, Debug)]
-pub struct PodGroupBody<'a> {
-    /// The LeaderWorkerSet that controls the PodGroup.
-    pub lws: &'a Lws,
-    /// The name of the PodGroup.
-    pub name: &'a str,
-    /// The labels of the PodGroup.
-    pub labels: &'a [(&'static str, String)],
-    /// The Workload as an additional owner. `None` if scheduling is delegated to a parent.
-    pub workload: Option<&'a Meta>,
-    /// The Workload name and template name in `spec.workloadRef`.
-    pub workload_ref: (&'a str, &'a str),
-    /// The scheduling settings.
-    pub settings: &'a PodGroupSettings,
-}
+use crate::scheduling::{DesiredPodGroup, Template};
 
 /// Builds the Workload of a LeaderWorkerSet.
 pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
@@ -76,13 +59,13 @@ pub fn workload_policy_patch(
 }
 
 /// Builds a PodGroup.
-pub fn pod_group(input: &PodGroupBody<'_>) -> Value {
+pub(crate) fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
     let labels = string_map(input.labels.iter().cloned());
-    let mut metadata = owned_metadata(input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
+    let mut metadata = owned_metadata(&input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
     let owners = metadata.owner_references.get_or_insert_default();
     owners.extend(input.workload.map(workload_reference));
-    let (workload_name, template_name) = input.workload_ref;
-    let template = pod_group_template(template_name, input.settings);
+    let (workload_name, template_name) = &input.workload_ref;
+    let template = pod_group_template(template_name, &input.settings);
     to_json(api::PodGroup {
         metadata,
         spec: api::PodGroupSpec {

@@ -11,7 +11,7 @@ use super::min_count::lws_min_count;
 use super::templates::{Sizes, templates};
 use super::{pod_groups, workload};
 use crate::model::fixture::leader;
-use crate::model::{Lws, Pod, PodGroup, PodGroupSettings, Policy, Uid, Workload};
+use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupSettings, Policy, Uid, Workload};
 use crate::plan::Intent;
 use crate::plan::ownership::Ownership;
 use crate::resources::tests::demo_with;
@@ -74,37 +74,17 @@ fn workload_name_includes_a_hash_of_the_uid() {
 
 #[test]
 fn pod_group_names_depend_on_their_scope() {
-    let hash = "c6da7bccdf722954dd7b0470ffb1e81e301267bc";
-    let (plain, fresh) = ("vllm-68d7549f75", "vllm-68d7549f75.x7k2p");
     for (workload, scope, group, name) in [
-        (
-            fresh,
-            PodGroupScope::Group,
-            "0",
-            format!("{fresh}-0-7c9d4f5b8"),
-        ),
-        (
-            fresh,
-            PodGroupScope::Leader,
-            "0",
-            format!("{fresh}-0-leader-7c9d4f5b8"),
-        ),
-        (
-            fresh,
-            PodGroupScope::Workers,
-            "0",
-            format!("{fresh}-0-worker-7c9d4f5b8"),
-        ),
-        (
-            plain,
-            PodGroupScope::Group,
-            hash,
-            format!("{plain}-{hash}-7c9d4f5b8"),
-        ),
-        (plain, PodGroupScope::Lws, "0", format!("{plain}-lws")),
+        ("w.x7k2p", PodGroupScope::Group, "0", "w.x7k2p-0-r"),
+        ("w.x7k2p", PodGroupScope::Leader, "0", "w.x7k2p-0-leader-r"),
+        ("w.x7k2p", PodGroupScope::Workers, "0", "w.x7k2p-0-worker-r"),
+        ("w", PodGroupScope::Lws, "0", "w-lws"),
     ] {
-        assert_eq!(pod_group_name(workload, scope, group, "7c9d4f5b8"), name);
+        assert_eq!(pod_group_name(workload, scope, group, "r"), name);
     }
+    let key = "c6da7bccdf722954dd7b0470ffb1e81e301267bc";
+    let name = pod_group_name("w", PodGroupScope::Group, key, "r");
+    assert_eq!(name, format!("w-{key}-r"));
     assert_eq!(
         pod_group_name(&"x".repeat(253), PodGroupScope::Lws, "", "").len(),
         253
@@ -293,40 +273,19 @@ fn role_level_has_one_pod_group_per_role() {
     requested["replica"]["worker"]["resourceClaims"] = claim.clone();
     let workload = workload_for(&lws, &requested);
     let desired = groups(&lws, &workload, &requested, 3);
-    let actual: Vec<_> = desired
-        .iter()
-        .map(|group| {
-            let body = created(group);
-            let (labels, spec) = (&body["metadata"]["labels"], &body["spec"]);
-            (
-                group.name.clone(),
-                labels[label::ROLE].clone(),
-                spec["workloadRef"]["templateName"].clone(),
-                spec["schedulingPolicy"]["gang"]["minCount"].clone(),
-                spec["resourceClaims"].clone(),
-            )
-        })
-        .collect();
-    let named = |name: &str| name.to_owned();
-    assert_eq!(
-        actual,
-        [
-            (
-                named("vllm-68d7549f75.x7k2p-0-7c9d4f5b8"),
-                json!("leader"),
-                json!("leader"),
-                json!(1),
-                json!(null)
-            ),
-            (
-                named("vllm-68d7549f75.x7k2p-0-worker-7c9d4f5b8"),
-                json!("worker"),
-                json!("worker"),
-                json!(2),
-                claim
-            ),
-        ]
-    );
+    assert_eq!(desired.len(), 2);
+    for (group, suffix, role, min_count, claims) in [
+        (&desired[0], "0-7c9d4f5b8", "leader", 1, Value::Null),
+        (&desired[1], "0-worker-7c9d4f5b8", "worker", 2, claim),
+    ] {
+        let body = created(group);
+        let spec = &body["spec"];
+        assert_eq!(group.name, format!("vllm-68d7549f75.x7k2p-{suffix}"));
+        assert_eq!(body["metadata"]["labels"][label::ROLE], role);
+        assert_eq!(spec["workloadRef"]["templateName"], role);
+        assert_eq!(spec["schedulingPolicy"]["gang"]["minCount"], min_count);
+        assert_eq!(spec["resourceClaims"], claims);
+    }
     assert_eq!(
         groups(&lws, &workload, &requested, 1).len(),
         1,
@@ -414,27 +373,6 @@ fn workload_is_found_by_owner_regardless_of_name() {
     );
 }
 
-/// Returns the patch that updates the Workload for groups of 3 pods.
-fn patched(lws: &Lws, stored: &Workload, requested: Value) -> Option<Value> {
-    let stored = [Arc::new(stored.clone())];
-    let step = workload::ensure(
-        lws,
-        &workload::find(lws, &stored).unwrap(),
-        &templates_for(requested),
-    )
-    .unwrap()?;
-    let Intent::Patch {
-        body,
-        resource_version,
-        ..
-    } = step.intent
-    else {
-        panic!("expected a patch")
-    };
-    assert_eq!(resource_version.as_deref(), Some("70"));
-    Some(body)
-}
-
 #[test]
 fn only_workload_labels_and_counts_are_patched() {
     let lws = vllm(json!({}));
@@ -444,18 +382,17 @@ fn only_workload_labels_and_counts_are_patched() {
     object["metadata"]["labels"] = json!(null);
     object["spec"]["podGroupTemplates"][0]["priority"] = json!(5);
     object["spec"]["podGroupTemplates"][0]["preemptionPolicy"] = json!("Never");
-    let stored = stored_workload(object);
-    assert_eq!(
-        patched(&lws, &stored, json!({})),
-        Some(json!({
-            "metadata": {"labels": {label::NAME: "vllm"}},
-            "spec": {"podGroupTemplates": [{
-                "name": "replica", "schedulingPolicy": {"gang": {"minCount": 3}}, "priority": 5, "preemptionPolicy": "Never",
-            }]},
-        }))
-    );
-    let foreign = [Arc::new(stored)];
-    let found = workload::find(&lws, &foreign).unwrap();
+    let stored = [Arc::new(stored_workload(object))];
+    let found = workload::find(&lws, &stored).unwrap();
+    let step = workload::ensure(&lws, &found, &templates_for(json!({})));
+    let patch = json!({
+        "metadata": {"labels": {label::NAME: "vllm"}},
+        "spec": {"podGroupTemplates": [{
+            "name": "replica", "schedulingPolicy": {"gang": {"minCount": 3}}, "priority": 5, "preemptionPolicy": "Never",
+        }]},
+    });
+    let expected = Intent::patch_unchanged(Kind::Workload, &stored[0].meta, patch);
+    assert_eq!(step.unwrap().unwrap().intent, expected);
     let role = templates_for(json!({"replica": {"leader": {}}}));
     assert_eq!(
         workload::ensure(&lws, &found, &role).unwrap_err().reason,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::{GROUP, label};
 use serde_json::json;
 
-use super::drift::{Difference, compare, drift_error};
+use super::drift::{Difference, compare_template, drift_error};
 use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
@@ -120,11 +120,7 @@ fn update(
     }
     let mut counts_differ = false;
     for template in desired {
-        let found = stored
-            .template(template.name)
-            .ok_or_else(|| drift_error(&object))?;
-        counts_differ |=
-            compare(&found.settings, &template.settings, &object)? == Difference::Count;
+        counts_differ |= compare_template(stored, template)? == Difference::Count;
     }
     let mut body = json!({});
     if stored.meta.label(label::NAME) != &*lws.key().name {

@@ -35,7 +35,7 @@ pub(crate) fn plan_lws(
     scheduling: &Scheduling,
     out: &mut LwsGangPlan,
 ) -> Result<(), SchedulingError> {
-    if !input.gangs.environment.served.pod_group {
+    if !input.gangs.capabilities.served.pod_group {
         return Err(SchedulingError::volcano_not_served());
     }
     check(scheduling)?;
@@ -139,7 +139,7 @@ pub(crate) fn plan_group(
     out: &mut GroupGangPlan,
 ) -> Result<(), SchedulingError> {
     let (lws, leader, spec) = (input.lws, input.leader, input.spec);
-    let is_served = input.gangs.environment.served.pod_group;
+    let is_served = input.gangs.capabilities.served.pod_group;
     // A group that predates the provider must keep running. Only new workers need its PodGroup.
     let predates_provider = lws.spec.scheduling.is_none() && !is_member(leader);
     if predates_provider && (group_size(spec) < 2 || !is_served) {

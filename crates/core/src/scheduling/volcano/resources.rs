@@ -1,34 +1,14 @@
 //! The Volcano PodGroup of one group.
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
 use lws_api::names::{annotation, label};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::{Kind, Lws, Meta};
+use super::{DesiredPodGroup, Owner, is_member};
+use crate::model::Kind;
 use crate::resources::requests::Requests;
-use crate::resources::{custom_resource, lws_labels, owned_metadata, string_map};
-
-/// The inputs of a Volcano PodGroup.
-#[derive(Clone, Copy, Debug)]
-pub struct VolcanoGroupBody<'a> {
-    /// The current LeaderWorkerSet.
-    pub lws: &'a Lws,
-    /// The spec at the group's revision.
-    pub spec: &'a LeaderWorkerSetSpec,
-    /// The name of the PodGroup.
-    pub name: &'a str,
-    /// The group index label of the pods.
-    pub group: &'a str,
-    /// The revision label of the pods.
-    pub revision: &'a str,
-    /// The number of pods that must be schedulable before any is scheduled.
-    pub min_member: u32,
-    /// Whether `minResources` reserves capacity for the whole group.
-    pub reserves: bool,
-    /// The kind and metadata of the controlling owner.
-    pub owner: (Kind, &'a Meta),
-}
+use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,8 +21,14 @@ struct PodGroupSpec<'a> {
 }
 
 /// Builds the PodGroup. It inherits the queue and the Volcano annotations of the LeaderWorkerSet.
-pub fn volcano_group(input: &VolcanoGroupBody<'_>) -> Value {
-    let (lws, (owner_kind, owner)) = (input.lws, input.owner);
+pub(super) fn volcano_group(input: &DesiredPodGroup<'_>) -> Value {
+    let lws = input.lws;
+    let (owner_kind, owner, is_gang) = match input.owner {
+        // A leader that predates the provider never joins, so a full gang could not form. Its
+        // workers are scheduled individually.
+        Owner::Leader(leader) => (Kind::Pod, &leader.meta, is_member(leader)),
+        Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta, true),
+    };
     let labels = [
         (label::GROUP_INDEX, input.group),
         (label::REVISION, input.revision),
@@ -52,11 +38,25 @@ pub fn volcano_group(input: &VolcanoGroupBody<'_>) -> Value {
     let inherited = annotations.filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX));
     metadata.annotations = Some(string_map(inherited)).filter(|map| !map.is_empty());
     let spec = PodGroupSpec {
-        min_member: input.min_member,
-        min_resources: input.reserves.then(|| Requests::for_group(input.spec)),
+        min_member: if is_gang { min_member(input.spec) } else { 1 },
+        min_resources: is_gang.then(|| Requests::for_group(input.spec)),
         queue: lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME),
     };
     custom_resource(Kind::VolcanoPodGroup, metadata, spec)
+}
+
+/// Returns `spec.minMember`.
+///
+/// If workers are created only once the leader is scheduled or ready, waiting for them would
+/// deadlock. An explicit `spec.scheduling` always requests the full gang.
+fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
+    let is_leader_first =
+        spec.startup_policy() == StartupPolicy::LeaderReady || spec.group_topology().is_some();
+    if spec.scheduling.is_none() && is_leader_first {
+        1
+    } else {
+        group_size(spec)
+    }
 }
 
 #[cfg(test)]
@@ -64,7 +64,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::resources::group_size;
+    use crate::model::{CompactMap, Lws, fixture};
     use crate::resources::tests::lws;
 
     fn build_lws(size: i64, leader: Option<&str>, worker: &str) -> Lws {
@@ -86,18 +86,21 @@ mod tests {
     }
 
     fn body(lws: &Lws) -> Value {
-        let mut leader = lws.meta.clone();
-        leader.key = lws.key().sibling("lws-1");
-        leader.uid = "leader".into();
-        volcano_group(&VolcanoGroupBody {
+        let labels =
+            json!({label::NAME: "lws", label::GROUP_INDEX: "1", label::REVISION: "dd6699c7c"});
+        let annotations = string_map([(annotation::VOLCANO_GROUP_NAME, "lws-1-dd6699c7c")]);
+        let mut leader = fixture::leader("lws-1", labels, true);
+        leader.meta.key = lws.key().sibling("lws-1");
+        leader.meta.uid = "leader".into();
+        leader.meta.annotations = CompactMap::all(Some(&annotations));
+        volcano_group(&DesiredPodGroup {
             lws,
             spec: &lws.spec,
             name: "lws-1-dd6699c7c",
             group: "1",
             revision: "dd6699c7c",
-            min_member: group_size(&lws.spec),
-            reserves: true,
-            owner: (Kind::Pod, &leader),
+            owner: Owner::Leader(&leader),
+            regarding: lws.into(),
         })
     }
 

@@ -17,7 +17,7 @@ use crate::plan::Intent;
 use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::scheduling;
-use crate::scheduling::native::resources::{PodGroupBody, pod_group, workload};
+use crate::scheduling::native::resources::{pod_group, workload};
 use crate::scheduling::native::templates;
 use crate::scheduling::{PodGroupScope, pod_group_name, workload_name};
 
@@ -30,7 +30,7 @@ fn with_scheduling(scheduling: &str) -> Value {
 /// Builds a new LeaderWorkerSet with this `spec.scheduling` and the native provider.
 fn new(scheduling: &str) -> Snapshot {
     let mut snapshot = without_children(demo_with(with_scheduling(scheduling)));
-    snapshot.gangs.environment = native();
+    snapshot.gangs.capabilities = native();
     snapshot
 }
 
@@ -57,13 +57,13 @@ fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
     let lws = snapshot.lws.clone();
     let stored = snapshot.gangs.workloads[0].clone();
     let template = templates(&lws).remove(0);
-    let mut object = pod_group(&PodGroupBody {
+    let mut object = pod_group(&scheduling::DesiredPodGroup {
         lws: &lws,
-        name,
-        labels: &[(label::NAME, "demo".to_owned())],
+        name: name.to_owned(),
+        labels: vec![(label::NAME, "demo".to_owned())],
         workload: Some(&stored.meta),
-        workload_ref: (&stored.key().name, template.name),
-        settings: &template.settings,
+        workload_ref: (stored.key().name.to_string(), template.name.to_owned()),
+        settings: template.settings,
     });
     object["metadata"]["uid"] = json!(format!("{name}-uid"));
     object["metadata"]["resourceVersion"] = json!("80");
@@ -99,7 +99,7 @@ fn admit(snapshot: &mut Snapshot) {
 /// Builds 2 running groups with their Workload and replica-level PodGroups.
 fn two_groups() -> Snapshot {
     let mut snapshot = running(demo_with(with_scheduling("{}")), (2, 0), "NN");
-    snapshot.gangs.environment = native();
+    snapshot.gangs.capabilities = native();
     add_workload(&mut snapshot, json!({}));
     admit(&mut snapshot);
     for name in ["demo-0-group", "demo-1-group"] {
@@ -261,9 +261,9 @@ fn scheduling_errors_block_the_leader_workload() {
         json!({"spec": {"podGroupTemplates": [{"name": "replica", "schedulingPolicy": {"basic": {}}}]}}),
     );
     let two_levels = r#"{"schedulingPolicy": {"gang": {}}, "replica": {}}"#;
-    let with = |environment| {
+    let with = |capabilities| {
         let mut snapshot = new("{}");
-        snapshot.gangs.environment = environment;
+        snapshot.gangs.capabilities = capabilities;
         snapshot
     };
     let mut dropped = two_groups();
@@ -434,7 +434,7 @@ fn terminating_lws_gets_no_scheduling_objects() {
     let mut patch = with_scheduling("{}");
     json_patch::merge(&mut patch, &terminating);
     let mut snapshot = without_children(demo_with(patch));
-    snapshot.gangs.environment = native();
+    snapshot.gangs.capabilities = native();
     assert!(reconcile(&snapshot).writes().is_empty());
 }
 
@@ -444,7 +444,7 @@ fn delegated(scheduling: &str) -> Snapshot {
     let annotations = json!({"annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}});
     json_patch::merge(&mut patch, &json!({"metadata": annotations}));
     let mut snapshot = without_children(demo_with(patch));
-    snapshot.gangs.environment = native();
+    snapshot.gangs.capabilities = native();
     let object = json!({
         "metadata": {"name": "train", "namespace": "ns", "uid": "train"},
         "spec": {"podGroupTemplates": [{"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}}]},

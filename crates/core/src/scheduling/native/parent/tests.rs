@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::cache::Change;
 use crate::model::fixture::leader;
-use crate::model::{Ds, Policy};
+use crate::model::{Ds, Level, Policy};
 use crate::resources::tests::demo_with;
 use crate::scheduling::native::desired::{group_pod_groups, lws_pod_group};
 
@@ -126,9 +126,8 @@ fn pod_groups_copy_the_parent_template() {
     let source = TemplateSource::resolve(&lws, &[], Some(&parent))
         .unwrap()
         .unwrap();
-    let group = |level: &str| lws_pod_group(&lws, source, level_of(level), &[]).unwrap();
     let own = workload_name(&lws);
-    let whole = group("lws");
+    let whole = lws_pod_group(&lws, source, Level::Set, &[]).unwrap();
     assert_eq!(whole.name, format!("{own}-lws"));
     assert_eq!(whole.workload_ref, ("w".to_owned(), "decode".to_owned()));
     assert_eq!(whole.settings.policy, Policy::Gang { min_count: 7 });
@@ -153,10 +152,6 @@ fn pod_groups_copy_the_parent_template() {
     );
     let roles = pod_groups_for(json!({"replica": {"leader": {}}}));
     assert_eq!(roles.unwrap_err().reason, SchedulingReason::Invalid);
-}
-
-fn level_of(level: &str) -> crate::model::Level {
-    crate::model::Level::from_annotation(level).unwrap()
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn with_scheduling(scheduling: Value) -> Lws {
 }
 
 fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
-    snapshot.gangs.environment = volcano();
+    snapshot.gangs.capabilities = volcano();
     snapshot
 }
 
@@ -202,7 +202,7 @@ fn unsupported_settings_or_missing_crd_block_the_leaders() {
         served: ServedKinds::default(),
         ..volcano()
     };
-    for (scheduling, environment, reason) in [
+    for (scheduling, capabilities, reason) in [
         (json!({}), unserved, "APINotAvailable"),
         (
             json!({"schedulingPolicy": {"gang": {}}}),
@@ -216,7 +216,7 @@ fn unsupported_settings_or_missing_crd_block_the_leaders() {
         ),
     ] {
         let mut snapshot = without_children(with_scheduling(scheduling));
-        snapshot.gangs.environment = environment;
+        snapshot.gangs.capabilities = capabilities;
         let result = reconcile(&snapshot);
         assert_eq!(
             result.writes(),
