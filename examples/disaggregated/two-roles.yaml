@@ -8,6 +8,9 @@ spec:
   - name: prefill
     spec:
       replicas: 1                  # number of groups, here of one pod each
+      rolloutStrategy:             # the default, maxUnavailable 1, would stop the only group first
+        type: RollingUpdate
+        rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}
       leaderWorkerTemplate:
         size: 1
         workerTemplate:
@@ -19,6 +22,9 @@ spec:
   - name: decode
     spec:
       replicas: 2
+      rolloutStrategy:
+        type: RollingUpdate
+        rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}
       leaderWorkerTemplate:
         size: 1
         workerTemplate:
