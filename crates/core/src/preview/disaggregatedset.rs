@@ -288,12 +288,10 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
         };
     }
     let live = || slice.children.iter().filter(|child| !child.is_terminating);
-    let is_old = |child: &&slice::Child| child.revision != slice.revision;
-    if live().any(|child| is_old(&child)) {
+    if live().any(|child| child.revision != slice.revision) {
         return preview_rollout(index, slice);
     }
-    let change = Change::new(slice);
-    let (from, to) = (change.from, change.to);
+    let (roles, from, to) = replica_changes(slice);
     let outcome = if live().next().is_none() {
         SliceOutcome::Created(to)
     } else if from == to {
@@ -303,47 +301,27 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
     };
     SlicePreview {
         slice: index,
-        roles: change.roles,
+        roles,
         outcome,
     }
 }
 
-/// The current and desired replicas of each role and sub-role.
-struct Change {
-    roles: Vec<LeafKey>,
-    from: Vec<u64>,
-    to: Vec<u64>,
-}
-
-impl Change {
-    /// Lists the roles of the spec in order, followed by the removed ones.
-    fn new(slice: &Slice) -> Self {
-        let mut present: BTreeMap<LeafKey, u64> = BTreeMap::new();
-        for child in slice.children.iter().filter(|child| !child.is_terminating) {
-            for (key, groups) in child.replicas_by_leaf() {
-                *present.entry(key).or_default() += groups;
-            }
+/// Returns the roles and sub-roles with their current and desired replicas. Those of the spec come
+/// first, followed by the removed ones.
+fn replica_changes(slice: &Slice) -> (Vec<LeafKey>, Vec<u64>, Vec<u64>) {
+    let mut present: BTreeMap<LeafKey, u64> = BTreeMap::new();
+    for child in slice.children.iter().filter(|child| !child.is_terminating) {
+        for (key, groups) in child.replicas_by_leaf() {
+            *present.entry(key).or_default() += groups;
         }
-        let mut change = Self {
-            roles: Vec::new(),
-            from: Vec::new(),
-            to: Vec::new(),
-        };
-        for leaf in slice.roles.iter().flat_map(|role| &role.leaves) {
-            let groups = present.remove(&leaf.key).unwrap_or_default();
-            change.push(leaf.key.clone(), groups, leaf.replicas);
-        }
-        for (key, groups) in present {
-            change.push(key, groups, 0);
-        }
-        change
     }
-
-    fn push(&mut self, role: LeafKey, from: u64, to: u64) {
-        self.roles.push(role);
-        self.from.push(from);
-        self.to.push(to);
+    let mut changes = Vec::new();
+    for leaf in slice.roles.iter().flat_map(|role| &role.leaves) {
+        let groups = present.remove(&leaf.key).unwrap_or_default();
+        changes.push((leaf.key.clone(), groups, leaf.replicas));
     }
+    changes.extend(present.into_iter().map(|(key, groups)| (key, groups, 0)));
+    changes.into_iter().collect()
 }
 
 fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {

@@ -19,8 +19,9 @@ use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::group_size;
-use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
+use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
+use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
@@ -43,15 +44,10 @@ pub(crate) fn is_skipped(object: &Meta) -> bool {
 /// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
 pub(crate) fn steps(lws: &Lws, revision: &str) -> Vec<Step> {
     let step = |(target, body)| {
-        Step::new(
-            Reason::TemplateChanged,
-            Intent::DryRun {
-                target,
-                body: Arc::new(body),
-            },
-        )
-        .context(prefix(revision))
-        .on_error(OnError::SkipToStatus)
+        let body = Arc::new(body);
+        Step::new(Reason::TemplateChanged, Intent::DryRun { target, body })
+            .context(prefix(revision))
+            .on_error(OnError::SkipToStatus)
     };
     objects(lws, revision).into_iter().map(step).collect()
 }
@@ -142,30 +138,13 @@ pub fn objects(lws: &Lws, revision: &str) -> Vec<(Target, Value)> {
 
 fn leader_workload(lws: &Lws, revision_key: &str) -> (Kind, Value) {
     let replicas = u32::try_from(lws.spec.replicas()).unwrap_or_default();
+    let leaders = LeaderTemplate::new(lws, revision_key);
     match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => {
-            let input = LeaderSts {
-                lws,
-                revision_key,
-                desired_replicas: replicas,
-                replicas,
-                partition: 0,
-                max_unavailable: 1,
-                parallel_termination: false,
-                pod_group: None,
-            };
-            (Kind::StatefulSet, leader_sts(&input))
-        }
-        GroupIdentity::Hash => {
-            let deployment = LeaderDeployment {
-                lws,
-                revision_key,
-                replicas,
-                parallel_termination: false,
-                pod_group: None,
-            };
-            (Kind::Deployment, leader_deployment(&deployment))
-        }
+        GroupIdentity::Ordinal => (
+            Kind::StatefulSet,
+            leader_sts(&LeaderSts::new(leaders, replicas)),
+        ),
+        GroupIdentity::Hash => (Kind::Deployment, leader_deployment(&leaders, replicas)),
     }
 }
 

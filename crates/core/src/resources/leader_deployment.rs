@@ -7,53 +7,32 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::annotation;
 use serde_json::Value;
 
-use super::leader_template::{LeaderTemplate, metadata, readiness_gates};
+use super::leader_template::{LeaderTemplate, readiness_gates};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
-use crate::model::{IntOrPercent, Lws, PodGroupRef};
+use crate::model::{IntOrPercent, Lws};
 use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 
-/// The inputs of the leader Deployment.
-#[derive(Clone, Copy, Debug)]
-pub struct LeaderDeployment<'a> {
-    /// The current LeaderWorkerSet.
-    pub lws: &'a Lws,
-    /// The value of the revision label.
-    pub revision_key: &'a str,
-    /// The desired number of groups.
-    pub replicas: u32,
-    /// Whether leaders are annotated with the `Parallel` termination policy.
-    pub parallel_termination: bool,
-    /// The gang of the leaders, if gang scheduling is enabled.
-    pub pod_group: Option<&'a PodGroupRef>,
-}
-
 /// Builds the Deployment for a create or a server-side apply.
-pub fn leader_deployment(input: &LeaderDeployment<'_>) -> Value {
-    let lws = input.lws;
-    let mut metadata = metadata(lws, input.revision_key, input.replicas);
+pub fn leader_deployment(leaders: &LeaderTemplate<'_>, replicas: u32) -> Value {
+    let lws = leaders.lws;
+    let mut metadata = leaders.workload_metadata(replicas);
     if let Some(annotations) = &mut metadata.annotations {
         annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
     }
     let mut deployment = to_json(Deployment {
         metadata,
         spec: DeploymentSpec {
-            replicas: Some(int32(input.replicas)),
+            replicas: Some(int32(replicas)),
             selector: match_labels(leader_selector(lws.key())),
             strategy: Some(strategy(lws)),
             ..Default::default()
         },
         status: None,
     });
-    let leaders = LeaderTemplate {
-        lws,
-        revision_key: input.revision_key,
-        parallel_termination: input.parallel_termination,
-        pod_group: input.pod_group,
-    };
-    set_spec_field(&mut deployment, "template", template(&leaders));
+    set_spec_field(&mut deployment, "template", template(leaders));
     deployment
 }
 
@@ -91,20 +70,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::resources::tests::{demo, lws};
+    use crate::resources::tests::demo_with;
 
-    fn built(patch: Value) -> Value {
-        let mut object = demo();
-        json_patch::merge(&mut object, &json!({"spec": {"groupIdentity": "Hash"}}));
-        json_patch::merge(&mut object, &patch);
-        let lws = lws(object);
-        let mut built = leader_deployment(&LeaderDeployment {
-            lws: &lws,
-            revision_key: "key",
-            replicas: 2,
-            parallel_termination: false,
-            pod_group: None,
-        });
+    fn built(mut patch: Value) -> Value {
+        patch["spec"]["groupIdentity"] = json!("Hash");
+        let lws = demo_with(patch);
+        let mut built = leader_deployment(&LeaderTemplate::new(&lws, "key"), 2);
         built.sort_all_objects();
         built
     }

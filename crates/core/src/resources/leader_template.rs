@@ -25,18 +25,29 @@ pub struct LeaderTemplate<'a> {
     pub pod_group: Option<&'a PodGroupRef>,
 }
 
-/// Builds the metadata of the leader StatefulSet or Deployment.
-pub(super) fn metadata(lws: &Lws, revision_key: &str, desired_replicas: u32) -> ObjectMeta {
-    let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
-    let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
-    let annotations = string_map([(annotation::REPLICAS, desired_replicas)]);
-    ObjectMeta {
-        annotations: Some(inherit(&lws.meta.annotations, annotations)),
-        ..owned_metadata(&lws.key().name, labels, Kind::LeaderWorkerSet, &lws.meta)
+impl<'a> LeaderTemplate<'a> {
+    /// Creates the inputs for leaders without parallel termination or a gang.
+    pub fn new(lws: &'a Lws, revision_key: &'a str) -> Self {
+        Self {
+            lws,
+            revision_key,
+            parallel_termination: false,
+            pod_group: None,
+        }
     }
-}
 
-impl LeaderTemplate<'_> {
+    /// Builds the metadata of the leader StatefulSet or Deployment.
+    pub(super) fn workload_metadata(&self, desired_replicas: u32) -> ObjectMeta {
+        let (lws, revision_key) = (self.lws, self.revision_key);
+        let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
+        let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
+        let annotations = string_map([(annotation::REPLICAS, desired_replicas)]);
+        ObjectMeta {
+            annotations: Some(inherit(&lws.meta.annotations, annotations)),
+            ..owned_metadata(&lws.key().name, labels, Kind::LeaderWorkerSet, &lws.meta)
+        }
+    }
+
     /// Returns the labels and annotations of leader pods.
     pub(super) fn patch(&self) -> TemplatePatch {
         let spec = &self.lws.spec;

@@ -7,6 +7,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use serde_json::{Value, json};
 
 use super::leader_sts::{LeaderSts, leader_sts};
+use super::leader_template::LeaderTemplate;
 use super::revision::{canonical, revision, revision_data, revision_hash};
 use super::service::{repair, replica_selector, replica_service, shared_selector, shared_service};
 use super::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
@@ -55,14 +56,14 @@ fn leader() -> Pod {
 
 fn build_leader_sts(lws: &Lws, parallel_termination: bool) -> Value {
     leader_sts(&LeaderSts {
-        lws,
-        revision_key: "key",
+        leaders: LeaderTemplate {
+            parallel_termination,
+            ..LeaderTemplate::new(lws, "key")
+        },
         desired_replicas: 2,
         replicas: 3,
         partition: 1,
         max_unavailable: 2,
-        parallel_termination,
-        pod_group: None,
     })
 }
 

@@ -4,7 +4,7 @@
 
 use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::schema_defaults::SchemaDefaults;
@@ -40,29 +40,16 @@ fn serialize(roles: &[Role]) -> String {
 }
 
 fn role(role: &Role) -> Value {
-    let mut object = Map::from_iter([
-        ("name".to_owned(), json!(role.name)),
-        (
-            "spec".to_owned(),
-            role.spec.as_ref().map(canonical_spec).unwrap_or_default(),
-        ),
-    ]);
-    let metadata = role.metadata.as_ref();
-    for (name, pairs) in [
-        (
-            "labels",
-            metadata.and_then(|metadata| metadata.labels.as_ref()),
-        ),
-        (
-            "annotations",
-            metadata.and_then(|metadata| metadata.annotations.as_ref()),
-        ),
-    ] {
-        if let Some(pairs) = pairs.filter(|pairs| !pairs.is_empty()) {
-            object.insert(name.to_owned(), json!(pairs));
-        }
-    }
-    Value::Object(object)
+    let spec = role.spec.as_ref().map(canonical_spec);
+    let metadata = role.metadata.clone().unwrap_or_default();
+    let mut object = json!({
+        "name": role.name,
+        "spec": spec,
+        "labels": metadata.labels.unwrap_or_default(),
+        "annotations": metadata.annotations.unwrap_or_default(),
+    });
+    drop_empty(&mut object, &["labels", "annotations"]);
+    object
 }
 
 /// Reduces a spec to the non-default fields whose change starts a rollout.

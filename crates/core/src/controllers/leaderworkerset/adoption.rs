@@ -70,25 +70,12 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
         .filter(|revision| is_named_after(lws, &revision.meta.key.name))
         .map(|revision| adopt_by_lws(Kind::ControllerRevision, &revision.meta, lws));
     let leaders = leaders(snapshot);
+    let (services, workers) = (orphans.services.iter(), orphans.pods.iter());
+    let stateful_sets = orphans.stateful_sets.iter();
     revisions
-        .chain(
-            orphans
-                .services
-                .iter()
-                .filter_map(|orphan| resolve_service(snapshot, &leaders, orphan)),
-        )
-        .chain(
-            orphans
-                .stateful_sets
-                .iter()
-                .filter_map(|orphan| resolve_worker_sts(snapshot, &leaders, orphan)),
-        )
-        .chain(
-            orphans
-                .pods
-                .iter()
-                .filter_map(|orphan| resolve_worker(snapshot, &leaders, orphan)),
-        )
+        .chain(services.filter_map(|service| resolve_service(snapshot, &leaders, service)))
+        .chain(stateful_sets.filter_map(|sts| resolve_worker_sts(snapshot, &leaders, sts)))
+        .chain(workers.filter_map(|pod| resolve_worker(snapshot, &leaders, pod)))
         .chain(snapshot.gangs.resolve_orphans(lws, &leaders))
         .map(|step| step.on_error(OnError::Continue))
         .collect()

@@ -39,36 +39,24 @@ pub(super) fn creating_revision(
 
 /// Reports that the leader workload was created.
 pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Event {
-    let message = format!("Created leader {} {}", lowercase_kind(kind), lws.key().name);
+    let message = format!("Created {}", leader_workload(lws, kind));
     Event::normal(lws, "GroupsProgressing", Action::Create, message).related(revision)
 }
 
 /// Reports that the leader workload could not be created. The cause is appended.
 pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Event {
-    Event::warning(
-        lws,
-        "FailedCreate",
-        Action::Create,
-        format!(
-            "Failed to create leader {} {}",
-            lowercase_kind(kind),
-            lws.key().name
-        ),
-    )
+    let message = format!("Failed to create {}", leader_workload(lws, kind));
+    Event::warning(lws, "FailedCreate", Action::Create, message)
 }
 
 /// Reports that the leader workload could not be updated. The cause is appended.
 pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Event {
-    Event::warning(
-        lws,
-        "FailedUpdate",
-        Action::Update,
-        format!(
-            "Failed to update leader {} {}",
-            lowercase_kind(kind),
-            lws.key().name
-        ),
-    )
+    let message = format!("Failed to update {}", leader_workload(lws, kind));
+    Event::warning(lws, "FailedUpdate", Action::Update, message)
+}
+
+fn leader_workload(lws: &Lws, kind: Kind) -> String {
+    format!("leader {} {}", lowercase_kind(kind), lws.key().name)
 }
 
 fn lowercase_kind(kind: Kind) -> String {

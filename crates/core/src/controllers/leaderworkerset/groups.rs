@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::rollout::{GroupState, GroupStates};
 use super::snapshot::Snapshot;
@@ -120,7 +120,9 @@ fn group(
     waiting: &BTreeSet<Uid>,
 ) -> Option<Group> {
     let index = leader.meta.group_index()?;
-    let has_workers = size_of(snapshot, leader) > 1;
+    // During a rollout, the size that a group was created with can differ from the spec.
+    let live_size = group_size(&snapshot.lws.spec);
+    let has_workers = leader.group_size().unwrap_or(live_size) > 1;
     let worker_sts = worker_sts(snapshot, leader);
     let name = format!("{}-{index}", snapshot.lws.key().name);
     let matches_index = *name == *leader.key().name
@@ -142,14 +144,8 @@ fn group(
         is_terminating: leader.meta.is_terminating()
             || worker_sts.is_some_and(|sts| sts.meta.is_terminating()),
         is_updated: has_updated_leader && (!has_workers || worker_sts.is_some_and(is_current)),
-        is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
+        is_exhausted: leader.is_exhausted(),
     })
-}
-
-/// Returns the size that a group was created with, which can differ from the spec in a rollout.
-fn size_of(snapshot: &Snapshot, leader: &Pod) -> i64 {
-    let live = || group_size(&snapshot.lws.spec);
-    leader.group_size().unwrap_or_else(live).into()
 }
 
 fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {

@@ -108,7 +108,13 @@ impl<'a> OrdinalPlanner<'a> {
 
     /// Writes the leader StatefulSet and the shared Service, and replaces blocked groups.
     fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
-        let mut desired = leader_sts(&self.desired(pod_group));
+        let mut desired = leader_sts(&LeaderSts {
+            leaders: self.builder.leader_template(pod_group),
+            desired_replicas: self.limits.desired_replicas,
+            replicas: self.next.replicas,
+            partition: self.next.partition,
+            max_unavailable: self.limits.sts_max_unavailable(),
+        });
         let mut on_update = self.update_events();
         if let Some(sts) = self.sts {
             on_update.extend(claims::keep_templates(self.builder.lws, sts, &mut desired));
@@ -198,19 +204,6 @@ impl<'a> OrdinalPlanner<'a> {
         }
     }
 
-    fn desired<'s>(&'s self, pod_group: Option<&'s PodGroupRef>) -> LeaderSts<'s> {
-        LeaderSts {
-            lws: self.builder.lws,
-            revision_key: &self.builder.revision.key,
-            desired_replicas: self.limits.desired_replicas,
-            replicas: self.next.replicas,
-            partition: self.next.partition,
-            max_unavailable: self.limits.sts_max_unavailable(),
-            parallel_termination: self.builder.parallel_termination(),
-            pod_group,
-        }
-    }
-
     /// Returns the events to emit once the StatefulSet has been updated.
     fn update_events(&self) -> Vec<Event> {
         let (lws, next) = (self.builder.lws, self.next);
@@ -249,6 +242,15 @@ fn delete_leader(leader: &Pod) -> Step {
     Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
 }
 
+/// Returns the lowest index that Kubernetes updates. Under `OnDelete` it updates no leader.
+pub(super) fn effective_partition(sts: &StatefulSet) -> i32 {
+    if sts.on_delete {
+        sts.replicas
+    } else {
+        sts.partition
+    }
+}
+
 /// Reads the state of the rollout from the leader StatefulSet.
 pub(crate) fn sts_state(
     snapshot: &Snapshot,
@@ -260,11 +262,7 @@ pub(crate) fn sts_state(
     let workload = LeaderWorkload::from(sts);
     rollout::StsState {
         replicas: number(sts.replicas),
-        partition: number(if sts.on_delete {
-            sts.replicas
-        } else {
-            sts.partition
-        }),
+        partition: number(effective_partition(sts)),
         desired_replicas: workload
             .desired_replicas()
             .unwrap_or(limits.desired_replicas),

@@ -3,7 +3,6 @@
 //! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
 //! replaced. The status is planned afterwards, from the outcome of these writes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -79,50 +78,29 @@ impl LwsPlan {
     }
 }
 
-impl From<Plan> for LwsPlan {
-    fn from(plan: Plan) -> Self {
-        Self {
-            plan,
-            ..Self::default()
-        }
-    }
-}
-
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
+    let mut plan = Plan::default();
     if lws.meta.is_terminating() {
-        return Plan {
-            steps: terminate_in_parallel(snapshot),
-            ..Plan::default()
-        }
-        .into();
-    }
-    if lws.unsupported.is_undecodable() {
-        return Plan {
-            steps: Vec::from_iter(report_undecodable(lws, now)),
-            ..Plan::default()
-        }
-        .into();
-    }
-    let planned = super::template_check::plan(snapshot, now)
-        .map(|planned| with_timers(planned, snapshot, now));
-    planned.unwrap_or_else(|blocked| match blocked {
-        Blocked::Leftover => Plan {
-            requeue_after: Some(LEFTOVER_REQUEUE_DELAY),
-            ..Plan::default()
-        }
-        .into(),
-        // Guessing the limits could take down more groups than the user allows.
-        Blocked::InvalidLimit(error) => Plan {
-            errors: vec![PlanError {
+        plan.steps = terminate_in_parallel(snapshot);
+    } else if lws.unsupported.is_undecodable() {
+        plan.steps.extend(report_undecodable(lws, now));
+    } else {
+        match super::template_check::plan(snapshot, now) {
+            Ok(planned) => return with_timers(planned, snapshot, now),
+            Err(Blocked::Leftover) => plan.requeue_after = Some(LEFTOVER_REQUEUE_DELAY),
+            // Guessing the limits could take down more groups than the user allows.
+            Err(Blocked::InvalidLimit(error)) => plan.errors.push(PlanError {
                 message: error.to_string(),
                 retry_after: None,
-            }],
-            ..Plan::default()
+            }),
         }
-        .into(),
-    })
+    }
+    LwsPlan {
+        plan,
+        ..LwsPlan::default()
+    }
 }
 
 /// Requeues the LWS for when a group becomes available or the progress deadline passes.
@@ -189,27 +167,16 @@ impl From<InvalidLimit> for Blocked {
 /// Deletes the worker StatefulSets of a terminating LWS under `podTerminationPolicy: Parallel`, so
 /// that workers do not wait for their leaders to exit.
 fn terminate_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
-    match snapshot.lws.spec.pod_termination_policy() {
-        PodTerminationPolicy::Sequential => Vec::new(),
-        PodTerminationPolicy::Parallel => {
-            let should_delete = |sts: &&Arc<StatefulSet>| {
-                let is_owned_by_pod = sts
-                    .meta
-                    .controller_ref
-                    .as_ref()
-                    .is_some_and(|owner| owner.kind == Kind::Pod.name());
-                sts.meta.label(label::ROLE) == role::WORKER
-                    && is_owned_by_pod
-                    && !sts.meta.is_terminating()
-            };
-            snapshot
-                .stateful_sets
-                .values()
-                .filter(should_delete)
-                .map(|sts| delete_worker_sts(sts))
-                .collect()
-        }
+    if snapshot.lws.spec.pod_termination_policy() != PodTerminationPolicy::Parallel {
+        return Vec::new();
     }
+    let workers = snapshot.stateful_sets.values().filter(|sts| {
+        let owner = sts.meta.controller_ref.as_ref();
+        sts.meta.label(label::ROLE) == role::WORKER
+            && owner.is_some_and(|owner| owner.kind == Kind::Pod.name())
+            && !sts.meta.is_terminating()
+    });
+    workers.map(|sts| delete_worker_sts(sts)).collect()
 }
 
 fn delete_worker_sts(sts: &StatefulSet) -> Step {

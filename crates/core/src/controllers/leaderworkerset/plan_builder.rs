@@ -13,11 +13,11 @@ use serde_json::Value;
 
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, has_parallel_termination};
 use super::plan::WorkloadWrite;
-use super::revision::{NewRevision, RevisionObject};
+use super::revision::RevisionObject;
 use super::snapshot::Snapshot;
 use super::{events, revision};
 use crate::model::restart_counts::RestartCounts;
-use crate::model::{Kind, Lws, Meta, Target, Uid};
+use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource};
@@ -85,24 +85,16 @@ impl<'a> PlanBuilder<'a> {
         let RevisionObject::New(new) = &self.revision.object else {
             return;
         };
-        let NewRevision {
-            name,
-            number,
-            data,
-            reason,
-        } = new;
         let key = &self.revision.key;
         let target = Target {
             kind: Kind::ControllerRevision,
-            key: self.lws.key().sibling(name),
+            key: self.lws.key().sibling(&new.name),
         };
-        let body = Arc::new(resources::revision::revision(
-            self.lws, name, key, *number, data,
-        ));
-        let event = events::creating_revision(self.lws, *reason, key, self.revision_reference());
+        let body = resources::revision::revision(self.lws, &new.name, key, new.number, &new.data);
+        let event = events::creating_revision(self.lws, new.reason, key, self.revision_reference());
         let intent = Intent::Create {
             target,
-            body,
+            body: Arc::new(body),
             on_already_exists: OnAlreadyExists::AcceptIfSameData {
                 controller: controller(self.lws),
             },
@@ -132,12 +124,22 @@ impl<'a> PlanBuilder<'a> {
             .ok()
     }
 
+    /// Returns the inputs of the desired leader pod template.
+    pub fn leader_template<'s>(&'s self, pod_group: Option<&'s PodGroupRef>) -> LeaderTemplate<'s> {
+        LeaderTemplate {
+            lws: self.lws,
+            revision_key: &self.revision.key,
+            parallel_termination: self.parallel_termination(),
+            pod_group,
+        }
+    }
+
     /// Returns whether the leader template gets the parallel termination annotation, which
     /// preserves the policy after the LWS is deleted.
     ///
     /// The annotation follows the spec only with a new revision, so changing the policy restarts no
     /// pod. After a rollback it is taken from the remaining leaders of that revision.
-    pub fn parallel_termination(&self) -> bool {
+    fn parallel_termination(&self) -> bool {
         let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
         let workload = self.workload.owned();
         let from_workload = workload

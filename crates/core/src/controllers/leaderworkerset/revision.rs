@@ -255,13 +255,7 @@ pub fn current(
             object: RevisionObject::Existing(earlier.clone()),
         };
     }
-    desired.get_or_create(
-        lws,
-        revisions,
-        &desired.hash(),
-        RevisionReason::Changed,
-        true,
-    )
+    desired.get_or_create(lws, revisions, &desired.hash(), RevisionReason::Changed)
 }
 
 /// The revision data of the live spec.
@@ -291,14 +285,14 @@ impl DesiredData {
         matches_spec: impl FnOnce() -> bool,
     ) -> CurrentRevision {
         let hash = self.hash();
-        let (key, reason, is_changed) = if workload_key.is_empty() {
-            (hash.as_str(), RevisionReason::NewLws, false)
+        let (key, reason) = if workload_key.is_empty() {
+            (hash.as_str(), RevisionReason::NewLws)
         } else if workload_key == hash || matches_spec() {
-            (workload_key, RevisionReason::Missing, false)
+            (workload_key, RevisionReason::Missing)
         } else {
-            (hash.as_str(), RevisionReason::Changed, true)
+            (hash.as_str(), RevisionReason::Changed)
         };
-        self.get_or_create(lws, revisions, key, reason, is_changed)
+        self.get_or_create(lws, revisions, key, reason)
     }
 
     /// Reuses an identical revision, as in a rollback, or plans a new one.
@@ -308,7 +302,6 @@ impl DesiredData {
         revisions: &[Arc<Revision>],
         key: &str,
         reason: RevisionReason,
-        template_changed: bool,
     ) -> CurrentRevision {
         let identical = revisions.iter().find(|revision| {
             revision.meta.is_controlled_by(&lws.meta.uid)
@@ -321,7 +314,7 @@ impl DesiredData {
         };
         CurrentRevision {
             key: key.to_owned(),
-            template_changed,
+            template_changed: reason == RevisionReason::Changed,
             object,
         }
     }

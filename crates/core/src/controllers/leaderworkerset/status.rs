@@ -45,6 +45,7 @@ pub fn plan_status(
     let Some(status_input) = &plan.status_input else {
         return StatusPlan::default();
     };
+    let (lws, key) = (&*snapshot.lws, status_input.revision_key.as_str());
     let response = status_input
         .workload
         .as_ref()
@@ -58,19 +59,13 @@ pub fn plan_status(
         GroupStatusInput::Hash(group_input) => hash::state(
             snapshot,
             group_input,
-            &status_input.revision_key,
+            key,
             response.and_then(deployment),
             now,
         ),
     };
     let error = dry_run::server_error(&plan.plan.steps, outcome);
-    let overdue = error.filter(|_| {
-        dry_run::is_overdue(
-            &snapshot.lws.status.conditions,
-            &status_input.revision_key,
-            now,
-        )
-    });
+    let overdue = error.filter(|_| dry_run::is_overdue(&lws.status.conditions, key, now));
     let rejection = dry_run::rejection(
         plan.rejection.as_deref().or(overdue),
         &plan.plan.steps,
@@ -85,44 +80,32 @@ pub fn plan_status(
     } else {
         state.progress = progress::track(snapshot, status_input, &state, now);
     }
-    let error = error
-        .map(|message| Event::warning(&*snapshot.lws, "FailedUpdate", Action::Update, message));
+    let error = error.map(|message| Event::warning(lws, "FailedUpdate", Action::Update, message));
     let events = error.iter().chain(&plan.plan.events).chain(&outcome.events);
-    health::diagnose(&mut state, snapshot, &status_input.revision_key, events);
+    health::diagnose(&mut state, snapshot, key, events);
     if state.stalled.is_none() {
-        state.stalled = state.missed_deadline(&snapshot.lws, now);
+        state.stalled = state.missed_deadline(lws, now);
     }
-    let mut update = status_builder::build_status(&snapshot.lws, &state, is_observed, now);
+    let mut update = status_builder::build_status(lws, &state, is_observed, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     let conditions = &mut update.status.conditions;
-    health::set_conditions(conditions, &state, snapshot.lws.meta.generation, now);
+    health::set_conditions(conditions, &state, lws.meta.generation, now);
     let scheduling = status_input.scheduling.as_ref();
-    let scheduling_event = scheduling
-        .and_then(|input| input.update_condition(&snapshot.lws, outcome, conditions, now));
-    let lws = &*snapshot.lws;
+    let scheduling_event =
+        scheduling.and_then(|input| input.update_condition(lws, outcome, conditions, now));
     let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
-    let warnings = scheduling_event
-        .into_iter()
-        .chain(unsupported)
-        .chain(ignored_policy)
-        .chain(node_lost)
-        .collect();
+    let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
+    update.warnings.extend(warnings.into_iter().flatten());
     let is_update_done = succeeded && state.is_update_done;
-    let mut steps = Vec::from_iter(write_status(
-        snapshot,
-        status_input,
-        outcome,
-        update,
-        warnings,
-    ));
+    let mut steps = Vec::from_iter(write_status(snapshot, status_input, outcome, update));
     let writes_status = !steps.is_empty();
     if is_applied {
-        steps.extend(promote_revision(snapshot, &status_input.revision_key));
+        steps.extend(promote_revision(snapshot, key));
     }
     if is_update_done {
         // A status write changes the resource version, so this patch would conflict. The reconcile
@@ -145,7 +128,6 @@ fn write_status(
     status_input: &StatusInput,
     outcome: &Outcome,
     update: status_builder::StatusUpdate,
-    warnings: Vec<Event>,
 ) -> Option<Step> {
     let lws = &*snapshot.lws;
     if update.status == lws.status {
@@ -174,8 +156,7 @@ fn write_status(
             .event
             .map(|(reason, message)| Event::normal(lws, reason, Action::Update, message)),
     );
-    step.on_success.extend(update.warning);
-    step.on_success.extend(warnings);
+    step.on_success.extend(update.warnings);
     step.on_success.extend(health::pod_failure_event(snapshot));
     Some(step)
 }
@@ -263,36 +244,22 @@ fn last_applied(
     response: Option<&Value>,
 ) -> Option<Applied> {
     let workload = status_input.workload.as_ref();
-    if workload.and_then(|workload| workload.step).is_none() {
+    let Some(index) = workload.and_then(|workload| workload.step) else {
         return snapshot.applied.clone();
+    };
+    // A create that finds an existing object also yields a response, with possibly different
+    // content, but emits no success event.
+    let events = &plan.plan.steps.get(index)?.on_success;
+    if !events.iter().all(|event| outcome.events.contains(event)) {
+        return None;
     }
-    response
-        .filter(|_| was_written(plan, status_input, outcome))
-        .and_then(|response| applied(response, status_input))
-}
-
-/// Returns whether this reconcile wrote the workload. A create that finds an existing object also
-/// yields a response, with possibly different content, but emits no success event.
-fn was_written(plan: &LwsPlan, status_input: &StatusInput, outcome: &Outcome) -> bool {
-    let workload = status_input.workload.as_ref();
-    let step = workload.and_then(|workload| plan.plan.steps.get(workload.step?));
-    step.is_some_and(|step| {
-        step.on_success
-            .iter()
-            .all(|event| outcome.events.contains(event))
-    })
-}
-
-fn applied(response: &Value, status_input: &StatusInput) -> Option<Applied> {
-    let hash = status_input.workload.as_ref()?.desired_hash;
-    match status_input.group_input {
+    let (response, hash) = (response?, workload?.desired_hash);
+    Some(match status_input.group_input {
         GroupStatusInput::Ordinal(_) => {
-            stateful_set(response).map(|object| LeaderWorkload::from(&object).applied(hash))
+            LeaderWorkload::from(&stateful_set(response)?).applied(hash)
         }
-        GroupStatusInput::Hash(_) => {
-            deployment(response).map(|deployment| LeaderWorkload::from(&deployment).applied(hash))
-        }
-    }
+        GroupStatusInput::Hash(_) => LeaderWorkload::from(&deployment(response)?).applied(hash),
+    })
 }
 
 fn stateful_set(response: &Value) -> Option<StatefulSet> {

@@ -15,6 +15,7 @@ use crate::model::Lws;
 use crate::plan::conditions::{Cause, put, set_or_remove};
 use crate::plan::events::{Action, Event};
 use crate::plan::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
+use crate::resources::int32;
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -237,7 +238,7 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
 }
 
 /// A summary of the groups that does not depend on their identity.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct StatusSummary {
     /// Groups that exist.
     pub replicas: i32,
@@ -285,17 +286,14 @@ pub(super) fn summarize_groups(
     let counts = GroupCounts::new(groups, limits);
     StatusSummary {
         replicas,
-        ready: saturating_i32(counts.ready),
-        available: saturating_i32(counts.available),
-        updated: saturating_i32(counts.updated),
+        ready: int32(counts.ready),
+        available: int32(counts.available),
+        updated: int32(counts.updated),
         desired: limits.desired_replicas,
         is_degraded: counts.exhausted > 0,
         conditions: desired_conditions(counts, limits),
         is_update_done: counts.is_update_done(limits),
-        unschedulable: 0,
-        failure: None,
-        stalled: None,
-        progress: None,
+        ..StatusSummary::default()
     }
 }
 
@@ -305,8 +303,8 @@ pub(super) struct StatusUpdate {
     pub status: LeaderWorkerSetStatus,
     /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
-    /// The event about a missed deadline or a changed number of unschedulable groups.
-    pub warning: Option<Event>,
+    /// Events about new problems, such as a missed deadline or unschedulable groups.
+    pub warnings: Vec<Event>,
 }
 
 /// Merges `state` into the stored status. `observedGeneration` advances only if `is_observed`, so
@@ -367,7 +365,7 @@ pub(super) fn build_status(
     StatusUpdate {
         status,
         event,
-        warning,
+        warnings: Vec::from_iter(warning),
     }
 }
 
@@ -384,10 +382,6 @@ fn selector(lws: &Lws) -> String {
     } else {
         stored.clone()
     }
-}
-
-fn saturating_i32(number: u32) -> i32 {
-    i32::try_from(number).unwrap_or(i32::MAX)
 }
 
 #[cfg(test)]

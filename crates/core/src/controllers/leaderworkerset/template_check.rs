@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use super::claims::with_stored_templates;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use super::ordinal::effective_partition;
 use super::plan::{Blocked, LwsPlan, plan_by_identity};
 use super::plan_builder::PlanBuilder;
 use super::revision::{by_key, placement_of, restore};
@@ -61,11 +62,8 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
     let Some(status_input) = status_input else {
         return Ok(desired);
     };
-    let Some(rejection) = dry_run::recorded(
-        &lws.meta,
-        &lws.status.conditions,
-        &status_input.revision_key,
-    ) else {
+    let key = &status_input.revision_key;
+    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, key) else {
         return Ok(desired);
     };
     let previous = with_previous_template(snapshot).and_then(|it| plan_by_identity(&it, now).ok());
@@ -74,13 +72,11 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
         return Ok(desired);
     };
     if !dry_run::is_permanent(&rejection) {
-        previous.plan.steps.extend(dry_run::steps(
-            &with_stored_templates(snapshot),
-            &status_input.revision_key,
-        ));
+        let retries = dry_run::steps(&with_stored_templates(snapshot), key);
+        previous.plan.steps.extend(retries);
     }
     if let Some(reported) = &mut previous.status_input {
-        reported.revision_key.clone_from(&status_input.revision_key);
+        reported.revision_key.clone_from(key);
         reported.group_input.clone_from(&status_input.group_input);
     }
     previous.rejection = Some(rejection);
@@ -115,12 +111,7 @@ fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
         .get_or_insert_default();
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => {
-            let set = snapshot.leader_sts.as_deref()?;
-            let reached = if set.on_delete {
-                set.replicas
-            } else {
-                set.partition
-            };
+            let reached = effective_partition(snapshot.leader_sts.as_deref()?);
             limits.partition = Some(reached.max(lws.spec.partition()));
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,

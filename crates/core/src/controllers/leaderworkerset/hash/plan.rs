@@ -26,7 +26,7 @@ use crate::model::{Kind, Pod, PodGroupRef};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::ownership::check_owner;
 use crate::plan::{OnError, Reason, scheduling_gate};
-use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
+use crate::resources::leader_deployment::leader_deployment;
 
 /// Requeue interval while a leader is gated, in case a watch event is missed.
 const GATED_REQUEUE_DELAY: Duration = Duration::from_secs(10);
@@ -99,13 +99,8 @@ impl<'a> HashPlanner<'a> {
 
     /// Writes the Deployment and the shared Service.
     fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
-        let mut desired = leader_deployment(&LeaderDeployment {
-            lws: self.builder.lws,
-            revision_key: &self.builder.revision.key,
-            replicas: self.limits.desired_replicas,
-            parallel_termination: self.builder.parallel_termination(),
-            pod_group,
-        });
+        let leaders = self.builder.leader_template(pod_group);
+        let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
         apply_baseline(&mut desired, self.limits, self.baseline);
         let awaits_confirmation = self.baseline.is_some() && self.unconfirmed > 0;
         min_ready::apply(&mut desired, &self.builder.lws.spec, awaits_confirmation);

@@ -35,7 +35,7 @@ pub(in crate::controllers::leaderworkerset) fn state(
     // After a failed write, the Deployment's status still describes the previous revision.
     progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
-    let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
+    let counts = progress.counts;
     let available = available(snapshot, counts.ready, now);
     progress.awaits_min_ready = available < counts.ready;
     // The Deployment counts against the template that it last observed, which may be an old one.
@@ -55,10 +55,7 @@ pub(in crate::controllers::leaderworkerset) fn state(
         is_degraded: progress.is_degraded(),
         conditions: progress.conditions(),
         is_update_done: progress.is_available(),
-        unschedulable: 0,
-        failure: None,
-        stalled: None,
-        progress: None,
+        ..StatusSummary::default()
     }
 }
 

@@ -16,6 +16,7 @@ use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::resources;
 use crate::resources::leader_sts::LeaderSts;
+use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::revision::{canonical, revision_data, revision_hash};
 pub(crate) use crate::resources::tests::demo_with;
 
@@ -109,16 +110,10 @@ pub(crate) fn leader_sts(
     (replicas, partition): (u32, u32),
 ) -> StatefulSet {
     let desired_replicas = u32::try_from(lws.spec.replicas()).unwrap();
-    let parallel_termination = false;
     let sts = LeaderSts {
-        lws,
-        revision_key,
-        desired_replicas,
         replicas,
         partition,
-        max_unavailable: 1,
-        parallel_termination,
-        pod_group: None,
+        ..LeaderSts::new(LeaderTemplate::new(lws, revision_key), desired_replicas)
     };
     let mut object = as_stored(resources::leader_sts::leader_sts(&sts));
     object["status"] = json!({"replicas": replicas, "observedGeneration": 1});

@@ -9,6 +9,7 @@ use super::fixture::{as_stored, demo_with, key_of, reconcile, running, stateful_
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Lws;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
+use crate::resources::leader_template::LeaderTemplate;
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
 fn with_unseen_revision(stored: Value) -> Snapshot {
@@ -23,16 +24,7 @@ fn with_unseen_revision(stored: Value) -> Snapshot {
 }
 
 fn stored_leader_sts(lws: &Lws) -> Value {
-    leader_sts(&LeaderSts {
-        lws,
-        revision_key: "unseen",
-        desired_replicas: 2,
-        replicas: 2,
-        partition: 0,
-        max_unavailable: 1,
-        parallel_termination: false,
-        pod_group: None,
-    })
+    leader_sts(&LeaderSts::new(LeaderTemplate::new(lws, "unseen"), 2))
 }
 
 #[test]

@@ -12,7 +12,8 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     service, without_children,
 };
 use crate::model::{Deployment, Lws};
-use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
+use crate::resources::leader_deployment::leader_deployment;
+use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
 
 fn hash_lws(patch: Value) -> Lws {
@@ -34,13 +35,8 @@ fn parsed_deployment(object: Value) -> Deployment {
 }
 
 fn stored_deployment(lws: &Lws) -> Value {
-    let mut object = as_stored(leader_deployment(&LeaderDeployment {
-        lws,
-        revision_key: &key_of(lws),
-        replicas: u32::try_from(lws.spec.replicas()).unwrap(),
-        parallel_termination: false,
-        pod_group: None,
-    }));
+    let (key, replicas) = (key_of(lws), u32::try_from(lws.spec.replicas()).unwrap());
+    let mut object = as_stored(leader_deployment(&LeaderTemplate::new(lws, &key), replicas));
     object["status"] =
         json!({"replicas": 2, "readyReplicas": 2, "updatedReplicas": 2, "observedGeneration": 1});
     object
