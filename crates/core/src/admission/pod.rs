@@ -16,9 +16,7 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use crate::model::Capabilities;
-use crate::model::identity::{
-    group_key, hash_group_key, parse_ordinal, short_key, subgroup_index, subgroup_key,
-};
+use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
@@ -144,14 +142,8 @@ fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
 
 /// Derives the index and key of an Ordinal group from the leader's name. Returns the key.
 fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
-    let name = pod.name;
-    let Some((_, ordinal)) = parse_ordinal(name) else {
-        return Err(Denial::NoOrdinal {
-            role: "leader",
-            pod: name.to_owned(),
-        });
-    };
-    let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, name));
+    let (_, ordinal) = pod.parent_and_ordinal()?;
+    let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, pod.name));
     pod.set_label(label::GROUP_INDEX, ordinal.to_string());
     pod.set_label(label::GROUP_KEY, key.clone());
     Ok(key)
@@ -163,7 +155,7 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
     pod.set_label(label::GROUP_INDEX, key.clone());
     pod.set_label(label::GROUP_KEY, key.clone());
     if pod.hostname().is_empty() {
-        let lws_name = pod.label(label::NAME).unwrap_or_default();
+        let lws_name = pod.label_or_empty(label::NAME);
         pod.set(
             &["spec", "hostname"],
             format!("{lws_name}-{}", short_key(&key)).into(),
@@ -178,20 +170,14 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
 /// Sets the index and subgroup of a worker. It needs no group affinity, because a node selector
 /// ties it to the leader's topology domain.
 fn identify_worker(pod: &mut Pod<'_>, size: i64) -> Result<(), Denial> {
-    let name = pod.name;
-    let Some((parent, ordinal)) = parse_ordinal(name) else {
-        return Err(Denial::NoOrdinal {
-            role: "worker",
-            pod: name.to_owned(),
-        });
-    };
+    let (parent, ordinal) = pod.parent_and_ordinal()?;
     pod.set_label(label::WORKER_INDEX, ordinal.to_string());
     if needs_subgroup(pod) {
         let subgroup_size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
         let index = subgroup_index(size, subgroup_size, ordinal.into())
             .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
         let group = if pod.is_hash() {
-            pod.label(label::GROUP_KEY).unwrap_or_default()
+            pod.label_or_empty(label::GROUP_KEY)
         } else {
             pod.annotation(annotation::LEADER_NAME).unwrap_or(parent)
         };

@@ -1,9 +1,10 @@
 //! Tests of DisaggregatedSet validation.
 
+use lws_api::names::ds_label::SUBROLE;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::admission::fixture::summaries;
+use crate::admission::fixture::{merged, summaries};
 use crate::model::fixture::native;
 
 /// Builds a DisaggregatedSet with the role `decode` and applies a merge patch to each.
@@ -69,7 +70,7 @@ const CONFIGURATION: &str = "spec.roles[0].spec.rolloutStrategy.rollingUpdateCon
 
 #[test]
 fn requires_a_role_spec() {
-    let bad = json!({"spec": null, "metadata": {"labels": {ds_label::SUBROLE: "x"}}, "scaling": {"mode": "External"}});
+    let bad = json!({"spec": null, "metadata": {"labels": {SUBROLE: "x"}}, "scaling": {"mode": "External"}});
     assert_eq!(
         message(&role(bad)),
         "spec.roles[0].spec: Required value: a role must have a LeaderWorkerSet spec"
@@ -164,40 +165,22 @@ fn validates_rollout_budgets() {
         (2, json!(2_147_483_648_u64), json!(1), vec![&surge]),
         (2, json!("100%"), json!(0), vec![]),
     ] {
-        let object = role(rollout(
-            replicas,
-            with_surge.clone(),
-            with_unavailable.clone(),
-        ));
+        let patch = rollout(replicas, with_surge, with_unavailable);
         let expected: Vec<String> = expected.into_iter().cloned().collect();
-        assert_eq!(
-            create(&object),
-            expected,
-            "{replicas} {with_surge} {with_unavailable}"
-        );
+        assert_eq!(create(&role(patch.clone())), expected, "{patch}");
     }
-    assert_eq!(
-        message(&role(rollout(2, json!(0), json!(0)))),
-        format!(
-            "{CONFIGURATION}.maxUnavailable: Invalid value: 0: must not be 0 when `maxSurge` is 0"
-        )
-    );
-    assert_eq!(
-        message(&role(rollout(2, json!("1"), json!(1)))),
-        format!(
-            "{CONFIGURATION}.maxSurge: Invalid value: \"1\": must be an integer or a percentage such as \"25%\""
-        )
-    );
-    assert_eq!(
-        message(&role(rollout(2, json!(1), json!("110%")))),
-        format!(
-            "{CONFIGURATION}.maxUnavailable: Invalid value: \"110%\": must not be greater than 100%"
-        )
-    );
-    assert_eq!(
-        message(&role(rollout(2, json!(1), json!(-1)))),
-        format!("{CONFIGURATION}.maxUnavailable: Invalid value: -1: must not be negative")
-    );
+    let both_zero = format!("{unavailable}: 0: must not be 0 when `maxSurge` is 0");
+    let malformed = format!(r#"{surge}: "1": must be an integer or a percentage such as "25%""#);
+    let too_high = format!(r#"{unavailable}: "110%": must not be greater than 100%"#);
+    let negative = format!("{unavailable}: -1: must not be negative");
+    for (surge, unavailable, expected) in [
+        (json!(0), json!(0), both_zero),
+        (json!("1"), json!(1), malformed),
+        (json!(1), json!("110%"), too_high),
+        (json!(1), json!(-1), negative),
+    ] {
+        assert_eq!(message(&role(rollout(2, surge, unavailable))), expected);
+    }
 }
 
 #[test]
@@ -214,29 +197,18 @@ fn external_role_denies_only_literal_zero_budgets() {
 
 #[test]
 fn denies_the_sub_role_label() {
-    let labels = json!({"metadata": {"labels": {ds_label::SUBROLE: "x"}}});
+    let labels = json!({"metadata": {"labels": {SUBROLE: "x"}}});
     let object = role(json!({
         "metadata": labels["metadata"],
         "spec": {"leaderWorkerTemplate": {"workerTemplate": labels, "leaderTemplate": labels}},
     }));
-    let template = "spec.roles[0].spec.leaderWorkerTemplate";
-    assert_eq!(
-        create(&object),
-        [
-            format!(
-                "spec.roles[0].metadata.labels[{}]: Forbidden",
-                ds_label::SUBROLE
-            ),
-            format!(
-                "{template}.workerTemplate.metadata.labels[{}]: Forbidden",
-                ds_label::SUBROLE
-            ),
-            format!(
-                "{template}.leaderTemplate.metadata.labels[{}]: Forbidden",
-                ds_label::SUBROLE
-            ),
-        ]
-    );
+    let expected = [
+        "",
+        ".spec.leaderWorkerTemplate.workerTemplate",
+        ".spec.leaderWorkerTemplate.leaderTemplate",
+    ]
+    .map(|path| format!("spec.roles[0]{path}.metadata.labels[{SUBROLE}]: Forbidden"));
+    assert_eq!(create(&object), expected);
     let one = message(&role(json!({"metadata": labels["metadata"]})));
     assert_eq!(
         one,
@@ -326,6 +298,10 @@ fn leaderworkerset_rules_skip_unchanged_roles() {
     }
 }
 
+fn external_sub_role(name: &str) -> Value {
+    sub_roles(json!([{"name": name, "scaling": {"mode": "External"}}]))
+}
+
 fn sub_roles(list: Value) -> Value {
     json!({"subRoles": list})
 }
@@ -364,20 +340,14 @@ fn denies_long_or_colliding_scaler_names() {
     let external = json!({"scaling": {"mode": "External"}});
     let collision = with_roles(&[
         role_with("a-b", external.clone()),
-        role_with(
-            "a",
-            sub_roles(json!([{"name": "b", "scaling": {"mode": "External"}}])),
-        ),
+        role_with("a", external_sub_role("b")),
     ]);
     assert_eq!(
         message(&collision),
         "spec.roles[1].subRoles[0].name: Invalid value: \"b\": scaler name demo-a-b is already used by another role"
     );
     let reversed = with_roles(&[
-        role_with(
-            "a",
-            sub_roles(json!([{"name": "b", "scaling": {"mode": "External"}}])),
-        ),
+        role_with("a", external_sub_role("b")),
         role_with("a-b", external.clone()),
     ]);
     assert_eq!(
@@ -401,7 +371,7 @@ fn denies_long_or_colliding_scaler_names() {
     );
     let with_sub_role = ds_with(
         json!({"metadata": {"name": "x".repeat(250)}}),
-        sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}])),
+        external_sub_role("a"),
     );
     assert_eq!(
         create(&with_sub_role)[1],
@@ -412,7 +382,7 @@ fn denies_long_or_colliding_scaler_names() {
 #[test]
 fn denies_multiple_slices_with_external_scaling() {
     let external = json!({"scaling": {"mode": "External"}});
-    let with_sub_role = sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}]));
+    let with_sub_role = external_sub_role("a");
     for role in [external.clone(), with_sub_role] {
         let actual = message(&ds_with(json!({"spec": {"slices": 2}}), role));
         assert_eq!(
@@ -484,13 +454,8 @@ fn placement_requires_a_topology_key() {
         message(&policy(json!({"type": "ExclusiveSlice"}))),
         "spec.placementPolicy.topology: Required value: type ExclusiveSlice requires a topology key"
     );
-    assert_eq!(
-        create(&policy(
-            json!({"type": "ExclusiveTopology", "topology": ""})
-        ))
-        .len(),
-        1
-    );
+    let empty = policy(json!({"type": "ExclusiveTopology", "topology": ""}));
+    assert_eq!(create(&empty).len(), 1);
     for allowed in [
         json!({"type": "None"}),
         json!({"type": ""}),
@@ -567,13 +532,8 @@ fn denies_exclusive_annotation_on_the_slice_topology() {
                 "spec.roles[0]: Forbidden: the annotation {KEY} must not use the topology key of spec.placementPolicy.type ExclusiveSlice"
             )
         );
-        assert!(
-            create(&ds_with(
-                json!({"spec": {"placementPolicy": {"type": "None", "topology": "rack"}}}),
-                role
-            ))
-            .is_empty()
-        );
+        let disabled = json!({"spec": {"placementPolicy": {"type": "None", "topology": "rack"}}});
+        assert!(create(&ds_with(disabled, role)).is_empty());
     }
     let sub = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
     let worker = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"annotations": {sub: "rack"}}}}}});
@@ -600,20 +560,10 @@ fn accepts_sub_roles_with_hash_identity() {
 #[test]
 fn accepts_any_mix_of_static_and_external_roles() {
     let external = json!({"scaling": {"mode": "External"}, "spec": {"replicas": 1}});
-    assert!(
-        create(&with_roles(&[
-            role_with("a", external.clone()),
-            role_with("b", json!({}))
-        ]))
-        .is_empty()
-    );
-    assert!(
-        create(&with_roles(&[
-            role_with("a", external.clone()),
-            role_with("b", external)
-        ]))
-        .is_empty()
-    );
+    for other in [json!({}), external.clone()] {
+        let roles = [role_with("a", external.clone()), role_with("b", other)];
+        assert!(create(&with_roles(&roles)).is_empty());
+    }
 }
 
 #[test]
@@ -637,20 +587,15 @@ fn invalid_stored_object_stays_editable() {
     let broken = role(
         json!({"spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}}}),
     );
-    let with = |object: &Value, patch: Value| {
-        let mut object = object.clone();
-        json_patch::merge(&mut object, &patch);
-        object
-    };
-    let labeled = with(
+    let labeled = merged(
         &broken,
         json!({"metadata": {"labels": {"a": "b"}, "finalizers": ["x/y"]}}),
     );
     assert!(update(&broken, &labeled).is_empty());
     let terminating =
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"slices": 3}});
-    assert!(update(&broken, &with(&broken, terminating)).is_empty());
-    let scaled = with(&broken, json!({"spec": {"slices": 3}}));
+    assert!(update(&broken, &merged(&broken, terminating)).is_empty());
+    let scaled = merged(&broken, json!({"spec": {"slices": 3}}));
     assert_eq!(
         update(&broken, &scaled),
         ["spec.roles[0].spec.rolloutStrategy.type: Unsupported value"],
@@ -665,13 +610,8 @@ fn invalid_stored_object_stays_editable() {
     external["scaling"] = json!({"mode": "External"});
     let stored = role(external);
     assert_eq!(create(&stored).len(), 1);
-    assert!(
-        update(
-            &stored,
-            &with(&stored, json!({"spec": {"scalingPolicy": {}}}))
-        )
-        .is_empty()
-    );
+    let edited = merged(&stored, json!({"spec": {"scalingPolicy": {}}}));
+    assert!(update(&stored, &edited).is_empty());
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Tests of LeaderWorkerSet defaulting and validation.
 
 mod claims;
-mod common_mistakes;
 mod defaults;
 mod failure_policy;
 mod metadata;
@@ -14,7 +13,7 @@ mod updates;
 use serde_json::{Value, json};
 
 use super::{default, validate};
-use crate::admission::fixture::summaries;
+use crate::admission::fixture::{merged, summaries};
 use crate::model::Capabilities;
 use crate::model::fixture::native;
 

@@ -95,10 +95,7 @@ fn group_variables(pod: &Pod<'_>) -> Result<Vec<Variable>, Denial> {
         .annotation(annotation::SIZE)
         .unwrap_or_default()
         .to_owned();
-    let index = pod
-        .label(label::WORKER_INDEX)
-        .unwrap_or_default()
-        .to_owned();
+    let index = pod.label_or_empty(label::WORKER_INDEX).to_owned();
     let mut variables = vec![
         (env::LEADER_ADDRESS, leader_address(pod)?),
         (env::GROUP_SIZE, size),
@@ -126,7 +123,7 @@ fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
     if pod.is_hash() {
         return Err(pod.missing("annotation", annotation::LEADER_ADDRESS));
     }
-    let lws_name = pod.label(label::NAME).unwrap_or_default();
+    let lws_name = pod.label_or_empty(label::NAME);
     let group = pod
         .label(label::GROUP_INDEX)
         .ok_or_else(|| pod.missing("label", label::GROUP_INDEX))?;

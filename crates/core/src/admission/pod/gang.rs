@@ -36,9 +36,9 @@ pub(super) fn join(
 /// Joins the Volcano PodGroup of the pod's group and revision.
 fn join_volcano(pod: &mut Pod<'_>) {
     let name = volcano::name(
-        label_value(pod, label::NAME),
-        label_value(pod, label::GROUP_INDEX),
-        label_value(pod, label::REVISION),
+        pod.label_or_empty(label::NAME),
+        pod.label_or_empty(label::GROUP_INDEX),
+        pod.label_or_empty(label::REVISION),
     );
     pod.set_annotation(annotation::VOLCANO_GROUP_NAME, name);
 }
@@ -55,8 +55,8 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
         (Level::Role, Role::Worker) => PodGroupScope::Workers,
     };
     let (group, revision) = (
-        label_value(pod, label::GROUP_INDEX),
-        label_value(pod, label::REVISION),
+        pod.label_or_empty(label::GROUP_INDEX),
+        pod.label_or_empty(label::REVISION),
     );
     let name = pod_group_name(workload(pod), scope, group, revision);
     pod.set(&["spec", "schedulingGroup"], json!({"podGroupName": name}));
@@ -78,9 +78,5 @@ fn workload<'d>(pod: &'d Pod<'_>) -> &'d str {
     let named = pod
         .annotation(annotation::WORKLOAD_NAME)
         .filter(|name| !name.is_empty());
-    named.unwrap_or_else(|| label_value(pod, label::NAME))
-}
-
-fn label_value<'d>(pod: &'d Pod<'_>, key: &str) -> &'d str {
-    pod.label(key).unwrap_or_default()
+    named.unwrap_or_else(|| pod.label_or_empty(label::NAME))
 }

@@ -6,6 +6,7 @@ use lws_api::names::{annotation, label};
 use serde_json::Value;
 
 use super::{Denial, MAX_ADDED_BYTES, Request};
+use crate::model::identity::parse_ordinal;
 
 /// The position of a pod in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +55,22 @@ impl<'a> Pod<'a> {
             .get("annotations")?
             .get(key)?
             .as_str()
+    }
+
+    /// Returns a label, or an empty string.
+    pub(super) fn label_or_empty(&self, key: &str) -> &str {
+        self.label(key).unwrap_or_default()
+    }
+
+    /// Splits the pod's name into its parent's name and its ordinal.
+    pub(super) fn parent_and_ordinal(&self) -> Result<(&'a str, u32), Denial> {
+        parse_ordinal(self.name).ok_or_else(|| Denial::NoOrdinal {
+            role: match self.role {
+                Role::Leader => "leader",
+                Role::Worker => "worker",
+            },
+            pod: self.name.to_owned(),
+        })
     }
 
     pub(super) fn hostname(&self) -> &str {

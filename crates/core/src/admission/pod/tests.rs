@@ -9,10 +9,11 @@ mod placement;
 mod properties;
 mod tpu;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
+use super::object::{list_at, str_at};
 use super::{Denial, Request, mutate};
-use crate::model::Capabilities;
+use crate::model::{Capabilities, SchedulerProvider};
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 
@@ -57,21 +58,19 @@ impl Pod {
     }
 
     fn label(self, key: &str, value: &str) -> Self {
-        self.with(&format!("/metadata/labels/{}", escape(key)), value.into())
+        self.with(&pointer("labels", key), value.into())
     }
 
     fn annotation(self, key: &str, value: &str) -> Self {
-        self.with(
-            &format!("/metadata/annotations/{}", escape(key)),
-            value.into(),
-        )
+        self.with(&pointer("annotations", key), value.into())
+    }
+
+    fn without_label(self, key: &str) -> Self {
+        self.with(&pointer("labels", key), Value::Null)
     }
 
     fn without_annotation(self, key: &str) -> Self {
-        self.with(
-            &format!("/metadata/annotations/{}", escape(key)),
-            Value::Null,
-        )
+        self.with(&pointer("annotations", key), Value::Null)
     }
 
     fn subdomain(self, value: &str) -> Self {
@@ -86,12 +85,8 @@ impl Pod {
     fn with(mut self, pointer: &str, value: Value) -> Self {
         let (parent, field) = pointer.rsplit_once('/').unwrap();
         let field = field.replace("~1", "/");
-        let parent = self
-            .value
-            .pointer_mut(parent)
-            .unwrap()
-            .as_object_mut()
-            .unwrap();
+        let parent = self.value.pointer_mut(parent).unwrap();
+        let parent = parent.as_object_mut().unwrap();
         if value.is_null() {
             parent.remove(&field)
         } else {
@@ -100,17 +95,29 @@ impl Pod {
         self
     }
 
-    fn admit(self) -> Result<Admitted, Denial> {
-        self.admit_in(&Capabilities::default())
+    fn admit(self) -> Admitted {
+        self.try_admit(None).unwrap()
     }
 
-    fn admit_in(self, capabilities: &Capabilities) -> Result<Admitted, Denial> {
+    fn admit_with(self, provider: SchedulerProvider) -> Admitted {
+        self.try_admit(Some(provider)).unwrap()
+    }
+
+    fn denial(self) -> Denial {
+        self.try_admit(None).unwrap_err()
+    }
+
+    fn try_admit(self, scheduler_provider: Option<SchedulerProvider>) -> Result<Admitted, Denial> {
+        let capabilities = Capabilities {
+            scheduler_provider,
+            ..Capabilities::default()
+        };
         let request = Request {
             pod: &self.value,
             namespace: "default",
             random: 42,
         };
-        let patch = mutate(&request, capabilities)?;
+        let patch = mutate(&request, &capabilities)?;
         let mut value = self.value.clone();
         if let Some(patch) = &patch {
             json_patch::patch(&mut value, patch).unwrap();
@@ -119,13 +126,11 @@ impl Pod {
     }
 }
 
-/// Escapes a key for a JSON pointer, and adds [`PREFIX`] if it has none.
-fn escape(key: &str) -> String {
-    if key.contains('/') {
-        key.replace('/', "~1")
-    } else {
-        format!("{PREFIX}{key}").replace('/', "~1")
-    }
+/// Returns the JSON pointer of a label or annotation. A key without a prefix gets [`PREFIX`].
+fn pointer(map: &str, key: &str) -> String {
+    let prefix = if key.contains('/') { "" } else { PREFIX };
+    let key = format!("{prefix}{key}").replace('/', "~1");
+    format!("/metadata/{map}/{key}")
 }
 
 /// The pod as the API server would store it.
@@ -136,11 +141,11 @@ struct Admitted {
 
 impl Admitted {
     fn label(&self, key: &str) -> &str {
-        self.str_at(&format!("/metadata/labels/{}", escape(key)))
+        self.str_at(&pointer("labels", key))
     }
 
     fn annotation(&self, key: &str) -> &str {
-        self.str_at(&format!("/metadata/annotations/{}", escape(key)))
+        self.str_at(&pointer("annotations", key))
     }
 
     /// Returns the string at a pointer, or `-` if there is none.
@@ -153,22 +158,12 @@ impl Admitted {
 
     /// Returns the environment of a container as `NAME=value` strings.
     fn env(&self, container: &str) -> Vec<String> {
-        let entries = self
-            .value
-            .pointer(&format!("/spec/{container}/env"))
-            .and_then(Value::as_array);
-        let text = |entry: &Value, field| {
-            entry
-                .get(field)
-                .and_then(Value::as_str)
-                .unwrap_or("-")
-                .to_owned()
+        let format = |entry: &Value| {
+            let [name, value] = ["name", "value"].map(|key| entry[key].as_str().unwrap_or("-"));
+            format!("{name}={value}")
         };
-        entries
-            .into_iter()
-            .flatten()
-            .map(|entry| format!("{}={}", text(entry, "name"), text(entry, "value")))
-            .collect()
+        let entries = list_at(&self.value, &format!("/spec/{container}/env"));
+        entries.iter().map(format).collect()
     }
 
     /// Returns the value of a container's variable, or `-` if it is not set.
@@ -181,22 +176,16 @@ impl Admitted {
     }
 
     fn gates(&self) -> Vec<&str> {
-        let gates = self
-            .value
-            .pointer("/spec/schedulingGates")
-            .and_then(Value::as_array);
-        gates
-            .into_iter()
-            .flatten()
-            .filter_map(|gate| gate.get("name").and_then(Value::as_str))
-            .collect()
+        self.names_at("/spec/schedulingGates")
     }
 
-    fn labels(&self) -> Map<String, Value> {
-        self.value
-            .pointer("/metadata/labels")
-            .and_then(Value::as_object)
-            .cloned()
-            .unwrap_or_default()
+    /// Returns the `name` of each item of a list.
+    fn names_at(&self, pointer: &str) -> Vec<&str> {
+        let items = list_at(&self.value, pointer).iter();
+        items.map(|item| str_at(item, "/name")).collect()
+    }
+
+    fn labels(&self) -> Value {
+        self.value["metadata"]["labels"].clone()
     }
 }

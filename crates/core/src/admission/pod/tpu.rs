@@ -6,7 +6,6 @@ use serde_json::Value;
 use super::Denial;
 use super::env::{Addition, CONTAINER_LISTS};
 use super::object::{Pod, Role, list_at, str_at};
-use crate::model::identity::parse_ordinal;
 use crate::model::is_positive;
 
 /// Default port of the first TPU container.
@@ -172,13 +171,7 @@ fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<Slice<'d>, Denia
     let base = match pod.role {
         Role::Leader if pod.is_hash() => pod.hostname(),
         Role::Leader => pod.name,
-        Role::Worker => {
-            let no_ordinal = || Denial::NoOrdinal {
-                role: "worker",
-                pod: pod.name.to_owned(),
-            };
-            parse_ordinal(pod.name).ok_or_else(no_ordinal)?.0
-        }
+        Role::Worker => pod.parent_and_ordinal()?.0,
     };
     Ok(Slice {
         base,

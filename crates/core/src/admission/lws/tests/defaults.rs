@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::default;
+use super::{default, merged};
 use crate::admission::lws::mutate;
 
 fn defaulted(spec: Value) -> Value {
@@ -10,115 +10,60 @@ fn defaulted(spec: Value) -> Value {
 }
 
 #[test]
-fn applies_each_default() {
-    let template = |field: Value| json!({"leaderWorkerTemplate": field});
+fn applies_each_default_and_adds_no_optional_field() {
     let rollout = json!({"partition": 0, "maxUnavailable": 1, "maxSurge": 0});
-    for (before, pointer, after) in [
-        (json!({}), "/replicas", json!(1)),
-        (json!({"replicas": 0}), "/replicas", json!(0)),
-        (
-            template(json!({})),
-            "/leaderWorkerTemplate/restartPolicy",
-            json!("RecreateGroupOnPodRestart"),
-        ),
-        (
-            template(json!({"restartPolicy": ""})),
-            "/leaderWorkerTemplate/restartPolicy",
-            json!("RecreateGroupOnPodRestart"),
-        ),
-        (
-            template(json!({"restartBackoff": {}})),
-            "/leaderWorkerTemplate/restartBackoff",
-            json!({"baseSeconds": 10, "capSeconds": 300}),
-        ),
-        (
-            template(json!({"restartBackoff": {"baseSeconds": 20}})),
-            "/leaderWorkerTemplate/restartBackoff",
-            json!({"baseSeconds": 20, "capSeconds": 300}),
-        ),
-        (
-            template(json!({})),
-            "/leaderWorkerTemplate/restartBackoff",
-            Value::Null,
-        ),
-        (json!({}), "/groupIdentity", json!("Ordinal")),
-        (
-            json!({"groupReplacementPolicy": ""}),
-            "/groupReplacementPolicy",
-            json!("PostTermination"),
-        ),
-        (json!({}), "/podTerminationPolicy", json!("Sequential")),
-        (
-            json!({"podTerminationPolicy": "Default"}),
-            "/podTerminationPolicy",
-            json!("Sequential"),
-        ),
-        (
-            json!({"podTerminationPolicy": "Parallel"}),
-            "/podTerminationPolicy",
-            json!("Parallel"),
-        ),
-        (
-            template(json!({"restartPolicy": "Default"})),
-            "/leaderWorkerTemplate/restartPolicy",
-            json!("None"),
-        ),
-        (json!({}), "/rolloutStrategy/type", json!("RollingUpdate")),
-        (
-            json!({"rolloutStrategy": {}}),
-            "/rolloutStrategy",
-            json!({"type": "RollingUpdate", "rollingUpdateConfiguration": rollout}),
-        ),
-        (
-            json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}),
-            "/rolloutStrategy/rollingUpdateConfiguration",
-            json!({"maxSurge": 2}),
-        ),
-        (
-            json!({"rolloutStrategy": {"type": "Other"}}),
-            "/rolloutStrategy",
-            json!({"type": "Other"}),
-        ),
-        (
-            json!({}),
-            "/networkConfig",
-            json!({"subdomainPolicy": "Shared"}),
-        ),
-        (
-            json!({"networkConfig": {}}),
-            "/networkConfig/subdomainPolicy",
-            json!("Shared"),
-        ),
-        (
-            json!({"networkConfig": {"subdomainPolicy": null}}),
-            "/networkConfig/subdomainPolicy",
-            json!("Shared"),
-        ),
-        (
-            json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}),
-            "/networkConfig/subdomainPolicy",
-            json!("UniquePerReplica"),
-        ),
+    let expected = json!({
+        "replicas": 1,
+        "groupIdentity": "Ordinal",
+        "groupReplacementPolicy": "PostTermination",
+        "podTerminationPolicy": "Sequential",
+        "networkConfig": {"subdomainPolicy": "Shared"},
+        "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": rollout},
+        "leaderWorkerTemplate": {"restartPolicy": "RecreateGroupOnPodRestart"},
+    });
+    for unset in [
+        json!({}),
+        json!({"leaderWorkerTemplate": {"restartPolicy": ""}}),
+        json!({"groupReplacementPolicy": ""}),
+        json!({"podTerminationPolicy": "Default"}),
+        json!({"rolloutStrategy": {}}),
+        json!({"networkConfig": {}}),
+        json!({"networkConfig": {"subdomainPolicy": null}}),
     ] {
-        let actual = defaulted(before.clone())
-            .pointer(pointer)
-            .cloned()
-            .unwrap_or_default();
-        assert_eq!(actual, after, "{pointer} of {before}");
+        let spec = merged(&unset, json!({"leaderWorkerTemplate": {}}));
+        assert_eq!(defaulted(spec), expected, "{unset}");
     }
 }
 
 #[test]
-fn does_not_add_optional_fields() {
-    let spec = defaulted(json!({"leaderWorkerTemplate": {"size": 2}}));
-    for absent in [
-        "scheduling",
-        "leaderWorkerTemplate/leaderTemplate",
-        "leaderWorkerTemplate/subGroupPolicy",
-        "leaderWorkerTemplate/maxGroupRestarts",
-        "startupPolicy",
+fn keeps_explicit_values() {
+    let surge = json!({"rollingUpdateConfiguration": {"maxSurge": 2}});
+    let expected = merged(&surge, json!({"type": "RollingUpdate"}));
+    let actual = defaulted(json!({"rolloutStrategy": surge}));
+    assert_eq!(actual["rolloutStrategy"], expected);
+    for (field, value) in [
+        ("replicas", json!(0)),
+        ("podTerminationPolicy", json!("Parallel")),
+        ("rolloutStrategy", json!({"type": "Other"})),
+        (
+            "networkConfig",
+            json!({"subdomainPolicy": "UniquePerReplica"}),
+        ),
     ] {
-        assert_eq!(spec.pointer(&format!("/{absent}")), None, "{absent}");
+        assert_eq!(defaulted(json!({field: value}))[field], value);
+    }
+}
+
+#[test]
+fn completes_the_backoff_and_renames_the_deprecated_restart_policy() {
+    let backoff = |base: i32| json!({"baseSeconds": base, "capSeconds": 300});
+    for (field, value, expected) in [
+        ("restartBackoff", json!({}), backoff(10)),
+        ("restartBackoff", json!({"baseSeconds": 20}), backoff(20)),
+        ("restartPolicy", json!("Default"), json!("None")),
+    ] {
+        let actual = defaulted(json!({"leaderWorkerTemplate": {field: value}}));
+        assert_eq!(actual["leaderWorkerTemplate"][field], expected);
     }
 }
 

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{create, lws, validate};
+use super::{create, lws, template, validate};
 use crate::model::Capabilities;
 
 fn with(metadata: Value) -> Value {
@@ -109,5 +109,31 @@ fn warns_of_a_name_too_long_for_the_highest_index() {
             ([warning], Some(permitted)) => assert!(warning.ends_with(permitted), "{case}"),
             _ => panic!("{case}"),
         }
+    }
+}
+
+#[test]
+fn long_name_causes_a_warning_and_then_a_denial() {
+    let named = |name: String| {
+        let mut object = template(json!({"size": 2}));
+        object["metadata"]["name"] = name.into();
+        validate(&object, None, &Capabilities::default())
+    };
+    let fits = named("n".repeat(50));
+    assert!(fits.is_empty() && fits.warnings().is_empty());
+    let warned = named("n".repeat(52));
+    assert!(warned.is_empty() && warned.warnings().len() == 1);
+    for name in [
+        "n".repeat(53),
+        "n".repeat(64),
+        "1demo".to_owned(),
+        "de.mo".to_owned(),
+    ] {
+        assert!(
+            named(name.clone())
+                .to_string()
+                .starts_with("metadata.name: Invalid value"),
+            "{name}"
+        );
     }
 }

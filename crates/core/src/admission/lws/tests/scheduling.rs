@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{create_in, native, spec, summaries, validate};
+use super::{create_in, merged, native, spec, summaries, validate};
 use crate::model::fixture::volcano;
 use crate::model::{Capabilities, ServedKinds};
 
@@ -14,9 +14,8 @@ fn gang(scheduling: Value) -> Value {
 }
 
 fn with(scheduling: Value, rest: Value) -> Value {
-    let mut object = spec(json!({"leaderWorkerTemplate": {"size": 3}, "scheduling": scheduling}));
-    json_patch::merge(&mut object, &rest);
-    object
+    let object = spec(json!({"leaderWorkerTemplate": {"size": 3}, "scheduling": scheduling}));
+    merged(&object, rest)
 }
 
 fn created(object: &Value) -> Vec<String> {
@@ -31,53 +30,37 @@ fn at(path: &str, kind: &str) -> String {
     format!("{SCHEDULING}{path}: {kind}")
 }
 
+fn forbidden(path: &str) -> String {
+    at(path, "Forbidden")
+}
+
+fn invalid(path: &str) -> String {
+    at(path, "Invalid value")
+}
+
 #[test]
 fn requires_feature_gate_provider_and_served_kinds() {
     let none = Capabilities::default();
     let object = gang(json!({}));
-    let unserved = ServedKinds::default();
+    let (mut disabled, mut no_provider) = (native(), native());
+    disabled.workload_aware_scheduling = false;
+    no_provider.scheduler_provider = None;
+    let serving = |mut capabilities: Capabilities, workload| {
+        capabilities.served = ServedKinds {
+            workload,
+            pod_group: false,
+        };
+        capabilities
+    };
     for (capabilities, expected) in [
         (native(), vec![]),
         (volcano(), vec![]),
         (none, vec!["Forbidden"]),
-        (
-            Capabilities {
-                workload_aware_scheduling: false,
-                ..native()
-            },
-            vec!["Forbidden"],
-        ),
-        (
-            Capabilities {
-                scheduler_provider: None,
-                ..native()
-            },
-            vec!["Required value"],
-        ),
-        (
-            Capabilities {
-                served: unserved,
-                ..native()
-            },
-            vec!["Forbidden", "Forbidden"],
-        ),
-        (
-            Capabilities {
-                served: ServedKinds {
-                    workload: true,
-                    pod_group: false,
-                },
-                ..native()
-            },
-            vec!["Forbidden"],
-        ),
-        (
-            Capabilities {
-                served: unserved,
-                ..volcano()
-            },
-            vec![],
-        ),
+        (disabled, vec!["Forbidden"]),
+        (no_provider, vec!["Required value"]),
+        (serving(native(), false), vec!["Forbidden", "Forbidden"]),
+        (serving(native(), true), vec!["Forbidden"]),
+        (serving(volcano(), false), vec![]),
     ] {
         let expected: Vec<_> = expected.into_iter().map(|kind| at("", kind)).collect();
         assert_eq!(
@@ -89,7 +72,7 @@ fn requires_feature_gate_provider_and_served_kinds() {
     let ambiguous = gang(json!({"schedulingPolicy": {}, "replica": {}}));
     assert_eq!(
         create_in(&ambiguous, &none),
-        [at("", "Forbidden")],
+        [forbidden("")],
         "the feature gate is checked first"
     );
 }
@@ -100,48 +83,22 @@ fn validates_delegation_annotations() {
         json!([{"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u", "controller": true}]);
     let template = "scheduling.k8s.io/group-template-name";
     let parent = "scheduling.k8s.io/parent-compositepodgroup";
-    let role = json!({"replica": {"leader": {}}});
-    for (scheduling, annotations, owners, expected) in [
-        (json!({}), json!({template: "t"}), owner.clone(), vec![]),
-        (
-            json!({}),
-            json!({template: "t", parent: "p"}),
-            owner.clone(),
-            vec![],
-        ),
-        (
-            json!({}),
-            json!({parent: "p"}),
-            owner.clone(),
-            vec![format!("{PARENT}: Forbidden")],
-        ),
-        (
-            json!({}),
-            json!({template: ""}),
-            owner.clone(),
-            vec![format!("{TEMPLATE_NAME}: Required value")],
-        ),
-        (
-            json!({}),
-            json!({template: "t"}),
-            json!([]),
-            vec![format!("{TEMPLATE_NAME}: Forbidden")],
-        ),
-        (
-            json!({}),
-            json!({template: "t", parent: ""}),
-            owner.clone(),
-            vec![format!("{PARENT}: Required value")],
-        ),
-        (
-            role,
-            json!({template: "t"}),
-            owner,
-            vec![format!("{TEMPLATE_NAME}: Forbidden")],
-        ),
+    let (group, role) = (json!({}), json!({"replica": {"leader": {}}}));
+    let denied = |path: &str| vec![format!("{path}: Forbidden")];
+    let empty = |path: &str| vec![format!("{path}: Required value")];
+    for (scheduling, template_name, parent_name, is_owned, expected) in [
+        (&group, Some("t"), None, true, vec![]),
+        (&group, Some("t"), Some("p"), true, vec![]),
+        (&group, None, Some("p"), true, denied(PARENT)),
+        (&group, Some(""), None, true, empty(TEMPLATE_NAME)),
+        (&group, Some("t"), None, false, denied(TEMPLATE_NAME)),
+        (&group, Some("t"), Some(""), true, empty(PARENT)),
+        (&role, Some("t"), None, true, denied(TEMPLATE_NAME)),
     ] {
+        let annotations = json!({template: template_name, parent: parent_name});
+        let owners = if is_owned { owner.clone() } else { json!([]) };
         let metadata = json!({"metadata": {"annotations": annotations, "ownerReferences": owners}});
-        let object = with(scheduling, metadata);
+        let object = with(scheduling.clone(), metadata);
         assert_eq!(created(&object), expected, "{annotations}");
         assert!(
             create_in(&object, &volcano())
@@ -164,33 +121,27 @@ fn validates_the_fields_of_each_level() {
     for (scheduling, expected) in [
         (
             json!({"schedulingPolicy": {"basic": {}}, "replica": {}}),
-            vec![at("", "Invalid value")],
+            vec![invalid("")],
         ),
         (
             json!({"replica": {"disruptionMode": {"all": {}}, "worker": {}}}),
-            vec![at("", "Invalid value")],
+            vec![invalid("")],
         ),
         (
             json!({"schedulingPolicy": {}}),
-            vec![at(".schedulingPolicy", "Invalid value")],
+            vec![invalid(".schedulingPolicy")],
         ),
         (
             json!({"replica": {"schedulingPolicy": {"basic": {}, "gang": {}}}}),
-            vec![at(".replica.schedulingPolicy", "Invalid value")],
+            vec![invalid(".replica.schedulingPolicy")],
         ),
         (
             json!({"replica": {"disruptionMode": {}}}),
-            vec![at(".replica.disruptionMode", "Invalid value")],
+            vec![invalid(".replica.disruptionMode")],
         ),
         (
             json!({"replica": {"worker": {"schedulingPolicy": {"gang": {"minCount": 0}}}}}),
-            vec![
-                at(
-                    ".replica.worker.schedulingPolicy.gang.minCount",
-                    "Invalid value"
-                );
-                2
-            ],
+            vec![invalid(".replica.worker.schedulingPolicy.gang.minCount"); 2],
         ),
         (
             json!({"schedulingConstraints": many}),
@@ -202,12 +153,12 @@ fn validates_the_fields_of_each_level() {
         ),
         (
             json!({"disruptionMode": {"all": {}}}),
-            vec![at(".disruptionMode", "Invalid value")],
+            vec![invalid(".disruptionMode")],
         ),
         (json!({"replica": {"disruptionMode": {"all": {}}}}), vec![]),
         (
             json!({"replica": {"leader": {"disruptionMode": {"all": {}}}}}),
-            vec![at(".replica.leader.disruptionMode", "Invalid value")],
+            vec![invalid(".replica.leader.disruptionMode")],
         ),
         (
             json!({"schedulingPolicy": {"gang": {}}, "disruptionMode": {"all": {}}}),
@@ -260,16 +211,13 @@ fn denies_conflicting_settings() {
             "minGroupCount set",
             json!({"schedulingPolicy": {"gang": {"minGroupCount": 2}}}),
             &nothing,
-            vec![at(".schedulingPolicy.gang.minGroupCount", "Forbidden")],
+            vec![forbidden(".schedulingPolicy.gang.minGroupCount")],
         ),
         (
             "minGroupCount replica",
             json!({"replica": {"schedulingPolicy": {"gang": {"minGroupCount": 2}}}}),
             &nothing,
-            vec![at(
-                ".replica.schedulingPolicy.gang.minGroupCount",
-                "Forbidden",
-            )],
+            vec![forbidden(".replica.schedulingPolicy.gang.minGroupCount")],
         ),
         (
             "no workers",
@@ -281,55 +229,39 @@ fn denies_conflicting_settings() {
             "minCount",
             gang_count(1),
             &nothing,
-            vec![at(
-                ".replica.worker.schedulingPolicy.gang.minCount",
-                "Invalid value",
-            )],
+            vec![invalid(".replica.worker.schedulingPolicy.gang.minCount")],
         ),
         ("minCount full", gang_count(2), &nothing, vec![]),
         (
             "minCount leader",
             json!({"replica": {"leader": {"schedulingPolicy": {"gang": {"minCount": 2}}}}}),
             &nothing,
-            vec![at(
-                ".replica.leader.schedulingPolicy.gang.minCount",
-                "Invalid value",
-            )],
+            vec![invalid(".replica.leader.schedulingPolicy.gang.minCount")],
         ),
-        ("LeaderReady", json!({}), &ready, vec![at("", "Forbidden")]),
+        ("LeaderReady", json!({}), &ready, vec![forbidden("")]),
         (
             "LeaderReady set",
             json!({"schedulingPolicy": {"gang": {}}}),
             &ready,
-            vec![at("", "Forbidden")],
+            vec![forbidden("")],
         ),
         ("LeaderReady basic", basic.clone(), &ready, vec![]),
         ("LeaderReady role", gang_count(2), &ready, vec![]),
-        (
-            "exclusive gang",
-            json!({}),
-            &exclusive,
-            vec![at("", "Forbidden")],
-        ),
+        ("exclusive gang", json!({}), &exclusive, vec![forbidden("")]),
         (
             "exclusive topology",
             json!({"schedulingConstraints": topology}),
             &exclusive,
-            vec![at("", "Forbidden")],
+            vec![forbidden("")],
         ),
         ("exclusive basic", basic, &exclusive, vec![]),
         (
             "priority class",
             json!({}),
             &leader_priority,
-            vec![at("", "Invalid value")],
+            vec![invalid("")],
         ),
-        (
-            "schedulingGroup",
-            json!({}),
-            &group,
-            vec![at("", "Forbidden"); 2],
-        ),
+        ("schedulingGroup", json!({}), &group, vec![forbidden(""); 2]),
     ] {
         assert_eq!(created(&with(scheduling, rest.clone())), expected, "{case}");
     }
@@ -357,12 +289,9 @@ fn volcano_supports_only_one_gang_per_group() {
         ),
         (
             json!({"schedulingPolicy": {"gang": {}}}),
-            vec![at("", "Forbidden")],
+            vec![forbidden("")],
         ),
-        (
-            json!({"replica": {"leader": {}}}),
-            vec![at("", "Forbidden")],
-        ),
+        (json!({"replica": {"leader": {}}}), vec![forbidden("")]),
         (
             json!({"replica": {"schedulingPolicy": {"basic": {}}}}),
             vec![field("schedulingPolicy")],
@@ -400,14 +329,14 @@ fn scheduling_is_immutable_except_for_min_count() {
             "removed",
             gang(json!({})),
             plain.clone(),
-            vec![at("", "Forbidden")],
+            vec![forbidden("")],
         ),
-        ("added", plain, gang(json!({})), vec![at("", "Forbidden")]),
+        ("added", plain, gang(json!({})), vec![forbidden("")]),
         (
             "level",
             gang(json!({})),
             gang(json!({"schedulingPolicy": {"gang": {}}})),
-            vec![at("", "Forbidden")],
+            vec![forbidden("")],
         ),
         (
             "priority class",
@@ -415,17 +344,12 @@ fn scheduling_is_immutable_except_for_min_count() {
             with(json!({}), priority("b")),
             vec!["spec.leaderWorkerTemplate: Forbidden".to_owned()],
         ),
-        (
-            "policy",
-            gang(json!({})),
-            gang(basic),
-            vec![at("", "Invalid value")],
-        ),
+        ("policy", gang(json!({})), gang(basic), vec![invalid("")]),
         (
             "policy spelling",
             gang(json!({})),
             gang(json!({"replica": {}})),
-            vec![at("", "Invalid value")],
+            vec![invalid("")],
         ),
         ("policy count", count(3, 2), count(4, 3), vec![]),
         (

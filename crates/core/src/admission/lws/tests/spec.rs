@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{create, create_in, lws, rollout, spec, template};
+use super::{create, lws, merged, rollout, spec, template, validate};
 use crate::model::Capabilities;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
@@ -41,8 +41,7 @@ fn validates_replicas_and_size() {
         );
     }
     let object = sized(1_000_000, 2148);
-    let message =
-        crate::admission::lws::validate(&object, None, &Capabilities::default()).to_string();
+    let message = validate(&object, None, &Capabilities::default()).to_string();
     assert!(
         message.contains("2148000000") && message.contains("2147483647"),
         "{message}"
@@ -51,63 +50,62 @@ fn validates_replicas_and_size() {
 
 #[test]
 fn validates_the_rollout_budget() {
-    for (configuration, expected) in [
-        (
-            json!({"maxUnavailable": "200%", "maxSurge": 0}),
-            vec![UNAVAILABLE],
-        ),
-        (
-            json!({"maxUnavailable": -1, "maxSurge": 0}),
-            vec![UNAVAILABLE],
-        ),
-        (
-            json!({"maxUnavailable": 1, "maxSurge": "200%"}),
-            vec![SURGE],
-        ),
-        (json!({"maxUnavailable": 1, "maxSurge": -1}), vec![SURGE]),
-        (
-            json!({"maxUnavailable": 1, "maxSurge": 2_147_483_648_u64}),
-            vec![SURGE],
-        ),
-        (
-            json!({"maxUnavailable": "5", "maxSurge": 1}),
-            vec![UNAVAILABLE, UNAVAILABLE],
-        ),
-        (
-            json!({"maxUnavailable": 1, "maxSurge": "abc"}),
-            vec![SURGE, SURGE],
-        ),
-        (
-            json!({"maxUnavailable": 0, "maxSurge": 0}),
-            vec![UNAVAILABLE],
-        ),
-        (json!({"maxUnavailable": 0, "maxSurge": 1}), vec![]),
-        (
-            json!({"maxUnavailable": "25%", "maxSurge": 0}),
-            vec![UNAVAILABLE],
-        ),
-        (json!({"maxUnavailable": "100%", "maxSurge": 0}), vec![]),
-        (
-            json!({"maxUnavailable": "101%", "maxSurge": 0}),
-            vec![UNAVAILABLE],
-        ),
-        (json!({"maxUnavailable": 10, "maxSurge": 0}), vec![]),
-        (json!({"maxUnavailable": 1, "maxSurge": 10}), vec![]),
-        (
-            json!({"partition": -1}),
-            vec!["spec.rolloutStrategy.rollingUpdateConfiguration.partition: Invalid value"],
-        ),
-        (json!({"partition": 5}), vec![]),
+    for (unavailable, surge, expected) in [
+        (json!("200%"), json!(0), vec![UNAVAILABLE]),
+        (json!(-1), json!(0), vec![UNAVAILABLE]),
+        (json!(1), json!("200%"), vec![SURGE]),
+        (json!(1), json!(-1), vec![SURGE]),
+        (json!(1), json!(2_147_483_648_u64), vec![SURGE]),
+        (json!("5"), json!(1), vec![UNAVAILABLE, UNAVAILABLE]),
+        (json!(1), json!("abc"), vec![SURGE, SURGE]),
+        (json!(0), json!(0), vec![UNAVAILABLE]),
+        (json!(0), json!(1), vec![]),
+        (json!("25%"), json!(0), vec![UNAVAILABLE]),
+        (json!("100%"), json!(0), vec![]),
+        (json!("101%"), json!(0), vec![UNAVAILABLE]),
+        (json!(10), json!(0), vec![]),
+        (json!(1), json!(10), vec![]),
     ] {
-        assert_eq!(
-            create(&rollout(configuration.clone())),
-            expected,
-            "{configuration}"
-        );
+        let object = rollout(json!({"maxUnavailable": unavailable, "maxSurge": surge}));
+        assert_eq!(create(&object), expected, "{unavailable} {surge}");
     }
+    assert_eq!(
+        create(&rollout(json!({"partition": -1}))),
+        ["spec.rolloutStrategy.rollingUpdateConfiguration.partition: Invalid value"]
+    );
+    assert!(create(&rollout(json!({"partition": 5}))).is_empty());
     let mut nothing_to_roll = rollout(json!({"maxUnavailable": "25%", "maxSurge": "25%"}));
     nothing_to_roll["spec"]["replicas"] = 0.into();
     assert!(create(&nothing_to_roll).is_empty());
+}
+
+#[test]
+fn explains_invalid_rollout_budgets() {
+    let both_zero = "must not be 0 when `maxSurge` is 0";
+    for (replicas, unavailable, surge, part) in [
+        (2, json!(0), json!(0), Some(both_zero)),
+        (2, json!("0%"), json!("0%"), Some(both_zero)),
+        (2, json!("10%"), json!(0), Some(both_zero)),
+        (2, json!(0), json!("10%"), None),
+        (0, json!(0), json!(0), None),
+        (2, json!("150%"), json!(0), Some("100%")),
+        (2, json!(-1), json!(1), Some("negative")),
+        (2, json!("abc"), json!(1), Some("percentage")),
+        (2, json!(5), json!(0), None),
+    ] {
+        let mut object = rollout(json!({"maxUnavailable": unavailable, "maxSurge": surge}));
+        object["spec"]["replicas"] = replicas.into();
+        let errors = validate(&object, None, &Capabilities::default());
+        let message = errors.to_string();
+        assert_eq!(errors.is_empty(), part.is_none(), "{object}: {message}");
+        if let Some(part) = part {
+            let path = "spec.rolloutStrategy.rollingUpdateConfiguration.maxUnavailable";
+            assert!(
+                message.contains(part) && message.contains(path),
+                "{object}: {message}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -216,7 +214,7 @@ fn validates_restart_budget_and_backoff() {
 fn explains_invalid_restart_settings() {
     let message = |fields: Value| {
         let object = template(fields);
-        crate::admission::lws::validate(&object, None, &Capabilities::default()).to_string()
+        validate(&object, None, &Capabilities::default()).to_string()
     };
     let recreates = "only supported when restartPolicy recreates the group";
     for (fields, expected) in [
@@ -244,11 +242,7 @@ fn explains_invalid_restart_settings() {
 
 #[test]
 fn validates_identity_and_its_policies() {
-    let hash = |rest: Value| {
-        let mut object = spec(json!({"groupIdentity": "Hash"}));
-        json_patch::merge(&mut object, &json!({"spec": rest}));
-        object
-    };
+    let hash = |rest: Value| spec(merged(&rest, json!({"groupIdentity": "Hash"})));
     let named = |length: usize, size: i64| {
         let mut object = hash(json!({"leaderWorkerTemplate": {"size": size}}));
         object["metadata"]["name"] = "n".repeat(length).into();
@@ -297,11 +291,7 @@ fn validates_identity_and_its_policies() {
             vec![],
         ),
     ] {
-        assert_eq!(
-            create_in(&object, &Capabilities::default()),
-            expected,
-            "{case}"
-        );
+        assert_eq!(create(&object), expected, "{case}");
     }
 }
 

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::super::mutate;
-use super::{Capabilities, lws, native, rollout, spec, template, update, validate};
+use super::{Capabilities, lws, merged, native, rollout, spec, template, update, validate};
 
 const SUBGROUP: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value";
 
@@ -15,17 +15,21 @@ fn with_image(mut object: Value, image: &str) -> Value {
     object
 }
 
+/// Builds a LeaderWorkerSet with a spec field that bypasses defaulting.
+fn stored_with(field: &str, value: &str) -> Value {
+    merged(&spec(json!({})), json!({"spec": {field: value}}))
+}
+
+fn update_message(old: &Value, new: &Value) -> String {
+    validate(new, Some(old), &Capabilities::default()).to_string()
+}
+
 #[test]
 fn accepts_changes_of_mutable_fields() {
     let policy = |value: &str| spec(json!({"podTerminationPolicy": value}));
-    let identity = |value: &str| {
-        let mut object = spec(json!({}));
-        object["spec"]["groupIdentity"] = value.into();
-        object
-    };
+    let identity = |value: &str| stored_with("groupIdentity", value);
     let network = |value: &str| spec(json!({"networkConfig": {"subdomainPolicy": value}}));
-    let mut no_termination_policy = spec(json!({}));
-    no_termination_policy["spec"]["podTerminationPolicy"] = "".into();
+    let no_termination_policy = stored_with("podTerminationPolicy", "");
     for (case, old, new) in [
         (
             "size",
@@ -58,11 +62,7 @@ fn accepts_changes_of_mutable_fields() {
             with_image(policy("Default"), "other"),
         ),
     ] {
-        assert!(
-            update(&old, &new).is_empty(),
-            "{case}: {:?}",
-            update(&old, &new)
-        );
+        assert_eq!(update(&old, &new), [""; 0], "{case}");
     }
 }
 
@@ -92,19 +92,9 @@ fn subgroup_size_is_immutable() {
     ] {
         assert_eq!(update(&old, &new), expected, "{case}");
     }
-    let message = validate(
-        &subgroups(4, 2),
-        Some(&subgroups(4, 1)),
-        &Capabilities::default(),
-    )
-    .to_string();
+    let message = update_message(&subgroups(4, 1), &subgroups(4, 2));
     assert!(message.ends_with("2: field is immutable"), "{message}");
-    let message = validate(
-        &template(json!({"size": 4})),
-        Some(&subgroups(4, 2)),
-        &Capabilities::default(),
-    )
-    .to_string();
+    let message = update_message(&subgroups(4, 2), &template(json!({"size": 4})));
     assert!(
         message.contains("Invalid value: 2: "),
         "the old size: {message}"
@@ -117,13 +107,9 @@ fn denies_removing_the_subdomain_policy() {
     let mut new = old.clone();
     new["spec"]["networkConfig"] = json!({});
     new["spec"]["replicas"] = 5.into();
-    let mut bare = old;
-    bare["spec"]
-        .as_object_mut()
-        .unwrap()
-        .remove("networkConfig");
+    let old = merged(&old, json!({"spec": {"networkConfig": null}}));
     assert_eq!(
-        update(&bare, &new),
+        update(&old, &new),
         ["spec.networkConfig.subdomainPolicy: Invalid value"]
     );
 }
@@ -132,7 +118,7 @@ fn denies_removing_the_subdomain_policy() {
 fn identity_is_immutable() {
     let (hash, ordinal) = (spec(json!({"groupIdentity": "Hash"})), spec(json!({})));
     for (old, new) in [(&hash, &ordinal), (&ordinal, &hash)] {
-        let message = validate(new, Some(old), &Capabilities::default()).to_string();
+        let message = update_message(old, new);
         let value = &new["spec"]["groupIdentity"];
         assert_eq!(
             message,
@@ -149,11 +135,7 @@ fn invalid_stored_object_stays_editable() {
     relabeled["metadata"]["finalizers"] = json!(["example.com/hold"]);
     assert!(update(&broken, &relabeled).is_empty(), "spec unchanged");
 
-    let mut older = broken.clone();
-    older["spec"]
-        .as_object_mut()
-        .unwrap()
-        .remove("groupIdentity");
+    let older = merged(&broken, json!({"spec": {"groupIdentity": null}}));
     assert!(
         update(&older, &relabeled).is_empty(),
         "spec unchanged after defaulting"
@@ -240,11 +222,7 @@ fn subgroup_may_span_the_whole_group() {
 
 #[test]
 fn termination_policy_is_immutable() {
-    let stored = |policy: &str| {
-        let mut object = spec(json!({}));
-        object["spec"]["podTerminationPolicy"] = policy.into();
-        object
-    };
+    let stored = |policy: &str| stored_with("podTerminationPolicy", policy);
     for (old, new, is_denied) in [
         ("Sequential", "Parallel", true),
         ("Parallel", "Sequential", true),

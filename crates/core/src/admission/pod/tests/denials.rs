@@ -1,19 +1,12 @@
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Pod;
-use crate::model::{Capabilities, SchedulerProvider};
+use crate::model::SchedulerProvider;
 
 fn with_tpus(pod: Pod) -> Pod {
     pod.containers(json!([{"name": "c", "resources": {"limits": {"google.com/tpu": "4"}}}]))
         .annotation("leader-requests-tpus", "true")
         .annotation("subgroup-size", "2")
-}
-
-fn without_label(pod: Pod, key: &str) -> Pod {
-    pod.with(
-        &format!("/metadata/labels/leaderworkerset.sigs.k8s.io~1{key}"),
-        Value::Null,
-    )
 }
 
 #[test]
@@ -52,12 +45,18 @@ fn denial_names_the_pod_and_the_invalid_value() {
             "ordinal",
         ),
         (
-            without_label(worker(), "group-index"),
-            "leaderworkerset.sigs.k8s.io/group-index",
+            worker().without_label("group-index"),
+            "leaderworkerset.sigs.k8s.io/group-index is missing",
         ),
         (
             worker().annotation("group-identity", "Hash"),
-            "leaderworkerset.sigs.k8s.io/leader-address",
+            "leaderworkerset.sigs.k8s.io/leader-address is missing",
+        ),
+        (
+            worker()
+                .annotation("group-identity", "Hash")
+                .annotation("leader-address", ""),
+            "leaderworkerset.sigs.k8s.io/leader-address is missing",
         ),
         (
             leader().annotation("workload-aware-scheduling", "lws"),
@@ -65,19 +64,16 @@ fn denial_names_the_pod_and_the_invalid_value() {
         ),
     ] {
         let name = pod.value["metadata"]["name"].to_string();
-        let denied = pod.admit().unwrap_err().to_string();
+        let denied = pod.denial().to_string();
         assert!(
             denied.contains(expected) && denied.contains(&name),
             "{expected}: {denied}"
         );
     }
-    let native = Capabilities {
-        scheduler_provider: Some(SchedulerProvider::Kubernetes),
-        ..Capabilities::default()
-    };
+
     let denied = leader()
         .annotation("workload-aware-scheduling", "all")
-        .admit_in(&native)
+        .try_admit(Some(SchedulerProvider::Kubernetes))
         .unwrap_err();
     assert!(denied.to_string().contains("\"all\""), "{denied}");
 }

@@ -1,7 +1,6 @@
 use serde_json::{Value, json};
 
 use super::Pod;
-use crate::admission::pod::Denial;
 
 /// User variables can reference only variables that precede them.
 #[test]
@@ -12,18 +11,17 @@ fn group_variables_come_first() {
         {"name": "BAR", "value": "1"},
     ]);
     let containers = |name: &str| json!([{"name": name, "env": env}]);
-    let make = |pod: Pod| {
+    let admit = |pod: Pod| {
         let pod = pod
             .containers(containers("c"))
             .with("/spec/initContainers", containers("i"));
         pod.with("/metadata/namespace", "t1".into())
             .with("/spec/ephemeralContainers", json!([{"name": "e"}]))
             .admit()
-            .unwrap()
     };
     for (pod, index) in [
-        (make(Pod::worker("demo-0-1", 2)), 1),
-        (make(Pod::leader("demo-0", 2)), 0),
+        (admit(Pod::worker("demo-0-1", 2)), 1),
+        (admit(Pod::leader("demo-0", 2)), 0),
     ] {
         let expected = [
             "LWS_LEADER_ADDRESS=demo-0.demo.t1".to_owned(),
@@ -67,27 +65,9 @@ fn derives_the_leader_address() {
         ),
     ] {
         assert_eq!(
-            pod.admit()
-                .unwrap()
-                .variable("containers/0", "LWS_LEADER_ADDRESS"),
+            pod.admit().variable("containers/0", "LWS_LEADER_ADDRESS"),
             address
         );
-    }
-}
-
-#[test]
-fn denies_a_pod_without_a_derivable_leader_address() {
-    let no_group = Pod::worker("demo-0-1", 2).with(
-        "/metadata/labels/leaderworkerset.sigs.k8s.io~1group-index",
-        Value::Null,
-    );
-    let hash = Pod::worker("demo-c6da7bcc-1", 2)
-        .annotation("group-identity", "Hash")
-        .annotation("leader-address", "");
-    for (pod, key) in [(no_group, "group-index"), (hash, "leader-address")] {
-        let denied = pod.admit().unwrap_err();
-        assert!(matches!(&denied, Denial::Missing { .. }), "{denied}");
-        assert!(denied.to_string().contains(key), "{denied}");
     }
 }
 
@@ -96,8 +76,7 @@ fn first_duplicate_variable_is_kept() {
     let env = json!([{"name": "A", "value": "1"}, {"name": "LWS_GROUP_SIZE", "valueFrom": {}}, {"name": "A", "value": "2"}]);
     let pod = Pod::worker("demo-0-2", 4)
         .containers(json!([{"name": "c", "env": env}]))
-        .admit()
-        .unwrap();
+        .admit();
     let expected = [
         "LWS_LEADER_ADDRESS=demo-0.demo.default",
         "LWS_GROUP_SIZE=4",
@@ -109,12 +88,9 @@ fn first_duplicate_variable_is_kept() {
 
 #[test]
 fn mutation_is_idempotent() {
-    let once = Pod::worker("demo-0-2", 4).admit().unwrap();
-    let twice = Pod {
-        value: once.value.clone(),
-    };
+    let once = Pod::worker("demo-0-2", 4).admit();
     let request = super::Request {
-        pod: &twice.value,
+        pod: &once.value,
         namespace: "default",
         random: 1,
     };
@@ -130,15 +106,13 @@ fn hash_leader_address_uses_the_group_key() {
     let shared = Pod::hash_leader(2)
         .subdomain("my-lws")
         .label("name", "my-lws")
-        .admit()
-        .unwrap();
+        .admit();
     let address = shared.variable("containers/0", "LWS_LEADER_ADDRESS");
     assert_eq!(address, format!("my-lws-{}.my-lws.default", key8(&shared)));
     let unique = Pod::hash_leader(2)
         .label("name", "my-lws")
         .annotation("subdomainPolicy", "UniquePerReplica")
-        .admit()
-        .unwrap();
+        .admit();
     let host = format!("my-lws-{}", key8(&unique));
     assert_eq!(
         unique.variable("containers/0", "LWS_LEADER_ADDRESS"),
@@ -151,15 +125,8 @@ fn subgroups_and_placement_add_no_variables() {
     let worker = Pod::worker("demo-0-1", 4)
         .annotation("subgroup-size", "2")
         .annotation("exclusive-topology", "rack");
-    let names: Vec<_> = worker
-        .admit()
-        .unwrap()
-        .env("containers/0")
-        .iter()
-        .map(|entry| entry.split('=').next().unwrap().to_owned())
-        .collect();
     assert_eq!(
-        names,
+        worker.admit().names_at("/spec/containers/0/env"),
         ["LWS_LEADER_ADDRESS", "LWS_GROUP_SIZE", "LWS_WORKER_INDEX"]
     );
 }
@@ -174,8 +141,7 @@ fn disaggregated_set_variables_come_from_the_labels() {
         .label("disaggregatedset.x-k8s.io/revision", "r")
         .with("/spec/initContainers", containers.clone())
         .containers(containers)
-        .admit()
-        .unwrap();
+        .admit();
     for container in ["containers/0", "initContainers/0"] {
         assert_eq!(
             pod.env(container)[3..],

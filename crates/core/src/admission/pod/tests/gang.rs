@@ -1,17 +1,10 @@
 use serde_json::Value;
 
 use super::Pod;
-use crate::model::{Capabilities, SchedulerProvider};
+use crate::model::SchedulerProvider::{Kubernetes, Volcano};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 const WORKLOAD: &str = "vllm-68d7549f75";
-
-fn with(provider: SchedulerProvider) -> Capabilities {
-    Capabilities {
-        scheduler_provider: Some(provider),
-        ..Capabilities::default()
-    }
-}
 
 fn native(pod: Pod, mode: &str, workload: &str) -> Pod {
     let pod = pod.label("template-revision-hash", "7c9d4f5b8");
@@ -34,9 +27,7 @@ fn pod_group_name_depends_on_level_and_role() {
         (worker(), "lws", WORKLOAD, "lws"),
         (hash(), "replica", WORKLOAD, "<key>-7c9d4f5b8"),
     ] {
-        let pod = native(pod, mode, workload)
-            .admit_in(&with(SchedulerProvider::Kubernetes))
-            .unwrap();
+        let pod = native(pod, mode, workload).admit_with(Kubernetes);
         let name = format!("{workload}-{suffix}").replace("<key>", pod.label("group-key"));
         assert_eq!(
             pod.str_at("/spec/schedulingGroup/podGroupName"),
@@ -48,11 +39,8 @@ fn pod_group_name_depends_on_level_and_role() {
 
 #[test]
 fn ordinal_leader_gets_a_random_workload_suffix() {
-    let admit = |pod: Pod, mode: &str, workload: &str| {
-        native(pod, mode, workload)
-            .admit_in(&with(SchedulerProvider::Kubernetes))
-            .unwrap()
-    };
+    let admit =
+        |pod: Pod, mode: &str, workload: &str| native(pod, mode, workload).admit_with(Kubernetes);
     for mode in ["replica", "role", "true"] {
         let leader = admit(Pod::leader("vllm-0", 2), mode, WORKLOAD);
         let (base, part) = leader.annotation("workload-name").split_once('.').unwrap();
@@ -89,33 +77,27 @@ fn other_pods_get_no_workload_suffix() {
         (Pod::leader("vllm-0", 2), "lws"),
         (Pod::worker("vllm-0-1", 2), "replica"),
     ] {
-        let pod = native(pod, mode, WORKLOAD)
-            .admit_in(&with(SchedulerProvider::Kubernetes))
-            .unwrap();
+        let pod = native(pod, mode, WORKLOAD).admit_with(Kubernetes);
         assert_eq!(pod.annotation("workload-name"), WORKLOAD);
         assert_eq!(pod.gates() == [GATE], pod.label("worker-index") == "0");
     }
     let hash = native(Pod::hash_leader(2), "replica", WORKLOAD);
     assert_eq!(
-        hash.admit_in(&with(SchedulerProvider::Kubernetes))
-            .unwrap()
-            .annotation("workload-name"),
+        hash.admit_with(Kubernetes).annotation("workload-name"),
         WORKLOAD
     );
 }
 
 #[test]
 fn workload_name_defaults_to_the_lws_name() {
-    let pod = native(Pod::worker("vllm-0-1", 2), "lws", "")
-        .admit_in(&with(SchedulerProvider::Kubernetes))
-        .unwrap();
+    let pod = native(Pod::worker("vllm-0-1", 2), "lws", "").admit_with(Kubernetes);
     assert_eq!(pod.str_at("/spec/schedulingGroup/podGroupName"), "vllm-lws");
 }
 
 #[test]
 fn long_names_are_truncated_before_the_suffix() {
     let pod = native(Pod::worker("vllm-0-1", 2), "lws", &"w".repeat(300));
-    let pod = pod.admit_in(&with(SchedulerProvider::Kubernetes)).unwrap();
+    let pod = pod.admit_with(Kubernetes);
     assert_eq!(
         pod.str_at("/spec/schedulingGroup/podGroupName"),
         format!("{}-lws", "w".repeat(249))
@@ -130,9 +112,7 @@ fn volcano_annotation_is_set_only_with_volcano() {
         Pod::worker("lws-1-2", 3),
         native(Pod::worker("lws-1-1", 3), "replica", WORKLOAD),
     ] {
-        let pod = revision(pod)
-            .admit_in(&with(SchedulerProvider::Volcano))
-            .unwrap();
+        let pod = revision(pod).admit_with(Volcano);
         assert_eq!(
             pod.annotation("scheduling.k8s.io/group-name"),
             "lws-1-dd6699c7c"
@@ -141,7 +121,6 @@ fn volcano_annotation_is_set_only_with_volcano() {
     }
     let user = Pod::leader("lws-1", 3)
         .annotation("scheduling.k8s.io/group-name", "mine")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(user.annotation("scheduling.k8s.io/group-name"), "mine");
 }

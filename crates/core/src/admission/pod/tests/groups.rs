@@ -1,4 +1,5 @@
-use serde_json::{Value, json};
+use lws_api::names::annotation::POD_DELETION_COST;
+use serde_json::json;
 
 use super::{Pod, mutate};
 use crate::admission::pod::{Denial, Request};
@@ -15,7 +16,7 @@ fn restored_leader_keeps_its_group_key() {
         (Pod::leader("demo-1", 2).label("group-index", "1"), true),
         (Pod::leader("demo-1", 2).label("group-index", "0"), false),
     ] {
-        let admitted = pod.label("group-key", key).admit().unwrap();
+        let admitted = pod.label("group-key", key).admit();
         assert_eq!(admitted.label("group-key") == key, is_restored);
     }
 }
@@ -36,8 +37,7 @@ fn ordinal_leader_gets_index_and_key() {
     let pod = Pod::leader("my-lws-0", 2)
         .label("group-index", "7")
         .label("group-key", "old")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(pod.label("group-index"), "0");
     assert_eq!(
         pod.label("group-key"),
@@ -45,16 +45,13 @@ fn ordinal_leader_gets_index_and_key() {
     );
     assert_eq!(pod.label("subgroup-index"), "-");
     assert_eq!(pod.gates(), [lws_api::names::REPLACEMENT_GATE]);
-    assert_eq!(
-        pod.annotation("controller.kubernetes.io/pod-deletion-cost"),
-        "-"
-    );
+    assert_eq!(pod.annotation(POD_DELETION_COST), "-");
 }
 
 #[test]
 fn leader_pinned_to_a_node_is_not_gated() {
     for leader in [Pod::leader("my-lws-0", 2), Pod::hash_leader(2)] {
-        let pod = leader.with("/spec/nodeName", "n".into()).admit().unwrap();
+        let pod = leader.with("/spec/nodeName", "n".into()).admit();
         assert!(pod.gates().is_empty());
     }
 }
@@ -63,18 +60,16 @@ fn leader_pinned_to_a_node_is_not_gated() {
 fn unique_subdomain_is_the_leader_hostname() {
     let ordinal = Pod::leader("test-sample-1", 2)
         .annotation("subdomainPolicy", "UniquePerReplica")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(ordinal.str_at("/spec/subdomain"), "test-sample-1");
     let hash = Pod::hash_leader(2)
         .annotation("subdomainPolicy", "UniquePerReplica")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(
         hash.str_at("/spec/subdomain"),
         hash.str_at("/spec/hostname")
     );
-    let shared = Pod::leader("test-sample-1", 2).admit().unwrap();
+    let shared = Pod::leader("test-sample-1", 2).admit();
     assert_eq!(shared.str_at("/spec/subdomain"), "demo");
 }
 
@@ -83,8 +78,7 @@ fn hash_leader_gets_key_hostname_and_gate() {
     let gate = "leaderworkerset.sigs.k8s.io/group-replacement";
     let pod = Pod::hash_leader(1)
         .with("/spec/schedulingGates", json!([{"name": "custom"}]))
-        .admit()
-        .unwrap();
+        .admit();
     let key = pod.label("group-key").to_owned();
     assert_eq!(key.len(), 40);
     assert_eq!(pod.label("group-index"), key);
@@ -99,30 +93,20 @@ fn hash_leader_gets_key_hostname_and_gate() {
         .with("/spec/hostname", "mine".into())
         .with("/spec/schedulingGates", json!([{"name": gate}]))
         .annotation("controller.kubernetes.io/pod-deletion-cost", "7")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(own.str_at("/spec/hostname"), "mine");
     assert_eq!(own.gates(), [gate]);
-    assert_eq!(
-        own.annotation("controller.kubernetes.io/pod-deletion-cost"),
-        "7"
-    );
+    assert_eq!(own.annotation(POD_DELETION_COST), "7");
 }
 
 #[test]
 fn worker_gets_its_index() {
     let before = Pod::worker("test-1-1", 2).label("worker-index", "9");
-    let mut expected = before.value["metadata"]["labels"]
-        .as_object()
-        .unwrap()
-        .clone();
-    expected.insert(
-        "leaderworkerset.sigs.k8s.io/worker-index".to_owned(),
-        "1".into(),
-    );
-    assert_eq!(before.admit().unwrap().labels(), expected);
+    let mut expected = before.value["metadata"]["labels"].clone();
+    expected["leaderworkerset.sigs.k8s.io/worker-index"] = "1".into();
+    assert_eq!(before.admit().labels(), expected);
 
-    let denied = Pod::worker("invalidname", 2).admit().unwrap_err();
+    let denied = Pod::worker("invalidname", 2).denial();
     assert!(
         matches!(denied, Denial::NoOrdinal { role: "worker", .. }),
         "{denied}"
@@ -140,36 +124,22 @@ fn assigns_subgroup_indexes_and_keys() {
         (5, "2", "LeaderExcluded", "-", vec!["0", "0", "1", "1"]),
         (5, "4", "LeaderExcluded", "-", vec!["0", "0", "0", "0"]),
     ] {
-        let in_subgroup = |pod: Pod| {
+        for (index, expected) in [leader].into_iter().chain(workers).enumerate() {
+            let pod = match index {
+                0 => Pod::leader("demo-0", size),
+                _ => Pod::worker(&format!("demo-0-{index}"), size),
+            };
             let pod = pod
                 .annotation("subgroup-size", subgroup_size)
-                .annotation("subgroup-policy-type", kind);
-            let pod = pod.admit().unwrap();
-            (
-                pod.label("subgroup-index").to_owned(),
-                pod.label("subgroup-key").to_owned(),
-            )
-        };
-        let case = format!("{size}/{subgroup_size}/{kind}");
-        let (index, key) = in_subgroup(Pod::leader("demo-0", size));
-        assert_eq!(index, leader, "{case}");
-        assert_eq!(
-            key,
-            if leader == "-" {
-                "-".to_owned()
-            } else {
-                subgroup_key("demo-0", "0")
-            },
-            "{case}"
-        );
-        for (worker, expected) in (1..).zip(workers) {
-            let (index, key) = in_subgroup(Pod::worker(&format!("demo-0-{worker}"), size));
-            assert_eq!(index, expected, "{case} worker {worker}");
-            assert_eq!(
-                key,
-                subgroup_key("demo-0", expected),
-                "{case} worker {worker}"
-            );
+                .annotation("subgroup-policy-type", kind)
+                .admit();
+            let key = match expected {
+                "-" => "-".to_owned(),
+                _ => subgroup_key("demo-0", expected),
+            };
+            let case = format!("{size}/{subgroup_size}/{kind} pod {index}");
+            assert_eq!(pod.label("subgroup-index"), expected, "{case}");
+            assert_eq!(pod.label("subgroup-key"), key, "{case}");
         }
     }
 }
@@ -179,8 +149,7 @@ fn existing_subgroup_index_is_kept() {
     let leader = Pod::leader("demo-0", 4)
         .label("subgroup-index", "3")
         .annotation("subgroup-size", "2")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(
         (leader.label("subgroup-index"), leader.label("subgroup-key")),
         ("3", "-")
@@ -188,8 +157,7 @@ fn existing_subgroup_index_is_kept() {
     let worker = Pod::worker("demo-0-1", 4)
         .label("subgroup-index", "")
         .annotation("subgroup-size", "2")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(worker.label("subgroup-index"), "0");
 }
 
@@ -198,8 +166,7 @@ fn denies_an_invalid_subgroup_size() {
     for size in ["two", "0", ""] {
         let denied = Pod::worker("demo-0-1", 4)
             .annotation("subgroup-size", size)
-            .admit()
-            .unwrap_err();
+            .denial();
         assert!(
             matches!(denied, Denial::NotANumber { .. }),
             "{size}: {denied}"
@@ -209,10 +176,7 @@ fn denies_an_invalid_subgroup_size() {
 
 #[test]
 fn hash_subgroup_key_derives_from_the_group_key() {
-    let leader = Pod::hash_leader(4)
-        .annotation("subgroup-size", "2")
-        .admit()
-        .unwrap();
+    let leader = Pod::hash_leader(4).annotation("subgroup-size", "2").admit();
     assert_eq!(
         leader.label("subgroup-key"),
         subgroup_key(leader.label("group-key"), "0")
@@ -222,8 +186,7 @@ fn hash_subgroup_key_derives_from_the_group_key() {
         .annotation("group-identity", "Hash")
         .annotation("leader-address", "demo-c6da7bcc.demo.default")
         .annotation("subgroup-size", "2")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(
         worker.label("subgroup-key"),
         "bd596f06c409f076c7d86eeea719086a483cc506"
@@ -236,7 +199,7 @@ fn leader_name_defaults_to_the_worker_name_prefix() {
         .without_annotation("leader-name")
         .annotation("subgroup-size", "2");
     assert_eq!(
-        worker.admit().unwrap().label("subgroup-key"),
+        worker.admit().label("subgroup-key"),
         "5deee8c4a097c2901d4bc8feeb358a6e7ef32eac"
     );
 }
@@ -246,20 +209,16 @@ fn leader_name_defaults_to_the_worker_name_prefix() {
 fn metadata_matches_what_integrations_select() {
     let name = |key: &str| format!("leaderworkerset.sigs.k8s.io/{key}");
     let key = group_key("default", "demo-1");
-    let leader = Pod::leader("demo-1", 2)
-        .label("name", "demo")
-        .admit()
-        .unwrap();
+    let leader = Pod::leader("demo-1", 2).label("name", "demo").admit();
     let labels = json!({name("name"): "demo", name("worker-index"): "0", name("group-index"): "1", name("group-key"): key});
-    assert_eq!(Value::Object(leader.labels()), labels);
+    assert_eq!(leader.labels(), labels);
     assert_eq!(leader.annotation("leader-name"), "-");
     for index in ["1", "2"] {
         let worker = Pod::worker(&format!("demo-1-{index}"), 3)
             .label("group-key", &key)
-            .admit()
-            .unwrap();
+            .admit();
         let labels = json!({name("name"): "demo", name("worker-index"): index, name("group-index"): "1", name("group-key"): key});
-        assert_eq!(Value::Object(worker.labels()), labels);
+        assert_eq!(worker.labels(), labels);
         assert_eq!(worker.annotation("leader-name"), "demo-1");
     }
 }

@@ -42,10 +42,7 @@ fn denies_pods_whose_patch_would_be_too_large() {
             plain(1).annotation("exclusive-topology", &long.repeat(6)),
         ),
     ] {
-        assert!(
-            matches!(pod.admit(), Err(Denial::TooLarge { .. })),
-            "{case}"
-        );
+        assert!(matches!(pod.denial(), Denial::TooLarge { .. }), "{case}");
     }
 }
 
@@ -53,7 +50,7 @@ fn denies_pods_whose_patch_would_be_too_large() {
 fn admits_a_tpu_slice_of_thousands_of_hosts() {
     let name = "n".repeat(50);
     let pod = Pod::leader(&format!("{name}-0"), 4096).subdomain(&name);
-    let pod = pod.containers(tpu_containers(1, "8476")).admit().unwrap();
+    let pod = pod.containers(tpu_containers(1, "8476")).admit();
     let hosts = pod.variable("containers/0", "TPU_WORKER_HOSTNAMES");
     assert_eq!(hosts.split(',').count(), 4096);
 }
@@ -64,7 +61,7 @@ fn deduplicates_a_long_environment_in_order() {
         .map(|i| json!({"name": format!("V{}", i % 19_000)}))
         .collect();
     let pod = Pod::leader("demo-0", 2).containers(json!([{"env": env}]));
-    let env = pod.admit().unwrap().env("containers/0");
+    let env = pod.admit().env("containers/0");
     assert!(
         env.into_iter()
             .skip(3)

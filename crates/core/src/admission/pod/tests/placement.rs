@@ -26,8 +26,7 @@ fn terms(pod: &Admitted, kind: &str) -> Vec<Value> {
 fn leader_gets_affinity_and_anti_affinity() {
     let pod = Pod::leader("demo-0", 2)
         .annotation("exclusive-topology", "rack")
-        .admit()
-        .unwrap();
+        .admit();
     let (together, apart) = pair("rack", "group-key", &group_key("default", "demo-0"));
     let expected = json!({
         "podAffinity": {REQUIRED: [together]},
@@ -64,7 +63,7 @@ fn user_terms_are_preserved() {
         let pod = Pod::leader("demo-0", 2)
             .annotation("exclusive-topology", "rack")
             .with("/spec/affinity", affinity.clone());
-        let pod = pod.admit().unwrap();
+        let pod = pod.admit();
         let found = (
             terms(&pod, "podAffinity").len(),
             terms(&pod, "podAntiAffinity").len(),
@@ -87,7 +86,6 @@ fn group_terms_come_first_and_only_on_leaders() {
             .annotation("subgroup-size", "2");
         pod.annotation("subgroup-exclusive-topology", "host")
             .admit()
-            .unwrap()
     };
     let group = pair("rack", "group-key", &group_key("default", "demo-0"));
     let first = pair("host", "subgroup-key", &subgroup_key("demo-0", "0"));
@@ -108,7 +106,7 @@ fn excluded_leader_has_no_subgroup_terms() {
             .annotation("subgroup-size", "2")
             .annotation("subgroup-policy-type", "LeaderExcluded")
             .annotation("subgroup-exclusive-topology", "host");
-        pod.admit().unwrap()
+        pod.admit()
     };
     let leader = excluded(Pod::leader("demo-0", 5));
     assert_eq!(leader.value.pointer("/spec/affinity"), None);
@@ -124,7 +122,6 @@ fn excluded_leader_has_no_subgroup_terms() {
 fn empty_annotation_counts_as_absent() {
     let pod = Pod::leader("demo-0", 2)
         .annotation("exclusive-topology", "")
-        .admit()
-        .unwrap();
+        .admit();
     assert_eq!(pod.value.pointer("/spec/affinity"), None);
 }

@@ -61,7 +61,7 @@ fn slice_spans_the_group_without_subgroups() {
         (worker("test-sample-1-3", 5), one, 1..=4, "2"),
     ] {
         assert_slice(
-            &pod.admit().unwrap(),
+            &pod.admit(),
             &hosts(base, "default", members),
             id,
             base,
@@ -70,8 +70,7 @@ fn slice_spans_the_group_without_subgroups() {
     }
     let unique = tpu(Pod::leader(one, 5))
         .annotation("subdomainPolicy", "UniquePerReplica")
-        .admit()
-        .unwrap();
+        .admit();
     assert_slice(&unique, &hosts(one, one, 0..=4), "0", one, "8476");
 }
 
@@ -88,8 +87,7 @@ fn each_tpu_container_gets_its_own_id_and_port() {
             .annotation("leader-requests-tpus", "true");
         let pod = pod
             .containers(json!([tpu_container(first), tpu_container(second)]))
-            .admit()
-            .unwrap();
+            .admit();
         let (a, b) = ("test-sample-0.default", "test-sample-0-1.default");
         for (container, id) in [("containers/0", "0"), ("containers/1", "1")] {
             assert_eq!(
@@ -123,7 +121,7 @@ fn init_containers_get_tpu_variables() {
     let pod = Pod::leader("sample-0", 1)
         .subdomain("default")
         .with("/spec/initContainers", json!([tpu_container(json!([]))]));
-    let pod = pod.admit().unwrap();
+    let pod = pod.admit();
     let values = ALL.map(|name| pod.variable("initContainers/0", name));
     assert_eq!(
         values,
@@ -156,10 +154,7 @@ fn only_non_zero_requests_or_limits_count() {
         (json!({}), false),
     ] {
         let containers = json!([{"name": "c", "resources": resources}]);
-        let pod = Pod::leader("demo-0", 2)
-            .containers(containers)
-            .admit()
-            .unwrap();
+        let pod = Pod::leader("demo-0", 2).containers(containers).admit();
         let is_named = pod.variable("containers/0", "TPU_NAME") != "-";
         assert_eq!(is_named, expected, "{resources}");
     }
@@ -169,7 +164,7 @@ fn only_non_zero_requests_or_limits_count() {
 fn leader_is_a_host_only_if_annotated_true() {
     for (value, id) in [("true", "1"), ("True", "0"), ("false", "0"), ("", "0")] {
         let pod = tpu(Pod::worker("demo-0-1", 2)).annotation("leader-requests-tpus", value);
-        let pod = pod.admit().unwrap();
+        let pod = pod.admit();
         assert_eq!(
             pod.variable("containers/0", "TPU_WORKER_ID"),
             id,
@@ -204,7 +199,7 @@ fn slice_spans_one_subgroup() {
             .annotation("subgroup-policy-type", policy)
             .annotation("leader-requests-tpus", &leader_has_tpus.to_string());
         let expected = hosts("demo-1", "demo", members);
-        assert_slice(&pod.admit().unwrap(), &expected, id, "demo-1", "8476");
+        assert_slice(&pod.admit(), &expected, id, "demo-1", "8476");
     }
 }
 
@@ -216,8 +211,7 @@ fn subgroup_uses_only_the_first_tpu_container() {
         .annotation("subgroup-size", "4");
     let pod = pod
         .containers(json!([tpu_container(port), tpu_container(json!([]))]))
-        .admit()
-        .unwrap();
+        .admit();
     assert_slice(
         &pod,
         &hosts("test-sample-1", "default", 5..=8),
@@ -236,7 +230,6 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
             .annotation("subgroup-policy-type", "LeaderExcluded")
             .annotation("leader-requests-tpus", "true")
             .admit()
-            .unwrap()
     };
     let leader = admit(Pod::leader("demo-0", 3));
     assert_eq!(
@@ -256,27 +249,17 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
 
 #[test]
 fn extra_leader_shares_an_id_with_a_worker() {
-    let in_slice = |pod: Pod| {
+    let expected = hosts("demo-0", "demo", 0..=1);
+    for (pod, id) in [
+        (Pod::leader("demo-0", 3), "0"),
+        (Pod::worker("demo-0-1", 3), "1"),
+        (Pod::worker("demo-0-2", 3), "0"),
+    ] {
         let pod = tpu(pod)
             .annotation("subgroup-size", "2")
-            .annotation("leader-requests-tpus", "true")
-            .admit()
-            .unwrap();
-        (
-            pod.variable("containers/0", "TPU_WORKER_HOSTNAMES"),
-            pod.variable("containers/0", "TPU_WORKER_ID"),
-        )
-    };
-    let pair = "demo-0.demo,demo-0-1.demo".to_owned();
-    assert_eq!(
-        in_slice(Pod::leader("demo-0", 3)),
-        (pair.clone(), "0".to_owned())
-    );
-    assert_eq!(
-        in_slice(Pod::worker("demo-0-1", 3)),
-        (pair.clone(), "1".to_owned())
-    );
-    assert_eq!(in_slice(Pod::worker("demo-0-2", 3)), (pair, "0".to_owned()));
+            .annotation("leader-requests-tpus", "true");
+        assert_slice(&pod.admit(), &expected, id, "demo-0", "8476");
+    }
 }
 
 #[test]
@@ -285,20 +268,14 @@ fn user_variables_take_precedence() {
         let env = json!([{"name": name, "value": "7"}]);
         let pod = Pod::worker("demo-0-1", 3)
             .containers(json!([tpu_container(env)]))
-            .admit()
-            .unwrap();
+            .admit();
         assert_eq!(pod.env("containers/0").len(), 4, "{name}");
     }
     let env = json!([{"name": "TPU_NAME", "value": "mine"}]);
     let pod = Pod::worker("demo-0-1", 3)
         .containers(json!([tpu_container(env)]))
-        .admit()
-        .unwrap();
-    let names: Vec<_> = pod
-        .env("containers/0")
-        .iter()
-        .map(|entry| entry.split('=').next().unwrap().to_owned())
-        .collect();
+        .admit();
+    let names = pod.names_at("/spec/containers/0/env");
     let injected = [
         "LWS_LEADER_ADDRESS",
         "LWS_GROUP_SIZE",
@@ -317,46 +294,37 @@ fn user_variables_take_precedence() {
 
 #[test]
 fn pods_of_one_slice_agree_on_hosts() {
-    let a = |pod: Pod| {
+    let alone = |pod: Pod| {
         tpu(pod)
             .annotation("subgroup-size", "1")
             .annotation("subgroup-policy-type", "LeaderWorker")
     };
     let with_tpu_leader = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
     for (pod, index) in [
-        (a(Pod::leader("demo-0", 3)), 0),
-        (with_tpu_leader(a(Pod::worker("demo-0-1", 3))), 1),
-        (with_tpu_leader(a(Pod::worker("demo-0-2", 3))), 2),
+        (alone(Pod::leader("demo-0", 3)), 0),
+        (with_tpu_leader(alone(Pod::worker("demo-0-1", 3))), 1),
+        (with_tpu_leader(alone(Pod::worker("demo-0-2", 3))), 2),
     ] {
         let expected = hosts("demo-0", "demo", index..=index);
-        assert_slice(&pod.admit().unwrap(), &expected, "0", "demo-0", "8476");
+        assert_slice(&pod.admit(), &expected, "0", "demo-0", "8476");
     }
-    let b = |name: &str, env: Value| {
-        Pod::worker(name, 3)
-            .containers(json!([tpu_container(env)]))
-            .admit()
-            .unwrap()
-    };
     let both = hosts("demo-0", "demo", 1..=2);
-    assert_slice(&b("demo-0-1", json!([])), &both, "0", "demo-0", "8476");
-    assert_slice(&b("demo-0-2", json!([])), &both, "1", "demo-0", "8476");
-    assert_eq!(
-        ALL.map(|name| Pod::leader("demo-0", 3)
-            .admit()
-            .unwrap()
-            .variable("containers/0", name)),
-        ["-"; 5]
-    );
-    let c = b(
-        "demo-0-1",
-        json!([{"name": "TPU_PROCESS_PORT", "value": "9000"}]),
-    );
-    assert_slice(&c, &both, "0", "demo-0", "9000");
+    let own_port = json!([{"name": "TPU_PROCESS_PORT", "value": "9000"}]);
+    for (name, env, id, port) in [
+        ("demo-0-1", json!([]), "0", "8476"),
+        ("demo-0-2", json!([]), "1", "8476"),
+        ("demo-0-1", own_port, "0", "9000"),
+    ] {
+        let pod = Pod::worker(name, 3).containers(json!([tpu_container(env)]));
+        assert_slice(&pod.admit(), &both, id, "demo-0", port);
+    }
+    let pod = Pod::leader("demo-0", 3).admit();
+    assert_eq!(ALL.map(|name| pod.variable("containers/0", name)), ["-"; 5]);
 }
 
 #[test]
 fn hash_hosts_derive_from_the_leader_hostname() {
-    let pod = tpu(Pod::hash_leader(2)).admit().unwrap();
+    let pod = tpu(Pod::hash_leader(2)).admit();
     let host = pod.str_at("/spec/hostname").to_owned();
     assert_slice(&pod, &hosts(&host, "demo", 0..=1), "0", &host, "8476");
 }
@@ -374,7 +342,7 @@ fn denies_invalid_subgroup_numbers() {
             .annotation("subgroup-size", size)
             .label("subgroup-index", index);
         assert!(
-            matches!(pod.admit().unwrap_err(), Denial::NotANumber { .. }),
+            matches!(pod.denial(), Denial::NotANumber { .. }),
             "{size} {index}"
         );
     }
@@ -383,5 +351,5 @@ fn denies_invalid_subgroup_numbers() {
 #[test]
 fn denies_a_huge_size_before_building_host_lists() {
     let pod = tpu(Pod::leader("demo-0", 2)).annotation("size", "9223372036854775807");
-    assert!(matches!(pod.admit().unwrap_err(), Denial::TooLarge { .. }));
+    assert!(matches!(pod.denial(), Denial::TooLarge { .. }));
 }
