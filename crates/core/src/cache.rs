@@ -337,15 +337,12 @@ impl Cache {
     /// missed.
     pub fn can_classify(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
-        let is_in_set = pod
-            .controller_ref
-            .as_ref()
-            .is_some_and(|o| o.kind == "StatefulSet");
+        let has_sts = pod.controller_of_kind(Kind::StatefulSet).is_some();
         let newest = self.latest_versions.get(&Kind::StatefulSet);
         let is_behind = newest.is_none_or(|newest| {
             resource_version::compare(newest, &pod.resource_version) == Some(Ordering::Less)
         });
-        tombstone.sts_owner.is_some() || !is_in_set || !is_behind
+        tombstone.sts_owner.is_some() || !has_sts || !is_behind
     }
 
     fn meta(&self, target: &Target) -> Option<&Meta> {
@@ -547,11 +544,7 @@ impl Cache {
     }
 
     fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {
-        let owner = sts
-            .meta
-            .controller_ref
-            .as_ref()
-            .filter(|owner| owner.kind == "Pod");
+        let owner = sts.meta.controller_of_kind(Kind::Pod);
         let leader = owner.and_then(|owner| self.pods.objects.get(&sts.key().sibling(&owner.name)));
         if let Some(leader) = leader {
             self.worker_sts_deletions.record(sts, &leader.meta);
@@ -578,11 +571,7 @@ impl Cache {
     }
 
     fn resolve_tombstone_owners(&mut self, sts: &Meta) {
-        if let Some(owner) = sts
-            .controller_ref
-            .as_ref()
-            .filter(|owner| owner.kind == "Pod")
-        {
+        if let Some(owner) = sts.controller_of_kind(Kind::Pod) {
             self.pods
                 .resolve_tombstone_owners(&sts.uid, owner, &sts.key.sibling(&owner.name));
         }
@@ -599,6 +588,10 @@ fn ds_of_revision(meta: &Meta) -> Option<ObjectKey> {
     meta.ds_key().filter(|_| meta.lws_key().is_none())
 }
 
+fn controller_uid(meta: &Meta) -> Option<Uid> {
+    Some(meta.controller_ref.as_ref()?.uid.clone())
+}
+
 fn replace<T: Object>(objects: &mut Objects<T>, delta: &Delta<T>) {
     if let Some(old) = &delta.old {
         objects.remove(&old.meta().key);
@@ -608,7 +601,7 @@ fn replace<T: Object>(objects: &mut Objects<T>, delta: &Delta<T>) {
     }
 }
 
-/// Updates an index of objects by the parent that their name label refers to.
+/// Updates an index of objects by the value that `parent` derives from their metadata.
 fn update_index<T: Object, V: Ord + Clone>(
     index: &mut Index<V>,
     delta: &Delta<T>,

@@ -98,6 +98,16 @@ impl Object for Meta {
 /// Objects of one kind.
 pub(super) type Objects<T> = BTreeMap<ObjectKey, Arc<T>>;
 
+/// Iterates over the objects of one namespace.
+pub(super) fn in_namespace<'a, T>(
+    objects: &'a Objects<T>,
+    namespace: &'a str,
+) -> impl Iterator<Item = &'a Arc<T>> {
+    objects
+        .range(ObjectKey::new(namespace, "")..)
+        .map_while(move |(key, object)| (*key.namespace == *namespace).then_some(object))
+}
+
 /// One object before and after a change. If both versions exist, they have the same UID.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Delta<T> {
@@ -138,25 +148,13 @@ pub(super) fn deltas<T: Object>(cached: &Objects<T>, change: Change<T>) -> Vec<D
 }
 
 fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
+    let delta = |old, new| Delta { old, new };
     match cached.get(&object.meta().key) {
-        None => vec![Delta {
-            old: None,
-            new: Some(object),
-        }],
         Some(old) if *old == object => Vec::new(),
-        Some(old) if old.meta().uid == object.meta().uid => {
-            vec![Delta {
-                old: Some(old.clone()),
-                new: Some(object),
-            }]
+        Some(old) if old.meta().uid != object.meta().uid => {
+            vec![Delta::deleted(old), delta(None, Some(object))]
         }
-        Some(old) => vec![
-            Delta::deleted(old),
-            Delta {
-                old: None,
-                new: Some(object),
-            },
-        ],
+        old => vec![delta(old.cloned(), Some(object))],
     }
 }
 
@@ -168,15 +166,9 @@ fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
         return vec![Delta::deleted(old)];
     }
     let mut deltas = applied(cached, Arc::new(object));
-    let last = deltas
-        .last()
-        .and_then(|last| last.new.as_ref())
-        .or(old)
-        .cloned();
-    deltas.extend(last.map(|last| Delta {
-        old: Some(last),
-        new: None,
-    }));
+    let last = deltas.last().and_then(|last| last.new.as_ref()).or(old);
+    let deletion = last.map(Delta::deleted);
+    deltas.extend(deletion);
     deltas
 }
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::change::{Delta, Objects, deltas};
+use super::change::{Delta, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
-use super::{Cache, Change, Triggers, replace, update_index};
+use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
 use crate::model::{Kind, Lws, ObjectKey, Pdb, Pod, Uid};
 
 /// The reason of the `DisruptionTarget` condition that the Eviction API sets.
@@ -15,7 +15,7 @@ const EVICTED: &str = "EvictionByEvictionAPI";
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Disruptions {
     pub pdbs: Objects<Pdb>,
-    pdbs_by_controller: Index<Uid>,
+    by_controller: Index<Uid>,
     /// The names of Ordinal leaders whose previous pod was evicted, by LeaderWorkerSet.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
@@ -28,7 +28,7 @@ impl Cache {
 
     /// Returns the PodDisruptionBudgets whose controller has this UID.
     pub fn pdbs_controlled_by(&self, uid: &Uid) -> impl Iterator<Item = &Arc<Pdb>> {
-        let keys = self.disruptions.pdbs_by_controller.get(uid);
+        let keys = self.disruptions.by_controller.get(uid);
         keys.filter_map(|key| self.disruptions.pdbs.get(key))
     }
 
@@ -56,9 +56,7 @@ impl Cache {
         let mut namespaces = BTreeSet::new();
         for delta in deltas(&self.disruptions.pdbs, change) {
             replace(&mut self.disruptions.pdbs, &delta);
-            update_index(&mut self.disruptions.pdbs_by_controller, &delta, |meta| {
-                Some(meta.controller_ref.as_ref()?.uid.clone())
-            });
+            update_index(&mut self.disruptions.by_controller, &delta, controller_uid);
             if is_status_update(&delta) {
                 continue;
             }
@@ -118,13 +116,4 @@ fn is_status_update(delta: &Delta<Pdb>) -> bool {
                 && old.meta.labels == new.meta.labels
                 && old.meta.controller_ref == new.meta.controller_ref
         })
-}
-
-fn in_namespace<'a, T>(
-    objects: &'a Objects<T>,
-    namespace: &'a str,
-) -> impl Iterator<Item = &'a Arc<T>> {
-    objects
-        .range(ObjectKey::new(namespace, "")..)
-        .map_while(move |(key, object)| (*key.namespace == *namespace).then_some(object))
 }

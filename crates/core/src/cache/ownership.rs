@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::change::{Change, Delta, Object, deltas};
 use super::index::Edit;
-use super::{Cache, Triggers, replace, update_index};
+use super::{Cache, Triggers, controller_uid, replace, update_index};
 use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
@@ -67,11 +67,9 @@ impl Cache {
             replace(&mut self.claims, &delta);
             update_index(&mut self.claims_of, &delta, Meta::lws_key);
             update_index(&mut self.disaggregated_claims, &delta, Meta::ds_key);
-            for (object, edit) in delta.edits() {
-                let meta = object.meta();
-                if let Some(owner) = &meta.controller_ref {
-                    self.claims_by.edit(edit, &owner.uid, &meta.key);
-                }
+            update_index(&mut self.claims_by, &delta, controller_uid);
+            for claim in delta.versions() {
+                let meta = &claim.meta;
                 triggers.lws.extend(meta.lws_key());
                 let lws = meta.lws_key().and_then(|key| self.lws(&key));
                 let labeled = lws.map_or(meta, |lws| &lws.meta);

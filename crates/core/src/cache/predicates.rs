@@ -8,7 +8,7 @@ use super::Cache;
 use super::change::Delta;
 use super::pods::group_of;
 use crate::model::membership::has_worker_name;
-use crate::model::{Phase, Pod, StatefulSet};
+use crate::model::{Kind, Phase, Pod, StatefulSet};
 
 impl Cache {
     /// Returns whether a worker was created, scheduled or became ready in a healthy group.
@@ -110,10 +110,6 @@ pub(super) fn is_routine_status_update(delta: &Delta<StatefulSet>) -> bool {
             sts.has_one_revision(),
         )
     };
-    let is_worker_sts = new
-        .meta
-        .controller_ref
-        .as_ref()
-        .is_some_and(|actual| actual.kind == "Pod");
+    let is_worker_sts = new.meta.controller_of_kind(Kind::Pod).is_some();
     is_worker_sts && read(old) == read(new)
 }

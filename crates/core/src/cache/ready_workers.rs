@@ -80,8 +80,8 @@ impl Cache {
 }
 
 fn leader_key(sts: &StatefulSet) -> Option<ObjectKey> {
-    let owner = sts.meta.controller_ref.as_ref()?;
-    (owner.kind == Kind::Pod.name()).then(|| sts.key().sibling(&owner.name))
+    let owner = sts.meta.controller_of_kind(Kind::Pod)?;
+    Some(sts.key().sibling(&owner.name))
 }
 
 /// Returns the controller and ordinal of a ready worker that is named after that controller.

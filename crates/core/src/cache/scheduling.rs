@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::change::{Change, Delta, Object, Objects, deltas};
 use super::index::Index;
 use super::triggers::Triggers;
-use super::{Cache, replace, update_index};
+use super::{Cache, controller_uid, replace, update_index};
 use crate::model::{
     Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, Uid, VolcanoGroup, Workload,
 };
@@ -143,11 +143,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.gangs.workloads, change) {
             replace(&mut self.gangs.workloads, &delta);
-            for (Workload { meta, .. }, edit) in delta.edits() {
-                if let Some(owner) = &meta.controller_ref {
-                    self.gangs.workloads_by.edit(edit, &owner.uid, &meta.key);
-                }
-            }
+            update_index(&mut self.gangs.workloads_by, &delta, controller_uid);
             self.index_orphan(Kind::Workload, &delta, &mut triggers);
             self.trigger_for_workload(&delta, &mut triggers);
         }

@@ -8,10 +8,12 @@ mod scheduling;
 mod tombstones;
 mod triggers;
 
+use std::sync::Arc;
+
 use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, ds_label, label};
 use serde_json::{Value, json};
 
-use super::{Cache, Change};
+use super::{Cache, Change, Object};
 use crate::model::{Lws, Meta, Node, ObjectKey, Pod, Revision, Service, StatefulSet, wire};
 
 pub(crate) fn key(name: &str) -> ObjectKey {
@@ -80,6 +82,16 @@ pub(crate) fn worker(index: &str, uid: &str, sts: &str, edits: &[Edit<'_>]) -> P
     let mut all = vec![("/metadata/ownerReferences", owner)];
     all.extend_from_slice(edits);
     pod(&format!("x-{index}-1"), uid, "1", index, &all)
+}
+
+/// Builds a version of the leader in [`one_group`].
+fn leader0(edits: &[Edit<'_>]) -> Pod {
+    leader("0", "l0", edits)
+}
+
+/// Builds a version of the worker in [`one_group`].
+fn worker0(edits: &[Edit<'_>]) -> Pod {
+    worker("0", "w0", "s0", edits)
 }
 
 fn stateful_set(name: &str, uid: &str, owners: Value, edits: &[Edit<'_>]) -> StatefulSet {
@@ -168,13 +180,10 @@ fn one_group() -> Cache {
         leader_sts(&[]),
         worker_sts("0", "s0", "l0"),
     ]));
-    cache.apply_pods(Change::relisted(vec![
-        leader("0", "l0", &[]),
-        worker("0", "w0", "s0", &[]),
-    ]));
+    cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
     cache
 }
 
-fn names<'a>(metas: impl Iterator<Item = &'a Meta>) -> Vec<String> {
-    metas.map(|meta| meta.key.name.to_string()).collect()
+fn names<'a, T: Object + 'a>(objects: impl Iterator<Item = &'a Arc<T>>) -> Vec<&'a str> {
+    objects.map(|object| &*object.meta().key.name).collect()
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
 
 use super::Cache;
-use super::change::{Delta, Object};
+use super::change::{Delta, Object, in_namespace};
 use super::pods::{group_of, is_gated};
 use super::predicates::is_routine_status_update;
 use crate::model::{
@@ -159,11 +159,13 @@ impl Cache {
                 triggers.groups(self.pods.gated.get(&lws_key));
             }
         }
-        // A leader is managed only once its owner references lead to the LeaderWorkerSet.
-        let linked = with_new_controller(delta.old.as_deref(), delta.new.as_deref(), |object| {
-            &object.meta
-        });
-        if let Some(lws_key) = linked.and_then(|new| controlling_lws(&new.meta)) {
+        self.trigger_for_new_controller(delta, triggers);
+    }
+
+    /// Triggers all groups when a leader workload is added or adopted. A leader is managed only
+    /// once its owner references lead to the LeaderWorkerSet.
+    fn trigger_for_new_controller<T: Object>(&self, delta: &Delta<T>, triggers: &mut Triggers) {
+        if let Some(lws_key) = with_new_controller(delta).and_then(controlling_lws) {
             triggers.groups(self.pods.groups_of.get(&lws_key));
         }
     }
@@ -182,10 +184,7 @@ impl Cache {
                 triggers.groups(self.pods.retained.get(&lws_key));
             }
         }
-        let linked = with_new_controller(delta.old.as_deref(), delta.new.as_deref(), |d| &d.meta);
-        if let Some(lws_key) = linked.and_then(|new| controlling_lws(&new.meta)) {
-            triggers.groups(self.pods.groups_of.get(&lws_key));
-        }
+        self.trigger_for_new_controller(delta, triggers);
     }
 
     /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes.
@@ -197,13 +196,12 @@ impl Cache {
         let mut terminating = BTreeSet::new();
         let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for delta in deltas {
-            let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
-            let deleted = new.filter(|new| new.meta.is_terminating());
+            let deleted = delta.new.as_ref().filter(|new| new.meta.is_terminating());
             terminating.extend(deleted.and_then(|new| new.meta.lws_key()));
-            if let Some(new) = with_new_controller(old, new, |object| &object.meta)
-                && let Some(lws) = new.meta.lws_key()
+            if let Some(new) = with_new_controller(delta)
+                && let Some(lws) = new.lws_key()
             {
-                owners.entry(lws).or_default().insert(&new.meta.uid);
+                owners.entry(lws).or_default().insert(&new.uid);
             }
         }
         for lws in terminating {
@@ -311,24 +309,22 @@ impl Cache {
     pub(super) fn trigger_for_workload(&self, delta: &Delta<Workload>, triggers: &mut Triggers) {
         for version in delta.versions() {
             let lws_key = controlling_lws(&version.meta);
-            for lws_key in lws_key.iter().chain(self.delegated(&version.meta.key)) {
+            let delegated = self.delegated(&version.meta.key.namespace);
+            for lws_key in lws_key.iter().chain(delegated) {
                 triggers.groups(self.pods.groups_of.get(lws_key));
                 triggers.lws.insert(lws_key.clone());
             }
         }
     }
 
-    /// Returns the LeaderWorkerSets in the namespace of `key` that use the Workload of an owner.
-    fn delegated(&self, key: &ObjectKey) -> impl Iterator<Item = &ObjectKey> {
-        let namespace = key.namespace.clone();
-        self.leader_worker_sets
-            .range(key.sibling("")..)
-            .take_while(move |(key, _)| key.namespace == namespace)
-            .filter(|(_, lws)| {
+    /// Returns the LeaderWorkerSets in a namespace that use the Workload of an owner.
+    fn delegated<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
+        in_namespace(&self.leader_worker_sets, namespace)
+            .filter(|lws| {
                 let template = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
                 !template.is_empty()
             })
-            .map(|(key, _)| key)
+            .map(|lws| lws.key())
     }
 
     pub(super) fn trigger_for_pod_group<T: Object>(
@@ -431,13 +427,11 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
     })
 }
 
-/// Returns the new version if the object was added or its controller changed.
-fn with_new_controller<'a, T>(
-    old: Option<&T>,
-    new: Option<&'a T>,
-    meta: impl Fn(&T) -> &Meta,
-) -> Option<&'a T> {
-    new.filter(|new| old.is_none_or(|old| meta(old).controller_ref != meta(new).controller_ref))
+/// Returns the new metadata if the object was added or its controller changed.
+fn with_new_controller<T: Object>(delta: &Delta<T>) -> Option<&Meta> {
+    let (old, new) = (delta.old.as_deref(), delta.new.as_deref()?.meta());
+    old.is_none_or(|old| old.meta().controller_ref != new.controller_ref)
+        .then_some(new)
 }
 
 pub(super) fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {

@@ -16,15 +16,6 @@ pub enum Level {
 }
 
 impl Level {
-    fn active(whole: bool, group: bool, role: bool) -> Option<Self> {
-        match (whole, group, role) {
-            (true, false, false) => Some(Self::Set),
-            (false, _, false) => Some(Self::Replica),
-            (false, false, true) => Some(Self::Role),
-            (true, _, true) | (true, true, false) | (false, true, true) => None,
-        }
-    }
-
     /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
     pub fn from_spec(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
@@ -37,7 +28,13 @@ impl Level {
                 || fields.scheduling_constraints.is_some()
                 || fields.disruption_mode.is_some()
         });
-        Self::active(whole, own || (replica.is_some() && !role), role)
+        let group = own || (replica.is_some() && !role);
+        match (whole, group, role) {
+            (true, false, false) => Some(Self::Set),
+            (false, _, false) => Some(Self::Replica),
+            (false, false, true) => Some(Self::Role),
+            (true, _, true) | (true, true, false) | (false, true, true) => None,
+        }
     }
 
     /// Returns the value of the pods' `workload-aware-scheduling` annotation.

@@ -9,6 +9,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use lws_api::names::{annotation, ds_label, label};
 
+use super::Kind;
+
 /// The `metadata.uid` of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uid(Arc<str>);
@@ -79,23 +81,14 @@ pub struct ControllerRef {
 }
 
 impl ControllerRef {
-    pub(super) fn new(api_version: &str, kind: &str, name: &str, uid: &str) -> Self {
-        Self {
-            api_version: intern(api_version),
-            kind: intern(kind),
-            name: name.into(),
-            uid: uid.into(),
-        }
-    }
-
     fn find(references: Option<&Vec<OwnerReference>>) -> Option<Self> {
         let owner = references?.iter().find(|r| r.controller == Some(true))?;
-        Some(Self::new(
-            &owner.api_version,
-            &owner.kind,
-            &owner.name,
-            &owner.uid,
-        ))
+        Some(Self {
+            api_version: intern(&owner.api_version),
+            kind: intern(&owner.kind),
+            name: owner.name.as_str().into(),
+            uid: owner.uid.as_str().into(),
+        })
     }
 }
 
@@ -200,23 +193,15 @@ pub struct Meta {
 impl Meta {
     /// Converts metadata, keeping only the labels and annotations that the controllers read.
     pub fn filtered(meta: &ObjectMeta) -> Self {
-        Self::with(
-            meta,
-            CompactMap::filtered(meta.labels.as_ref()),
-            CompactMap::filtered(meta.annotations.as_ref()),
-        )
+        Self::with_keys(meta, is_cached_key)
     }
 
     /// Converts metadata, keeping all labels and annotations.
     pub fn all(meta: &ObjectMeta) -> Self {
-        Self::with(
-            meta,
-            CompactMap::all(meta.labels.as_ref()),
-            CompactMap::all(meta.annotations.as_ref()),
-        )
+        Self::with_keys(meta, |_| true)
     }
 
-    fn with(meta: &ObjectMeta, labels: CompactMap, annotations: CompactMap) -> Self {
+    fn with_keys(meta: &ObjectMeta, keep_key: fn(&str) -> bool) -> Self {
         Self {
             key: ObjectKey::new(
                 meta.namespace.as_deref().unwrap_or_default(),
@@ -227,8 +212,8 @@ impl Meta {
             generation: meta.generation.unwrap_or_default(),
             creation_timestamp: meta.creation_timestamp.as_ref().map(|time| time.0),
             deletion_timestamp: meta.deletion_timestamp.as_ref().map(|time| time.0),
-            labels,
-            annotations,
+            labels: CompactMap::from_filtered(meta.labels.as_ref(), keep_key),
+            annotations: CompactMap::from_filtered(meta.annotations.as_ref(), keep_key),
             finalizers: meta
                 .finalizers
                 .iter()
@@ -265,6 +250,12 @@ impl Meta {
         self.controller_ref
             .as_ref()
             .is_some_and(|owner| owner.uid == *uid)
+    }
+
+    /// Returns the controller reference if it has this kind, in any API group.
+    pub(crate) fn controller_of_kind(&self, kind: Kind) -> Option<&ControllerRef> {
+        let owner = self.controller_ref.as_ref()?;
+        (owner.kind == kind.name()).then_some(owner)
     }
 
     /// Returns the key of the LeaderWorkerSet in the object's name label.

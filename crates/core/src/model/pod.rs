@@ -177,6 +177,8 @@ impl From<wire::Pod> for Pod {
             conditions.find(|c| c.type_ == kind)
         };
         let condition = |kind: &str| reported(kind).filter(|c| c.status == "True");
+        let mut conditions = status.conditions.iter().flatten();
+        let unscheduled = conditions.find(|c| c.type_ == "PodScheduled" && c.status == "False");
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             has_group_gate: spec
@@ -207,7 +209,9 @@ impl From<wire::Pod> for Pod {
             ready_transition: reported("Ready")
                 .and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
             containers_ready: condition("ContainersReady").is_some(),
-            unschedulable_since: unschedulable_since(&status),
+            unschedulable_since: unscheduled
+                .filter(|c| c.reason.as_deref() == Some("Unschedulable"))
+                .and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
             scheduling_failed: reported("PodScheduled").is_some_and(|c| {
                 c.status == "False" && c.reason.as_deref() != Some("SchedulingGated")
             }),
@@ -226,17 +230,6 @@ impl From<wire::Pod> for Pod {
                 .into(),
         }
     }
-}
-
-fn unschedulable_since(status: &wire::PodStatus) -> Option<jiff::Timestamp> {
-    let condition = status
-        .conditions
-        .iter()
-        .flatten()
-        .find(|c| c.type_ == "PodScheduled" && c.status == "False")?;
-    let is_unschedulable = condition.reason.as_deref() == Some("Unschedulable");
-    let since = condition.last_transition_time.as_ref()?;
-    is_unschedulable.then_some(since.0)
 }
 
 fn claims(meta: &Meta, spec: &wire::PodSpec) -> Box<[Box<str>]> {
@@ -327,16 +320,19 @@ pub(crate) fn is_positive(quantity: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
-    fn pod(status: serde_json::Value) -> Pod {
-        let object = serde_json::json!({"metadata": {"name": "x-0"}, "spec": {"containers": []}, "status": status});
+    fn pod(status: Value) -> Pod {
+        let object =
+            json!({"metadata": {"name": "x-0"}, "spec": {"containers": []}, "status": status});
         serde_json::from_value::<wire::Pod>(object).unwrap().into()
     }
 
     #[test]
     fn restarts_count_only_in_pending_or_running_pods() {
-        let containers = |count: i32| serde_json::json!([{"name": "c", "restartCount": count}]);
+        let containers = |count: i32| json!([{"name": "c", "restartCount": count}]);
         for (phase, count, restarted) in [
             ("Running", 0, false),
             ("Running", 1, true),
@@ -344,30 +340,21 @@ mod tests {
             ("Failed", 3, false),
             ("Succeeded", 1, false),
         ] {
-            let normal =
-                pod(serde_json::json!({"phase": phase, "containerStatuses": containers(count)}));
+            let normal = pod(json!({"phase": phase, "containerStatuses": containers(count)}));
             assert_eq!(normal.has_restarted(), restarted, "{phase} {count}");
-            let init = pod(
-                serde_json::json!({"phase": phase, "initContainerStatuses": containers(count)}),
-            );
+            let init = pod(json!({"phase": phase, "initContainerStatuses": containers(count)}));
             assert_eq!(init.has_restarted(), restarted, "init {phase} {count}");
-            let ephemeral = pod(
-                serde_json::json!({"phase": phase, "ephemeralContainerStatuses": containers(count)}),
-            );
+            let ephemeral =
+                pod(json!({"phase": phase, "ephemeralContainerStatuses": containers(count)}));
             assert!(!ephemeral.has_restarted(), "ephemeral {phase} {count}");
         }
     }
 
     #[test]
     fn group_ready_is_unknown_until_it_is_written() {
-        let with = |conditions: serde_json::Value| {
-            pod(serde_json::json!({"conditions": conditions})).group_ready
-        };
-        let written = |status: &str| serde_json::json!([{"type": GROUP_READY, "status": status}]);
-        assert_eq!(
-            with(serde_json::json!([{"type": "Ready", "status": "True"}])),
-            None
-        );
+        let with = |conditions: Value| pod(json!({"conditions": conditions})).group_ready;
+        let written = |status: &str| json!([{"type": GROUP_READY, "status": status}]);
+        assert_eq!(with(json!([{"type": "Ready", "status": "True"}])), None);
         assert_eq!(with(written("True")), Some(true));
         assert_eq!(with(written("False")), Some(false));
     }
@@ -375,7 +362,7 @@ mod tests {
     #[test]
     fn keeps_every_restarted_container() {
         let terminated = |name: &str, at: &str, code: i32| {
-            serde_json::json!({"name": name, "restartCount": 1, "lastState": {"terminated":
+            json!({"name": name, "restartCount": 1, "lastState": {"terminated":
                 {"exitCode": code, "reason": "OOMKilled", "finishedAt": at}}})
         };
         let statuses = [
@@ -383,8 +370,7 @@ mod tests {
             terminated("b", "2026-01-01T00:00:09Z", 137),
             terminated("c", "2026-01-01T00:00:05Z", 2),
         ];
-        let restarts =
-            pod(serde_json::json!({"phase": "Running", "containerStatuses": statuses})).restarts;
+        let restarts = pod(json!({"phase": "Running", "containerStatuses": statuses})).restarts;
         assert_eq!(restarts.len(), 3);
         let restart = &restarts[1];
         assert_eq!(
@@ -399,19 +385,14 @@ mod tests {
 
     #[test]
     fn status_reason_takes_precedence_over_disruption_target() {
-        let disrupted = serde_json::json!([{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]);
-        assert_eq!(
-            pod(serde_json::json!({"conditions": disrupted}))
-                .reason
-                .as_ref(),
-            "PreemptionByScheduler"
-        );
-        assert_eq!(
-            pod(serde_json::json!({"reason": "Evicted", "conditions": disrupted}))
-                .reason
-                .as_ref(),
-            "Evicted"
-        );
+        let disrupted = json!([{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]);
+        for (reason, expected) in [
+            (None, "PreemptionByScheduler"),
+            (Some("Evicted"), "Evicted"),
+        ] {
+            let pod = pod(json!({"reason": reason, "conditions": disrupted}));
+            assert_eq!(&*pod.reason, expected);
+        }
     }
 
     #[test]
@@ -433,31 +414,27 @@ mod tests {
 
     #[test]
     fn detects_tpus_in_containers_and_init_containers() {
-        let resources =
-            |kind: &str| serde_json::json!({"name": "c", "resources": {kind: {TPU_RESOURCE: "1"}}});
+        let resources = |kind: &str| json!({"name": "c", "resources": {kind: {TPU_RESOURCE: "1"}}});
         for (spec, has_tpus) in [
+            (json!({"containers": [resources("limits")]}), true),
             (
-                serde_json::json!({"containers": [resources("limits")]}),
+                json!({"containers": [{"name": "a"}, resources("requests")]}),
                 true,
             ),
             (
-                serde_json::json!({"containers": [{"name": "a"}, resources("requests")]}),
+                json!({"containers": [], "initContainers": [resources("limits")]}),
                 true,
             ),
             (
-                serde_json::json!({"containers": [], "initContainers": [resources("limits")]}),
-                true,
-            ),
-            (
-                serde_json::json!({"containers": [{"name": "a", "resources": {"limits": {"cpu": "1"}}}]}),
+                json!({"containers": [{"name": "a", "resources": {"limits": {"cpu": "1"}}}]}),
                 false,
             ),
             (
-                serde_json::json!({"containers": [], "ephemeralContainers": [resources("limits")]}),
+                json!({"containers": [], "ephemeralContainers": [resources("limits")]}),
                 false,
             ),
         ] {
-            let pod = serde_json::from_value::<wire::Pod>(serde_json::json!({"spec": spec}));
+            let pod = serde_json::from_value::<wire::Pod>(json!({"spec": spec}));
             assert_eq!(Pod::from(pod.unwrap()).requests_tpus, has_tpus, "{spec}");
         }
     }

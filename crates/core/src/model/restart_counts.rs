@@ -71,14 +71,14 @@ impl RestartCounts {
     /// Returns how often a group was recreated at this revision.
     pub fn get(&self, revision_key: &str, group_index: &str) -> i32 {
         self.counts
-            .get(&key(revision_key, group_index))
+            .get(&Self::key(revision_key, group_index))
             .copied()
             .unwrap_or(0)
     }
 
     /// Returns the key of a group's count.
     pub fn key(revision_key: &str, group_index: &str) -> String {
-        key(revision_key, group_index)
+        format!("{revision_key}/{group_index}")
     }
 
     /// Moves the revision's highest count whose key is not in `owned` to a group that has no count.
@@ -91,7 +91,7 @@ impl RestartCounts {
         group_index: &str,
         owned: &BTreeSet<String>,
     ) -> bool {
-        let own = key(revision_key, group_index);
+        let own = Self::key(revision_key, group_index);
         if self.counts.contains_key(&own) {
             return false;
         }
@@ -136,7 +136,7 @@ impl RestartCounts {
 
     /// Counts the recreation of the group that `leader` leads.
     pub fn charge(&mut self, revision_key: &str, group_index: &str, leader: &Uid) {
-        let key = key(revision_key, group_index);
+        let key = Self::key(revision_key, group_index);
         let count = self.counts.entry(key.clone()).or_default();
         *count = count.saturating_add(1);
         self.charged.insert(key, digest(leader));
@@ -144,13 +144,13 @@ impl RestartCounts {
 
     /// Returns whether the recreation of the group that `leader` leads is already counted.
     pub fn is_charged(&self, revision_key: &str, group_index: &str, leader: &Uid) -> bool {
-        self.charged.get(&key(revision_key, group_index)) == Some(&digest(leader))
+        self.charged.get(&Self::key(revision_key, group_index)) == Some(&digest(leader))
     }
 
     /// Removes the count of a group. Returns whether it existed.
     pub fn clear(&mut self, revision_key: &str, group_index: &str) -> bool {
         self.counts
-            .remove(&key(revision_key, group_index))
+            .remove(&Self::key(revision_key, group_index))
             .is_some()
     }
 
@@ -201,10 +201,6 @@ impl RestartCounts {
         self.counts.retain(|key, _| keep(key));
         self.counts.len() != before
     }
-}
-
-fn key(revision_key: &str, group_index: &str) -> String {
-    format!("{revision_key}/{group_index}")
 }
 
 fn digest(leader: &Uid) -> String {

@@ -6,7 +6,7 @@ use super::*;
 fn group() -> Cache {
     let mut cache = Cache::default();
     cache.apply_stateful_sets(Change::relisted(vec![worker_sts("0", "s0", "l0")]));
-    cache.apply_pods(Change::relisted(vec![leader("0", "l0", &[])]));
+    cache.apply_pods(Change::relisted(vec![leader0(&[])]));
     cache
 }
 
@@ -30,7 +30,7 @@ fn restarted() -> Edit<'static> {
 
 /// Applies a version of the first worker and returns whether its group is triggered.
 fn triggers_group(cache: &mut Cache, edits: &[Edit<'_>]) -> bool {
-    let triggers = cache.apply_pods(Change::Applied(worker("0", "w0", "s0", edits)));
+    let triggers = cache.apply_pods(Change::Applied(worker0(edits)));
     triggers.groups.contains(&key("x-0"))
 }
 
@@ -101,17 +101,13 @@ fn every_worker_update_triggers_an_unhealthy_group() {
     assert!(!triggers(&mut cache, "2"), "healthy");
     triggers_group(&mut cache, &[version("3"), restarted()]);
     assert!(triggers(&mut cache, "4"), "a worker restarted");
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("5")])));
+    cache.apply_pods(Change::Deleted(worker0(&[version("5")])));
     assert!(triggers(&mut cache, "6"), "a worker was deleted");
     cache.remove_tombstone(&key("x-0"), &"w0".into());
     assert!(!triggers(&mut cache, "7"), "the tombstone was handled");
-    cache.apply_pods(Change::Applied(leader(
-        "0",
-        "l0",
-        &[version("8"), restarted()],
-    )));
+    cache.apply_pods(Change::Applied(leader0(&[version("8"), restarted()])));
     assert!(triggers(&mut cache, "9"), "the leader restarted");
-    cache.apply_pods(Change::Deleted(leader("0", "l0", &[version("10")])));
+    cache.apply_pods(Change::Deleted(leader0(&[version("10")])));
     assert!(triggers(&mut cache, "11"), "the leader is gone");
 }
 

@@ -1,9 +1,6 @@
 //! Lookups, and the detection of observed writes.
 
-use std::sync::Arc;
-
 use super::*;
-use crate::cache::Object;
 use crate::model::{Kind, Target, Uid};
 use crate::plan::outcome::{Expectation, Written};
 
@@ -18,26 +15,11 @@ fn finds_objects_by_label_name_and_uid() {
     )));
     cache.apply_revisions(Change::relisted(vec![revision("x-b"), revision("x-a")]));
     let x = key("x");
-    assert_eq!(
-        names(cache.leaders_of(&x).map(|pod| &pod.meta)),
-        ["x-0", "x-1"]
-    );
-    assert_eq!(
-        names(cache.stateful_sets_of(&x).map(|sts| &sts.meta)),
-        ["x", "x-0"]
-    );
-    assert_eq!(
-        names(cache.revisions_of(&x).map(|revision| &revision.meta)),
-        ["x-a", "x-b"]
-    );
-    assert_eq!(
-        names(cache.pods_with_index(&x, "0").map(|pod| &pod.meta)),
-        ["x-0", "x-0-1"]
-    );
-    assert_eq!(
-        names(cache.pods_with_index(&x, "7").map(|pod| &pod.meta)),
-        [""; 0]
-    );
+    assert_eq!(names(cache.leaders_of(&x)), ["x-0", "x-1"]);
+    assert_eq!(names(cache.stateful_sets_of(&x)), ["x", "x-0"]);
+    assert_eq!(names(cache.revisions_of(&x)), ["x-a", "x-b"]);
+    assert_eq!(names(cache.pods_with_index(&x, "0")), ["x-0", "x-0-1"]);
+    assert_eq!(names(cache.pods_with_index(&x, "7")), [""; 0]);
     assert_eq!(
         cache.groups_of(&x).collect::<Vec<_>>(),
         [&key("x-0"), &key("x-1")]
@@ -93,32 +75,18 @@ fn finds_pods_by_parent_name_and_canonical_ordinal() {
 #[test]
 fn label_change_reindexes_the_object() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(worker(
-        "0",
-        "w0",
-        "s0",
-        &[version("2"), labeled(label::GROUP_INDEX, "7")],
-    )));
-    assert_eq!(
-        names(cache.pods_with_index(&key("x"), "0").map(|pod| &pod.meta)),
-        ["x-0"]
-    );
-    assert_eq!(
-        names(cache.pods_with_index(&key("x"), "7").map(|pod| &pod.meta)),
-        ["x-0-1"]
-    );
+    cache.apply_pods(Change::Applied(worker0(&[
+        version("2"),
+        labeled(label::GROUP_INDEX, "7"),
+    ])));
+    assert_eq!(names(cache.pods_with_index(&key("x"), "0")), ["x-0"]);
+    assert_eq!(names(cache.pods_with_index(&key("x"), "7")), ["x-0-1"]);
     cache.apply_stateful_sets(Change::Applied(leader_sts(&[
         version("2"),
         labeled(label::NAME, "y"),
     ])));
-    assert_eq!(
-        names(cache.stateful_sets_of(&key("x")).map(|sts| &sts.meta)),
-        ["x-0"]
-    );
-    assert_eq!(
-        names(cache.stateful_sets_of(&key("y")).map(|sts| &sts.meta)),
-        ["x"]
-    );
+    assert_eq!(names(cache.stateful_sets_of(&key("x"))), ["x-0"]);
+    assert_eq!(names(cache.stateful_sets_of(&key("y"))), ["x"]);
 }
 
 #[test]
@@ -155,10 +123,10 @@ fn group_comes_from_the_leader_annotation_or_pod_name() {
 #[test]
 fn group_is_removed_with_its_last_pod() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(leader("0", "l0", &[])));
+    cache.apply_pods(Change::Deleted(leader0(&[])));
     let group = cache.group(&key("x-0")).expect("a worker is left");
-    assert_eq!(names(group.workers(&cache).map(|pod| &pod.meta)), ["x-0-1"]);
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
+    assert_eq!(names(group.workers(&cache)), ["x-0-1"]);
+    cache.apply_pods(Change::Deleted(worker0(&[])));
     assert_eq!(cache.group(&key("x-0")), None);
     assert_eq!(cache.groups_of(&key("x")).count(), 0);
 }
@@ -189,11 +157,7 @@ fn write_is_observed_by_resource_version() {
     ] {
         let mut cache = Cache::default();
         if let Some(cached) = cached {
-            cache.apply_pods(Change::Applied(leader(
-                "0",
-                "l0",
-                &[super::version(cached)],
-            )));
+            cache.apply_pods(Change::Applied(leader0(&[super::version(cached)])));
         }
         assert_eq!(
             cache.has_observed(&written("l0", version(expected))),
@@ -206,10 +170,10 @@ fn write_is_observed_by_resource_version() {
 #[test]
 fn write_to_a_deleted_object_is_observed() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
+    cache.apply_pods(Change::Applied(leader0(&[version("2")])));
     let patched = written("l0", Expectation::Version("5".into()));
     assert!(!cache.has_observed(&patched));
-    cache.apply_pods(Change::Deleted(leader("0", "l0", &[version("6")])));
+    cache.apply_pods(Change::Deleted(leader0(&[version("6")])));
     assert!(cache.has_observed(&patched));
 }
 
@@ -218,9 +182,9 @@ fn delete_is_observed_when_terminating_absent_or_replaced() {
     let deleted = written("l0", Expectation::Deleted);
     let mut cache = Cache::default();
     assert!(cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
+    cache.apply_pods(Change::Applied(leader0(&[])));
     assert!(!cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[terminating()])));
+    cache.apply_pods(Change::Applied(leader0(&[terminating()])));
     assert!(cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
     assert!(cache.has_observed(&deleted));
@@ -231,9 +195,9 @@ fn conflict_is_resolved_by_any_other_version() {
     let rejected = written("l0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
     assert!(cache.has_observed(&rejected));
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
+    cache.apply_pods(Change::Applied(leader0(&[])));
     assert!(!cache.has_observed(&rejected));
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
+    cache.apply_pods(Change::Applied(leader0(&[version("2")])));
     assert!(cache.has_observed(&rejected));
 }
 
@@ -272,9 +236,9 @@ fn writes_are_observed_for_each_kind() {
 #[test]
 fn relist_shares_only_unchanged_objects_with_the_cache() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
+    cache.apply_pods(Change::Applied(leader0(&[])));
     let cached = cache.pod(&key("x-0")).unwrap();
-    assert!(Arc::ptr_eq(cached, &leader("0", "l0", &[]).share(&cache)));
-    let changed = leader("0", "l0", &[terminating()]);
+    assert!(Arc::ptr_eq(cached, &leader0(&[]).share(&cache)));
+    let changed = leader0(&[terminating()]);
     assert_eq!(*changed.clone().share(&cache), changed);
 }

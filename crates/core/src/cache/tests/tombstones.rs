@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::cache::Change::{Applied, Deleted};
 use crate::cache::TOMBSTONE_TTL;
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
@@ -28,11 +29,11 @@ fn of_w0() -> Vec<(String, String, Option<String>)> {
 
 #[test]
 fn deleted_worker_leaves_a_tombstone() {
-    let gone = worker("0", "w0", "s0", &[version("2"), terminating()]);
-    let leader = leader("0", "l0", &[]);
+    let gone = worker0(&[version("2"), terminating()]);
+    let leader = leader0(&[]);
     let successor = worker("0", "w1", "s0", &[]);
     for (change, case) in [
-        (Change::Deleted(gone), "delete event"),
+        (Deleted(gone), "delete event"),
         (
             Change::relisted(vec![leader.clone()]),
             "absent from a relist",
@@ -41,7 +42,7 @@ fn deleted_worker_leaves_a_tombstone() {
             Change::relisted(vec![leader, successor.clone()]),
             "replaced in a relist",
         ),
-        (Change::Applied(successor), "replaced under its name"),
+        (Applied(successor), "replaced under its name"),
     ] {
         let mut cache = one_group();
         let triggers = cache.apply_pods(change);
@@ -53,9 +54,9 @@ fn deleted_worker_leaves_a_tombstone() {
 #[test]
 fn removing_the_name_label_counts_as_a_deletion() {
     let mut cache = one_group();
-    let mut unlabeled = worker("0", "w0", "s0", &[version("2")]);
+    let mut unlabeled = worker0(&[version("2")]);
     unlabeled.meta.labels = Default::default();
-    cache.apply_pods(Change::Deleted(unlabeled));
+    cache.apply_pods(Deleted(unlabeled));
     assert_eq!(tombstones(&cache), of_w0());
     let group = cache.group(&key("x-0")).unwrap();
     let tombstone = group.tombstones().next().unwrap();
@@ -69,12 +70,10 @@ fn removing_the_name_label_counts_as_a_deletion() {
 #[test]
 fn tombstone_keeps_the_state_from_the_delete_event() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(worker(
-        "0",
-        "w0",
-        "s0",
-        &[version("2"), ("/status/reason", "Evicted".into())],
-    )));
+    cache.apply_pods(Deleted(worker0(&[
+        version("2"),
+        ("/status/reason", "Evicted".into()),
+    ])));
     let group = cache.group(&key("x-0")).unwrap();
     assert_eq!(
         group
@@ -83,15 +82,15 @@ fn tombstone_keeps_the_state_from_the_delete_event() {
             .collect::<Vec<_>>(),
         ["Evicted"]
     );
-    cache.apply_pods(Change::Deleted(pod("x-0-2", "w2", "2", "0", &[])));
+    cache.apply_pods(Deleted(pod("x-0-2", "w2", "2", "0", &[])));
     assert_eq!(tombstones(&cache).len(), 2);
 }
 
 #[test]
 fn only_the_latest_tombstone_per_name_is_kept() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(worker("0", "w1", "s0", &[])));
-    cache.apply_pods(Change::Applied(worker("0", "w2", "s0", &[])));
+    cache.apply_pods(Applied(worker("0", "w1", "s0", &[])));
+    cache.apply_pods(Applied(worker("0", "w2", "s0", &[])));
     assert_eq!(
         tombstones(&cache),
         [("x-0-1".into(), "w1".into(), Some("l0".into()))]
@@ -101,17 +100,17 @@ fn only_the_latest_tombstone_per_name_is_kept() {
 #[test]
 fn deleted_leader_leaves_no_tombstone() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(leader("0", "l0", &[])));
+    cache.apply_pods(Deleted(leader0(&[])));
     assert_eq!(tombstones(&cache), []);
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
+    cache.apply_pods(Applied(leader("0", "l1", &[])));
     assert_eq!(tombstones(&cache), []);
 }
 
 #[test]
 fn handled_tombstone_is_removed() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
+    cache.apply_pods(Deleted(worker0(&[])));
     cache.remove_tombstone(&key("x-0"), &"w9".into());
     assert_eq!(tombstones(&cache), of_w0(), "another pod was handled");
     cache.remove_tombstone(&key("x-1"), &"w0".into());
@@ -124,14 +123,11 @@ fn handled_tombstone_is_removed() {
 fn tombstones_are_removed_with_the_leader() {
     let same = || worker("0", "w1", "s0", &[]);
     for (change, case) in [
-        (Change::Deleted(leader("0", "l0", &[])), "leader gone"),
+        (Deleted(leader0(&[])), "leader gone"),
+        (Applied(leader0(&[terminating()])), "leader terminating"),
+        (Applied(leader("0", "l1", &[])), "another leader"),
         (
-            Change::Applied(leader("0", "l0", &[terminating()])),
-            "leader terminating",
-        ),
-        (Change::Applied(leader("0", "l1", &[])), "another leader"),
-        (
-            Change::Applied(leader("0", "l0", &[labeled(label::WORKER_INDEX, "1")])),
+            Applied(leader0(&[labeled(label::WORKER_INDEX, "1")])),
             "no leader any more",
         ),
         (
@@ -139,12 +135,12 @@ fn tombstones_are_removed_with_the_leader() {
             "another leader in a relist",
         ),
         (
-            Change::relisted(vec![leader("0", "l0", &[terminating()])]),
+            Change::relisted(vec![leader0(&[terminating()])]),
             "terminating in a relist",
         ),
     ] {
         let mut cache = one_group();
-        cache.apply_pods(Change::Applied(same()));
+        cache.apply_pods(Applied(same()));
         assert_eq!(tombstones(&cache), of_w0(), "{case}");
         cache.apply_pods(change);
         assert_eq!(tombstones(&cache), [], "{case}");
@@ -154,12 +150,11 @@ fn tombstones_are_removed_with_the_leader() {
 #[test]
 fn leader_update_keeps_tombstones() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.apply_pods(Change::Applied(leader(
-        "0",
-        "l0",
-        &[version("2"), annotated(annotation::RECOVER, "true")],
-    )));
+    cache.apply_pods(Deleted(worker0(&[])));
+    cache.apply_pods(Applied(leader0(&[
+        version("2"),
+        annotated(annotation::RECOVER, "true"),
+    ])));
     assert_eq!(tombstones(&cache), of_w0());
 }
 
@@ -168,10 +163,10 @@ fn worker_without_a_live_leader_leaves_no_tombstone() {
     for edits in [None, Some(vec![terminating()])] {
         let mut cache = Cache::default();
         if let Some(edits) = &edits {
-            cache.apply_pods(Change::Applied(leader("0", "l0", edits)));
+            cache.apply_pods(Applied(leader0(edits)));
         }
-        cache.apply_pods(Change::Applied(worker("0", "w0", "s0", &[])));
-        cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
+        cache.apply_pods(Applied(worker0(&[])));
+        cache.apply_pods(Deleted(worker0(&[])));
         assert_eq!(tombstones(&cache), []);
         assert_eq!(cache.group(&key("x-0")).is_some(), edits.is_some());
     }
@@ -180,29 +175,26 @@ fn worker_without_a_live_leader_leaves_no_tombstone() {
 #[test]
 fn tombstone_records_the_owner_at_deletion_time() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
+    cache.apply_pods(Deleted(worker0(&[])));
+    cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
     assert_eq!(tombstones(&cache), of_w0());
 
     let mut cache = one_group();
-    cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s1", "l0")));
+    cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
+    cache.apply_pods(Deleted(worker0(&[])));
+    cache.apply_stateful_sets(Applied(worker_sts("0", "s1", "l0")));
     assert_eq!(tombstones(&cache), [("x-0-1".into(), "w0".into(), None)]);
 }
 
 #[test]
 fn late_stateful_set_resolves_the_tombstone_owner() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::relisted(vec![
-        leader("0", "l0", &[]),
-        worker("0", "w0", "s0", &[]),
-    ]));
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    let triggers = cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
+    cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
+    cache.apply_pods(Deleted(worker0(&[])));
+    let triggers = cache.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
     assert_eq!(tombstones(&cache), of_w0());
     assert!(triggers.groups.contains(&key("x-0")));
-    cache.apply_stateful_sets(Change::Applied(stateful_set(
+    cache.apply_stateful_sets(Applied(stateful_set(
         "x-0",
         "s0",
         owner("Pod", "x-0", "l9"),
@@ -224,15 +216,15 @@ fn tombstone_waits_for_the_stateful_set_watch() {
         cache.can_classify(tombstone)
     };
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("7")])));
+    cache.apply_pods(Applied(leader0(&[])));
+    cache.apply_pods(Deleted(worker0(&[version("7")])));
     assert!(!can_classify(&cache), "no StatefulSet was seen");
-    cache.apply_stateful_sets(Change::Applied(leader_sts(&[version("6")])));
+    cache.apply_stateful_sets(Applied(leader_sts(&[version("6")])));
     assert!(!can_classify(&cache), "the StatefulSet watch is behind");
     let mut behind = cache.clone();
-    behind.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
+    behind.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
     assert!(can_classify(&behind), "the owner is known");
-    cache.apply_stateful_sets(Change::Applied(leader_sts(&[version("7")])));
+    cache.apply_stateful_sets(Applied(leader_sts(&[version("7")])));
     assert!(can_classify(&cache), "its StatefulSet is gone");
 }
 
@@ -240,7 +232,7 @@ fn tombstone_waits_for_the_stateful_set_watch() {
 fn tombstones_expire_after_their_ttl() {
     let start = Duration::from_secs(1000);
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
+    cache.apply_pods(Deleted(worker0(&[])));
     cache.expire_tombstones(start);
     cache.expire_tombstones(start + TOMBSTONE_TTL);
     assert_eq!(tombstones(&cache), of_w0());

@@ -1,6 +1,7 @@
 //! The keys that each watch event enqueues.
 
 use super::*;
+use crate::cache::Change::{Applied, Deleted};
 use crate::cache::Triggers;
 
 pub(super) fn expected_triggers(sets: &[&str], groups: &[&str]) -> Triggers {
@@ -23,11 +24,11 @@ fn triggered_keys(cache: &mut Cache, change: Change<Lws>) -> Triggers {
 /// Builds group 0 (normal), 1 (gated), 2 (in backoff), 3 (retained worker) and 4 (retained leader).
 fn five_groups() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Change::Applied(lws(&[])));
-    cache.apply_stateful_sets(Change::Applied(leader_sts(&[])));
+    cache.apply_leader_worker_sets(Applied(lws(&[])));
+    cache.apply_stateful_sets(Applied(leader_sts(&[])));
     cache.apply_pods(Change::relisted(vec![
-        leader("0", "l0", &[]),
-        worker("0", "w0", "s0", &[]),
+        leader0(&[]),
+        worker0(&[]),
         leader("1", "l1", &[gated()]),
         leader(
             "2",
@@ -49,16 +50,16 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
     let deleted = |version| [super::version(version), terminating()];
     for (change, expected, case) in [
         (
-            Change::Applied(lws(&[version("2"), ("/metadata/generation", 2.into())])),
+            Applied(lws(&[version("2"), ("/metadata/generation", 2.into())])),
             &all,
             "generation",
         ),
-        (Change::Applied(lws(&deleted("2"))), &all, "deletion begins"),
-        (Change::Deleted(lws(&[])), &all, "delete"),
+        (Applied(lws(&deleted("2"))), &all, "deletion begins"),
+        (Deleted(lws(&[])), &all, "delete"),
         (Change::relisted(vec![]), &all, "absent from a relist"),
-        (Change::Applied(lws(&[version("2")])), &only_set, "status"),
+        (Applied(lws(&[version("2")])), &only_set, "status"),
         (
-            Change::Applied(lws(&[version("2"), labeled("team", "a")])),
+            Applied(lws(&[version("2"), labeled("team", "a")])),
             &only_set,
             "label",
         ),
@@ -79,30 +80,27 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
 #[test]
 fn new_lws_triggers_all_its_groups() {
     let mut cache = five_groups();
-    cache.apply_leader_worker_sets(Change::Deleted(lws(&[])));
+    cache.apply_leader_worker_sets(Deleted(lws(&[])));
     let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    assert_eq!(triggered_keys(&mut cache, Change::Applied(lws(&[]))), all);
+    assert_eq!(triggered_keys(&mut cache, Applied(lws(&[]))), all);
     let successor = lws(&[("/metadata/uid", "new".into())]);
-    assert_eq!(triggered_keys(&mut cache, Change::Applied(successor)), all);
+    assert_eq!(triggered_keys(&mut cache, Applied(successor)), all);
 }
 
 #[test]
 fn new_generation_resets_the_backoff() {
     let spec = ("/metadata/generation", json!(2));
-    for (change, renewed) in [
-        (Change::Applied(lws(&[version("2"), spec])), true),
-        (
-            Change::Applied(lws(&[("/metadata/uid", "new".into())])),
-            true,
-        ),
-        (Change::Deleted(lws(&[])), true),
-        (Change::Applied(lws(&[version("2")])), false),
+    for (change, is_reset) in [
+        (Applied(lws(&[version("2"), spec])), true),
+        (Applied(lws(&[("/metadata/uid", "new".into())])), true),
+        (Deleted(lws(&[])), true),
+        (Applied(lws(&[version("2")])), false),
         (Change::relisted(vec![lws(&[])]), false),
     ] {
         let actual = five_groups().apply_leader_worker_sets(change.clone());
         assert_eq!(
             actual.lws_spec_changed.contains(&key("x")),
-            renewed,
+            is_reset,
             "{change:?}"
         );
     }
@@ -121,37 +119,37 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
     let by_label_only = stateful_set("z", "z", owner("Deployment", "z", "z"), &[]);
     for (change, expected, case) in [
         (
-            Change::Applied(leader_sts(&[version("2")])),
+            Applied(leader_sts(&[version("2")])),
             of_leaders.clone(),
             "leader StatefulSet",
         ),
         (
-            Change::Deleted(leader_sts(&[])),
+            Deleted(leader_sts(&[])),
             of_leaders.clone(),
             "leader StatefulSet deleted",
         ),
         (
-            Change::Applied(worker_sts("0", "s0", "l0")),
+            Applied(worker_sts("0", "s0", "l0")),
             expected_triggers(&["x"], &["x-0"]),
             "worker StatefulSet",
         ),
         (
-            Change::Applied(worker_sts("7", "s7", "l7")),
+            Applied(worker_sts("7", "s7", "l7")),
             expected_triggers(&["x"], &["x-7"]),
             "leader not cached",
         ),
         (
-            Change::Applied(by_label_only),
+            Applied(by_label_only),
             expected_triggers(&["x"], &[]),
             "label only",
         ),
         (
-            Change::Applied(unlabeled(worker_sts("0", "s0", "l0"))),
+            Applied(unlabeled(worker_sts("0", "s0", "l0"))),
             expected_triggers(&[], &[]),
             "no label",
         ),
         (
-            Change::Applied(stateful_set(
+            Applied(stateful_set(
                 "z",
                 "z",
                 owner("LeaderWorkerSet", "y", "y"),
@@ -179,21 +177,18 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
 fn new_or_adopted_leader_sts_triggers_all_groups() {
     let mut cache = five_groups();
     let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    cache.apply_stateful_sets(Change::Deleted(leader_sts(&[])));
-    assert_eq!(
-        cache.apply_stateful_sets(Change::Applied(leader_sts(&[]))),
-        all
-    );
+    cache.apply_stateful_sets(Deleted(leader_sts(&[])));
+    assert_eq!(cache.apply_stateful_sets(Applied(leader_sts(&[]))), all);
     let orphan = leader_sts(&[version("2"), ("/metadata/ownerReferences", json!([]))]);
-    cache.apply_stateful_sets(Change::Applied(orphan));
+    cache.apply_stateful_sets(Applied(orphan));
     let adopted = leader_sts(&[version("3")]);
-    assert_eq!(cache.apply_stateful_sets(Change::Applied(adopted)), all);
+    assert_eq!(cache.apply_stateful_sets(Applied(adopted)), all);
 }
 
 #[test]
 fn old_and_new_owners_are_both_triggered() {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
+    cache.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
     let moved = stateful_set(
         "x-0",
         "s0",
@@ -201,13 +196,13 @@ fn old_and_new_owners_are_both_triggered() {
         &[version("2"), labeled(label::NAME, "y")],
     );
     assert_eq!(
-        cache.apply_stateful_sets(Change::Applied(moved)),
+        cache.apply_stateful_sets(Applied(moved)),
         expected_triggers(&["x", "y"], &["x-0", "y-0"])
     );
-    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    let moved = leader("0", "l0", &[version("2"), labeled(label::NAME, "y")]);
+    cache.apply_pods(Applied(leader0(&[])));
+    let moved = leader0(&[version("2"), labeled(label::NAME, "y")]);
     assert_eq!(
-        cache.apply_pods(Change::Applied(moved)),
+        cache.apply_pods(Applied(moved)),
         expected_triggers(&["x", "y"], &["x-0"])
     );
 }
@@ -215,8 +210,8 @@ fn old_and_new_owners_are_both_triggered() {
 #[test]
 fn previous_worker_sts_triggers_the_replacement_leader() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
-    let gone = cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
+    cache.apply_pods(Applied(leader("0", "l1", &[])));
+    let gone = cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
     assert_eq!(gone.groups, [key("x-0")].into());
 }
 
@@ -233,11 +228,11 @@ fn service_triggers_its_controller() {
     ] {
         let mut cache = Cache::default();
         assert_eq!(
-            cache.apply_services(Change::Applied(service("x", owners.clone()))),
+            cache.apply_services(Applied(service("x", owners.clone()))),
             expected
         );
         assert_eq!(
-            cache.apply_services(Change::Deleted(service("x", owners))),
+            cache.apply_services(Deleted(service("x", owners))),
             expected
         );
     }
@@ -254,7 +249,7 @@ fn owners_are_matched_by_api_group_and_kind() {
         ("v1", false),
     ] {
         owners[0]["apiVersion"] = api_version.into();
-        let actual = Cache::default().apply_services(Change::Applied(service("x", owners.clone())));
+        let actual = Cache::default().apply_services(Applied(service("x", owners.clone())));
         assert_eq!(!actual.is_empty(), triggered, "{api_version}");
     }
 }
@@ -262,11 +257,11 @@ fn owners_are_matched_by_api_group_and_kind() {
 #[test]
 fn only_an_orphaned_revision_triggers_its_lws() {
     let mut cache = five_groups();
-    let triggers = cache.apply_revisions(Change::Applied(revision("x-a")));
+    let triggers = cache.apply_revisions(Applied(revision("x-a")));
     assert_eq!(triggers.lws, [key("x")].into());
     let mut owned = revision("x-b");
     owned.meta.controller_ref = leader_sts(&[]).meta.controller_ref;
-    assert!(cache.apply_revisions(Change::Applied(owned)).is_empty());
+    assert!(cache.apply_revisions(Applied(owned)).is_empty());
     assert!(cache.apply_revisions(Change::relisted(vec![])).is_empty());
 }
 
@@ -279,41 +274,21 @@ fn only_relevant_pod_changes_trigger_the_lws() {
     );
     let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
     let v2 = || version("2");
-    let changed = |edit: Edit<'static>| Change::Applied(leader("0", "l0", &[v2(), edit]));
+    let changed = |edit: Edit<'static>| Applied(leader0(&[v2(), edit]));
     for (change, triggered, case) in [
+        (Applied(leader("7", "l7", &[])), true, "leader created"),
         (
-            Change::Applied(leader("7", "l7", &[])),
-            true,
-            "leader created",
-        ),
-        (
-            Change::Applied(worker("7", "w7", "s7", &[])),
+            Applied(worker("7", "w7", "s7", &[])),
             false,
             "worker created",
         ),
-        (
-            Change::Deleted(leader("0", "l0", &[])),
-            true,
-            "leader deleted",
-        ),
-        (
-            Change::Deleted(worker("0", "w0", "s0", &[])),
-            false,
-            "worker deleted",
-        ),
-        (
-            Change::Deleted(worker("0", "w0", "s0", &[gang])),
-            true,
-            "worker of a gang deleted",
-        ),
-        (
-            Change::Applied(leader("0", "l1", &[])),
-            true,
-            "leader replaced",
-        ),
+        (Deleted(leader0(&[])), true, "leader deleted"),
+        (Deleted(worker0(&[])), false, "worker deleted"),
+        (Deleted(worker0(&[gang])), true, "worker of a gang deleted"),
+        (Applied(leader("0", "l1", &[])), true, "leader replaced"),
         (changed(exhausted.clone()), true, "budget exhausted"),
         (
-            Change::Applied(worker("0", "w0", "s0", &[v2(), exhausted])),
+            Applied(worker0(&[v2(), exhausted])),
             false,
             "same on a worker",
         ),
@@ -328,11 +303,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
             "running but not ready",
         ),
         (changed(ready.clone()), true, "leader ready"),
-        (
-            Change::Applied(worker("0", "w0", "s0", &[v2(), ready])),
-            true,
-            "last worker ready",
-        ),
+        (Applied(worker0(&[v2(), ready])), true, "last worker ready"),
         (changed(terminating()), true, "leader terminating"),
         (
             changed(labeled(label::REVISION, "r2")),
@@ -366,9 +337,9 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         (annotated(annotation::RECOVER, "true"), false, "annotated"),
     ] {
         let mut cache = Cache::default();
-        cache.apply_pods(Change::Applied(worker("0", "w0", "s0", &[ds_name_label()])));
-        let changed = worker("0", "w0", "s0", &[ds_name_label(), version("2"), edit]);
-        let actual = cache.apply_pods(Change::Applied(changed));
+        cache.apply_pods(Applied(worker0(&[ds_name_label()])));
+        let changed = worker0(&[ds_name_label(), version("2"), edit]);
+        let actual = cache.apply_pods(Applied(changed));
         assert_eq!(actual.ds.contains(&key("pd")), triggered, "{case}");
     }
 }
@@ -376,31 +347,23 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
 #[test]
 fn pod_changes_trigger_their_group() {
     for (change, expected) in [
+        (Applied(leader0(&[version("2")])), vec!["x-0"]),
         (
-            Change::Applied(leader("0", "l0", &[version("2")])),
+            Applied(worker0(&[version("2"), terminating()])),
             vec!["x-0"],
         ),
+        (Applied(worker("7", "w7", "s7", &[])), vec!["x-7"]),
+        (Deleted(worker0(&[])), vec!["x-0"]),
+        (Deleted(leader0(&[])), vec!["x-0"]),
         (
-            Change::Applied(worker("0", "w0", "s0", &[version("2"), terminating()])),
-            vec!["x-0"],
-        ),
-        (Change::Applied(worker("7", "w7", "s7", &[])), vec!["x-7"]),
-        (Change::Deleted(worker("0", "w0", "s0", &[])), vec!["x-0"]),
-        (Change::Deleted(leader("0", "l0", &[])), vec!["x-0"]),
-        (
-            Change::Applied(worker(
-                "0",
-                "w0",
-                "s0",
-                &[version("2"), annotated(annotation::LEADER_NAME, "x-5")],
-            )),
+            Applied(worker0(&[
+                version("2"),
+                annotated(annotation::LEADER_NAME, "x-5"),
+            ])),
             vec!["x-0", "x-5"],
         ),
-        (Change::relisted(vec![leader("0", "l0", &[])]), vec!["x-0"]),
-        (
-            Change::relisted(vec![leader("0", "l0", &[]), worker("0", "w0", "s0", &[])]),
-            vec![],
-        ),
+        (Change::relisted(vec![leader0(&[])]), vec!["x-0"]),
+        (Change::relisted(vec![leader0(&[]), worker0(&[])]), vec![]),
     ] {
         let actual = one_group().apply_pods(change.clone());
         assert_eq!(
@@ -413,52 +376,23 @@ fn pod_changes_trigger_their_group() {
 
 #[test]
 fn pod_deletions_trigger_gated_groups() {
-    for (change, expected, case) in [
-        (
-            Change::Deleted(worker("0", "w0", "s0", &[])),
-            vec!["x-0", "x-1"],
-            "pod gone",
-        ),
-        (
-            Change::Deleted(leader("0", "l0", &[])),
-            vec!["x-0", "x-1"],
-            "leader gone",
-        ),
-        (
-            Change::Applied(worker("0", "w9", "s0", &[])),
-            vec!["x-0", "x-1"],
-            "pod replaced",
-        ),
-        (
-            Change::Applied(leader("7", "l7", &[gated()])),
-            vec!["x-7"],
-            "gated Ordinal leader added",
-        ),
-        (
-            Change::Applied(leader("7", "l7", &[])),
-            vec!["x-7"],
-            "leader added",
-        ),
-        (
-            Change::Applied(worker("7", "w7", "s7", &[gated()])),
-            vec!["x-7"],
-            "gated worker added",
-        ),
-        (
-            Change::Applied(leader("0", "l0", &[version("2")])),
-            vec!["x-0"],
-            "pod changed",
-        ),
-        (
-            Change::Applied(leader("1", "l1", &[version("2")])),
-            vec!["x-1"],
-            "gate removed",
-        ),
+    for (change, expected) in [
+        (Deleted(worker0(&[])), vec!["x-0", "x-1"]),
+        (Deleted(leader0(&[])), vec!["x-0", "x-1"]),
+        // A new UID under the same name implies a deletion.
+        (Applied(worker("0", "w9", "s0", &[])), vec!["x-0", "x-1"]),
+        // Additions and updates trigger only their own group, whether or not it is gated.
+        (Applied(leader("7", "l7", &[gated()])), vec!["x-7"]),
+        (Applied(leader("7", "l7", &[])), vec!["x-7"]),
+        (Applied(worker("7", "w7", "s7", &[gated()])), vec!["x-7"]),
+        (Applied(leader0(&[version("2")])), vec!["x-0"]),
+        (Applied(leader("1", "l1", &[version("2")])), vec!["x-1"]),
     ] {
+        let actual = five_groups().apply_pods(change.clone()).groups;
         assert_eq!(
-            five_groups().apply_pods(change).groups,
-            expected.into_iter().map(key).collect(),
-            "{case}"
+            actual,
+            expected_triggers(&[], &expected).groups,
+            "{change:?}"
         );
     }
 }
@@ -467,12 +401,12 @@ fn pod_deletions_trigger_gated_groups() {
 fn exclusive(topology: &str) -> Cache {
     let on_n1 = || ("/spec/nodeName", json!("n1"));
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Change::Applied(lws(&[annotated(
+    cache.apply_leader_worker_sets(Applied(lws(&[annotated(
         annotation::EXCLUSIVE_TOPOLOGY,
         topology,
     )])));
     cache.apply_pods(Change::relisted(vec![
-        leader("0", "l0", &[on_n1()]),
+        leader0(&[on_n1()]),
         leader("1", "l1", &[on_n1()]),
         leader("2", "l2", &[on_n1()]),
         leader("3", "l3", &[("/spec/nodeName", json!("n2"))]),
@@ -488,39 +422,25 @@ fn exclusive(topology: &str) -> Cache {
 
 #[test]
 fn node_labels_trigger_groups_that_wait_for_topology() {
-    let waiting = expected_triggers(&[], &["x-0", "x-2"]);
+    let (waiting, none) = (expected_triggers(&[], &["x-0", "x-2"]), Triggers::default());
+    let rack = || json!({"rack": "a"});
     let mut cache = exclusive("rack");
-    assert_eq!(
-        cache.apply_nodes(Change::Applied(node(json!({}), "1"))),
-        waiting,
-        "node appears"
-    );
-    assert_eq!(
-        cache.apply_nodes(Change::Applied(node(json!({}), "2"))),
-        expected_triggers(&[], &[]),
-        "nothing new"
-    );
-    assert_eq!(
-        cache.apply_nodes(Change::Applied(node(json!({"rack": "a"}), "3"))),
-        waiting,
-        "label"
-    );
-    assert_eq!(
-        cache.apply_nodes(Change::Deleted(node(json!({"rack": "a"}), "4"))),
-        expected_triggers(&[], &[]),
-        "node gone"
-    );
-    assert_eq!(
-        exclusive("").apply_nodes(Change::Applied(node(json!({}), "1"))),
-        expected_triggers(&[], &[]),
-        "not exclusive"
-    );
+    for (change, expected, case) in [
+        (Applied(node(json!({}), "1")), &waiting, "added"),
+        (Applied(node(json!({}), "2")), &none, "same labels"),
+        (Applied(node(rack(), "3")), &waiting, "labeled"),
+        (Deleted(node(rack(), "4")), &none, "deleted"),
+    ] {
+        assert_eq!(cache.apply_nodes(change), *expected, "{case}");
+    }
+    let added = Applied(node(json!({}), "1"));
+    assert_eq!(exclusive("").apply_nodes(added), none, "not exclusive");
 }
 
 #[test]
 fn worker_sts_is_found_by_the_leader_hostname() {
     let mut cache = exclusive("rack");
-    cache.apply_pods(Change::Applied(leader(
+    cache.apply_pods(Applied(leader(
         "1",
         "l1",
         &[
@@ -529,15 +449,15 @@ fn worker_sts_is_found_by_the_leader_hostname() {
             ("/spec/hostname", json!("h")),
         ],
     )));
-    let triggered = cache.apply_nodes(Change::Applied(node(json!({}), "1")));
+    let triggered = cache.apply_nodes(Applied(node(json!({}), "1")));
     assert!(triggered.groups.contains(&key("x-1")));
-    cache.apply_stateful_sets(Change::Applied(stateful_set(
+    cache.apply_stateful_sets(Applied(stateful_set(
         "h",
         "sh",
         owner("Pod", "x-1", "l1"),
         &[],
     )));
-    let triggered = cache.apply_nodes(Change::Applied(node(json!({"rack": "a"}), "2")));
+    let triggered = cache.apply_nodes(Applied(node(json!({"rack": "a"}), "2")));
     assert!(!triggered.groups.contains(&key("x-1")));
 }
 
@@ -551,14 +471,14 @@ fn foreign_workload_triggers_delegating_lws_in_its_namespace() {
             .into()
     };
     let mut cache = one_group();
-    let triggered = cache.apply_workloads(Change::Applied(workload("ns")));
+    let triggered = cache.apply_workloads(Applied(workload("ns")));
     assert!(triggered.is_empty(), "no LeaderWorkerSet uses it");
     let mut cache = one_group();
     let uses = annotated(annotation::GROUP_TEMPLATE_NAME, "t");
-    cache.apply_leader_worker_sets(Change::Applied(lws(&[uses])));
-    let triggered = cache.apply_workloads(Change::Applied(workload("ns")));
+    cache.apply_leader_worker_sets(Applied(lws(&[uses])));
+    let triggered = cache.apply_workloads(Applied(workload("ns")));
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
-    let triggered = cache.apply_workloads(Change::Applied(workload("other")));
+    let triggered = cache.apply_workloads(Applied(workload("other")));
     assert!(triggered.is_empty());
 }
 
@@ -572,13 +492,13 @@ fn volcano_pod_group_triggers_its_group_and_lws() {
     let lws_labels = json!({label::NAME: "x"});
     let mut cache = one_group();
     let of_leader = group(owner("Pod", "x-0", "l0"), lws_labels);
-    let triggered = cache.apply_volcano_groups(Change::Applied(of_leader));
+    let triggered = cache.apply_volcano_groups(Applied(of_leader));
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
     let foreign = group(
         json!([]),
         json!({label::NAME: "x", label::GROUP_INDEX: "0"}),
     );
-    let triggered = cache.apply_volcano_groups(Change::Deleted(foreign));
+    let triggered = cache.apply_volcano_groups(Deleted(foreign));
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
 }
 
@@ -588,10 +508,10 @@ fn volcano_member_deletion_triggers_the_lws_only_with_volcano() {
         let mut cache = one_group();
         cache.set_capabilities(capabilities);
         let named = || annotated(annotation::VOLCANO_GROUP_NAME, "g");
-        cache.apply_pods(Change::Applied(worker("0", "named", "s0", &[named()])));
+        cache.apply_pods(Applied(worker("0", "named", "s0", &[named()])));
         let group = key("g");
         assert!(cache.volcano_groups().is_referenced(&group));
-        let gone = Change::Deleted(worker("0", "named", "s0", &[named()]));
+        let gone = Deleted(worker("0", "named", "s0", &[named()]));
         let triggered = cache.apply_pods(gone);
         assert!(!cache.volcano_groups().is_referenced(&group));
         triggered.lws.len()
