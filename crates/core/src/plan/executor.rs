@@ -122,8 +122,10 @@ enum State {
     ReadingExisting,
     /// The `managedFields` are read so that they can be upgraded before an apply.
     ReadingManagedFields,
-    /// The `managedFields` are upgraded, before an apply or after a create.
-    UpgradingManagedFields { apply_follows: bool },
+    /// The `managedFields` are upgraded before an apply.
+    UpgradingBeforeApply,
+    /// The `managedFields` are upgraded after a create.
+    UpgradingAfterCreate,
 }
 
 /// A list of steps in execution.
@@ -177,7 +179,7 @@ impl Executor {
                 request
             }
             (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
-            (State::UpgradingManagedFields { .. }, _) => Request::Patch {
+            (State::UpgradingBeforeApply | State::UpgradingAfterCreate, _) => Request::Patch {
                 target,
                 subresource: Subresource::None,
                 body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
@@ -213,44 +215,19 @@ impl Executor {
         };
         match (self.state.clone(), response) {
             (State::Ready | State::Sent, Ok(object)) => self.done(&step, object),
-            (State::Ready | State::Sent, Err(failure)) => self.failed(&step, failure),
             (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
-            (State::ReadingManagedFields, Ok(object)) => {
-                self.upgrade_managed_fields(&step, object, true)
-            }
-            (
-                State::UpgradingManagedFields {
-                    apply_follows: true,
-                },
-                Ok(object),
-            ) => {
+            (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, object),
+            (State::UpgradingBeforeApply, Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.state = State::Sent;
             }
-            (
-                State::UpgradingManagedFields {
-                    apply_follows: false,
-                },
-                Ok(object),
-            ) => {
+            (State::UpgradingAfterCreate, Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.advance();
             }
             // A failed upgrade after a create is retried before the next apply.
-            (
-                State::UpgradingManagedFields {
-                    apply_follows: false,
-                },
-                Err(_),
-            ) => self.advance(),
-            (
-                State::ReadingExisting
-                | State::ReadingManagedFields
-                | State::UpgradingManagedFields {
-                    apply_follows: true,
-                },
-                Err(failure),
-            ) => self.failed(&step, failure),
+            (State::UpgradingAfterCreate, Err(_)) => self.advance(),
+            (_, Err(failure)) => self.failed(&step, failure),
         }
         self.skip_creates_over_quota();
     }
@@ -268,14 +245,7 @@ impl Executor {
 
     fn done(&mut self, step: &Step, object: Value) {
         match &step.intent {
-            Intent::Delete { target, uid, .. } => {
-                let written = Written {
-                    target: target.clone(),
-                    uid: uid.clone(),
-                    expectation: Expectation::Deleted,
-                };
-                self.outcome.written.push(written);
-            }
+            Intent::Delete { target, uid, .. } => self.expect_deletion(target, uid),
             Intent::Create { .. }
             | Intent::Apply { .. }
             | Intent::Patch { .. }
@@ -294,10 +264,11 @@ impl Executor {
             }
         ) {
             self.store_response(object.clone());
-            self.upgrade_managed_fields(step, object, false)
+            self.upgrading = Some(object);
+            self.state = State::UpgradingAfterCreate;
         } else {
             self.store_response(object);
-            self.advance()
+            self.advance();
         }
     }
 
@@ -328,12 +299,7 @@ impl Executor {
                 kind @ (ErrorKind::NotFound | ErrorKind::Conflict),
             ) if kind == ErrorKind::NotFound || resource_version.is_none() => {
                 // The object is already deleted, but the cache has yet to observe that.
-                let written = Written {
-                    target: target.clone(),
-                    uid: uid.clone(),
-                    expectation: Expectation::Deleted,
-                };
-                self.outcome.written.push(written);
+                self.expect_deletion(target, uid);
                 self.advance();
             }
             (Intent::Create { .. }, ErrorKind::AlreadyExists)
@@ -348,11 +314,8 @@ impl Executor {
                 self.report(step, failure);
             }
             (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
-                self.outcome.conflict = true;
-                if let Some(conflicting) = conflicting_version(intent) {
-                    self.outcome.written.push(conflicting);
-                }
-                self.stop();
+                self.outcome.written.extend(conflicting_version(intent));
+                self.stop_on_conflict();
             }
             (_, ErrorKind::NamespaceTerminating) => self.stop(),
             (
@@ -393,28 +356,21 @@ impl Executor {
             {
                 self.accept(step, object)
             }
-            (
-                OnAlreadyExists::AcceptIfControlled { .. }
-                | OnAlreadyExists::AcceptIfSelectorMatches { .. },
-                Ownership::Owned,
-            ) => self.accept(step, object),
+            (OnAlreadyExists::AcceptIfSameData { .. }, _) => {
+                let message = format!(
+                    "{} {} already exists with different data",
+                    step.intent.target().kind.name(),
+                    meta.key
+                );
+                self.report(step, exists(message));
+            }
             (OnAlreadyExists::AcceptUnlessTerminating { .. }, Ownership::Owned)
-                if !meta.is_terminating() =>
+                if meta.is_terminating() =>
             {
-                self.accept(step, object)
+                self.stop_on_conflict()
             }
-            (
-                OnAlreadyExists::AcceptIfControlled { .. }
-                | OnAlreadyExists::AcceptIfSelectorMatches { .. },
-                Ownership::Leftover,
-            )
-            | (
-                OnAlreadyExists::AcceptUnlessTerminating { .. },
-                Ownership::Owned | Ownership::Leftover,
-            ) => {
-                self.outcome.conflict = true;
-                self.stop();
-            }
+            (_, Ownership::Owned) => self.accept(step, object),
+            (_, Ownership::Leftover) => self.stop_on_conflict(),
             (OnAlreadyExists::AcceptUnlessTerminating { foreign, .. }, Ownership::Foreign) => {
                 self.outcome.events.push((**foreign).clone());
                 self.fail(step, exists(foreign.note.clone()));
@@ -431,14 +387,6 @@ impl Executor {
                 | OnAlreadyExists::AcceptIfSelectorMatches { foreign, .. },
                 Ownership::Foreign,
             ) => self.report(step, exists(foreign.clone())),
-            (OnAlreadyExists::AcceptIfSameData { .. }, _) => {
-                let message = format!(
-                    "{} {} already exists with different data",
-                    step.intent.target().kind.name(),
-                    meta.key
-                );
-                self.report(step, exists(message));
-            }
         }
     }
 
@@ -485,32 +433,29 @@ impl Executor {
         }
     }
 
-    fn upgrade_managed_fields(&mut self, step: &Step, object: Value, apply_follows: bool) {
+    /// Starts the `managedFields` upgrade if `object` meets the preconditions of the apply.
+    fn upgrade_before_apply(&mut self, step: &Step, object: Value) {
         let meta = metadata(&object);
-        let is_same = match &step.intent {
-            Intent::Apply {
-                uid,
-                resource_version,
-                ..
-            } => {
-                meta.uid == *uid
-                    && resource_version
-                        .as_ref()
-                        .is_none_or(|version| *version == meta.resource_version)
-            }
-            Intent::Create { .. }
-            | Intent::Patch { .. }
-            | Intent::SetCondition { .. }
-            | Intent::DryRun { .. }
-            | Intent::Verify { .. }
-            | Intent::Delete { .. } => true,
-        };
-        if !is_same {
-            self.outcome.conflict = true;
-            return self.stop();
+        let is_stale = |version: &Arc<str>| *version != meta.resource_version;
+        if let Intent::Apply {
+            uid,
+            resource_version,
+            ..
+        } = &step.intent
+            && (meta.uid != *uid || resource_version.as_ref().is_some_and(is_stale))
+        {
+            return self.stop_on_conflict();
         }
         self.upgrading = Some(object);
-        self.state = State::UpgradingManagedFields { apply_follows };
+        self.state = State::UpgradingBeforeApply;
+    }
+
+    fn expect_deletion(&mut self, target: &Target, uid: &Uid) {
+        self.outcome.written.push(Written {
+            target: target.clone(),
+            uid: uid.clone(),
+            expectation: Expectation::Deleted,
+        });
     }
 
     fn expect_version(&mut self, step: &Step, object: &Value) {
@@ -538,6 +483,11 @@ impl Executor {
     fn advance(&mut self) {
         self.position += 1;
         self.state = State::Ready;
+    }
+
+    fn stop_on_conflict(&mut self) {
+        self.outcome.conflict = true;
+        self.stop();
     }
 
     fn stop(&mut self) {

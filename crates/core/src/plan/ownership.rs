@@ -182,6 +182,7 @@ pub(crate) fn controller(lws: &Lws) -> ExpectedController {
 mod tests {
     use serde_json::json;
 
+    use super::Ownership::{Foreign, Leftover, Owned};
     use super::*;
     use crate::model::{StatefulSet, wire};
 
@@ -204,46 +205,35 @@ mod tests {
             name: "demo-0".into(),
             uid: "new".into(),
         };
-        let ownership = |metadata| classify(&sts(metadata, json!({})).meta, &expected);
-        assert_eq!(ownership(owned("Pod", "demo-0", "new")), Ownership::Owned);
-        assert_eq!(
-            ownership(owned("Pod", "demo-0", "old")),
-            Ownership::Leftover
-        );
-        assert_eq!(ownership(owned("Pod", "demo-1", "old")), Ownership::Foreign);
-        assert_eq!(
-            ownership(owned("LeaderWorkerSet", "demo-0", "old")),
-            Ownership::Foreign
-        );
-        assert_eq!(ownership(json!({})), Ownership::Foreign);
-        assert_eq!(
-            ownership(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})),
-            Ownership::Leftover
-        );
+        let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
+        for (metadata, ownership) in [
+            (owned("Pod", "demo-0", "new"), Owned),
+            (owned("Pod", "demo-0", "old"), Leftover),
+            (owned("Pod", "demo-1", "old"), Foreign),
+            (owned("LeaderWorkerSet", "demo-0", "old"), Foreign),
+            (json!({}), Foreign),
+            (terminating, Leftover),
+        ] {
+            let meta = sts(metadata, json!({})).meta;
+            assert_eq!(classify(&meta, &expected), ownership, "{meta:?}");
+        }
     }
 
     #[test]
     fn orphan_needs_label_selector_and_no_controller() {
         let key = ObjectKey::new("ns", "demo");
         let selector = json!(leader_selector(&key));
-        let is_orphan =
-            |set: &StatefulSet, lws: &ObjectKey| is_orphan(&set.meta, set.selector.as_ref(), lws);
-        assert!(is_orphan(&sts(json!({}), selector.clone()), &key));
-        assert!(!is_orphan(&sts(json!({}), json!({"app": "x"})), &key));
-        assert!(!is_orphan(
-            &sts(owned("LeaderWorkerSet", "demo", "old"), selector.clone()),
-            &key
-        ));
-        assert!(!is_orphan(
-            &sts(
-                json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
-                selector.clone()
-            ),
-            &key
-        ));
-        assert!(!is_orphan(
-            &sts(json!({}), selector),
-            &ObjectKey::new("ns", "other")
-        ));
+        let controlled = owned("LeaderWorkerSet", "demo", "old");
+        let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
+        for (sts, lws, expected) in [
+            (sts(json!({}), selector.clone()), "demo", true),
+            (sts(json!({}), json!({"app": "x"})), "demo", false),
+            (sts(controlled, selector.clone()), "demo", false),
+            (sts(terminating, selector.clone()), "demo", false),
+            (sts(json!({}), selector), "other", false),
+        ] {
+            let actual = is_orphan(&sts.meta, sts.selector.as_ref(), &key.sibling(lws));
+            assert_eq!(actual, expected, "{sts:?}");
+        }
     }
 }

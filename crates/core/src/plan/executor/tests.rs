@@ -42,6 +42,17 @@ fn create(name: &str, upgrade_managed_fields: bool) -> Step {
     .event_on_failure(new_event("failed"))
 }
 
+fn apply(resource_version: Option<&str>) -> Step {
+    let intent = Intent::Apply {
+        target: target("x"),
+        uid: "u".into(),
+        resource_version: resource_version.map(Arc::from),
+        body: Arc::new(json!({"kind": "StatefulSet"})),
+        upgrade_managed_fields: true,
+    };
+    Step::new(Reason::LeaderWorkloadDiffers, intent)
+}
+
 fn delete() -> Step {
     let intent = Intent::Delete {
         target: target("x"),
@@ -64,6 +75,14 @@ fn failure(kind: ErrorKind) -> Failure {
         message: "denied".into(),
         retry_after: None,
     }
+}
+
+/// Returns an executor whose first request has failed.
+fn fail_first(steps: Vec<Step>, kind: ErrorKind) -> Executor {
+    let mut executor = Executor::new(steps);
+    executor.next_request();
+    executor.handle_response(Err(failure(kind)));
+    executor
 }
 
 fn messages(outcome: &Outcome) -> Vec<String> {
@@ -94,9 +113,8 @@ fn create_records_its_event_and_version() {
 
 #[test]
 fn existing_owned_object_is_accepted_without_an_event() {
-    let mut executor = Executor::new(vec![create("x", false), create("y", false)]);
-    executor.next_request();
-    executor.handle_response(Err(failure(ErrorKind::AlreadyExists)));
+    let steps = vec![create("x", false), create("y", false)];
+    let mut executor = fail_first(steps, ErrorKind::AlreadyExists);
     assert_eq!(
         executor.next_request(),
         Some(Request::Read {
@@ -112,12 +130,11 @@ fn existing_owned_object_is_accepted_without_an_event() {
 
 #[test]
 fn existing_foreign_object_is_reported() {
-    let mut executor = Executor::new(vec![
+    let steps = vec![
         create("x", false).on_error(OnError::Continue),
         create("y", false),
-    ]);
-    executor.next_request();
-    executor.handle_response(Err(failure(ErrorKind::AlreadyExists)));
+    ];
+    let mut executor = fail_first(steps, ErrorKind::AlreadyExists);
     executor.next_request();
     executor.handle_response(Ok(object("foreign_owner")));
     assert_eq!(messages(executor.outcome()), ["failed: it is foreign"]);
@@ -151,9 +168,7 @@ fn equivalent_unowned_service_is_accepted() {
             selector: selector.clone(),
             foreign,
         };
-        let mut executor = Executor::new(vec![step]);
-        executor.next_request();
-        executor.handle_response(Err(failure(ErrorKind::AlreadyExists)));
+        let mut executor = fail_first(vec![step], ErrorKind::AlreadyExists);
         executor.next_request();
         executor.handle_response(Ok(json!({"metadata": {"name": "x", "resourceVersion": "7", "ownerReferences": owner}, "spec": spec})));
         executor.finish()
@@ -177,9 +192,7 @@ fn equivalent_unowned_service_is_accepted() {
 
 #[test]
 fn existing_terminating_object_is_a_conflict() {
-    let mut executor = Executor::new(vec![create("x", false)]);
-    executor.next_request();
-    executor.handle_response(Err(failure(ErrorKind::AlreadyExists)));
+    let mut executor = fail_first(vec![create("x", false)], ErrorKind::AlreadyExists);
     executor.next_request();
     let mut leftover = object("foreign_owner");
     leftover["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
@@ -196,12 +209,8 @@ fn error_policy_decides_about_remaining_steps() {
         (OnError::SkipToStatus, false, false),
         (OnError::Continue, true, false),
     ] {
-        let mut executor = Executor::new(vec![
-            create("x", false).on_error(policy),
-            create("y", false),
-        ]);
-        executor.next_request();
-        executor.handle_response(Err(failure(ErrorKind::Rejected)));
+        let steps = vec![create("x", false).on_error(policy), create("y", false)];
+        let mut executor = fail_first(steps, ErrorKind::Rejected);
         assert_eq!(
             executor.next_request().is_some(),
             next_is_sent,
@@ -221,9 +230,7 @@ fn error_includes_the_context_of_the_step() {
             "counting: denied",
         ),
     ] {
-        let mut executor = Executor::new(vec![step]);
-        executor.next_request();
-        executor.handle_response(Err(failure(ErrorKind::Rejected)));
+        let executor = fail_first(vec![step], ErrorKind::Rejected);
         let outcome = executor.finish();
         assert_eq!(messages(&outcome), ["failed: denied"]);
         assert_eq!(
@@ -236,9 +243,7 @@ fn error_includes_the_context_of_the_step() {
 #[test]
 fn deleting_a_deleted_object_succeeds_without_an_event() {
     for kind in [ErrorKind::NotFound, ErrorKind::Conflict] {
-        let mut executor = Executor::new(vec![delete()]);
-        executor.next_request();
-        executor.handle_response(Err(failure(kind)));
+        let executor = fail_first(vec![delete()], kind);
         let outcome = executor.finish();
         assert!(outcome.is_complete());
         assert_eq!(outcome.events, []);
@@ -304,14 +309,7 @@ fn create_upgrades_managed_fields_once() {
 
 #[test]
 fn apply_after_a_crash_upgrades_managed_fields_first() {
-    let intent = Intent::Apply {
-        target: target("x"),
-        uid: "u".into(),
-        resource_version: None,
-        body: Arc::new(json!({"kind": "StatefulSet"})),
-        upgrade_managed_fields: true,
-    };
-    let mut executor = Executor::new(vec![Step::new(Reason::LeaderWorkloadDiffers, intent)]);
+    let mut executor = Executor::new(vec![apply(None)]);
     assert!(matches!(
         executor.next_request(),
         Some(Request::Read { .. })
@@ -333,14 +331,7 @@ fn apply_after_a_crash_upgrades_managed_fields_first() {
 #[test]
 fn managed_fields_upgrade_aborts_on_a_stale_version() {
     for (version, is_stale) in [("6", true), ("7", false)] {
-        let intent = Intent::Apply {
-            target: target("x"),
-            uid: "u".into(),
-            resource_version: Some(version.into()),
-            body: Arc::new(json!({"kind": "StatefulSet"})),
-            upgrade_managed_fields: true,
-        };
-        let mut executor = Executor::new(vec![Step::new(Reason::LeaderWorkloadDiffers, intent)]);
+        let mut executor = Executor::new(vec![apply(Some(version))]);
         while let Some(request) = executor.next_request() {
             if let Request::Apply { body, .. } = request {
                 assert!(!is_stale && body["metadata"]["resourceVersion"].is_null());
