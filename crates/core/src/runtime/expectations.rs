@@ -56,7 +56,7 @@ impl PendingWrite {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 struct Entry {
     pending: Vec<PendingWrite>,
     /// Whether the key must be enqueued once its expectations are satisfied.
@@ -103,10 +103,7 @@ impl<K: Ord + Clone> Expectations<K> {
             .any(|written| listed.contains(&written.target.kind));
         for written in written {
             let target = written.target.clone();
-            let entry = self.entries.entry(key.clone()).or_insert_with(|| Entry {
-                pending: Vec::new(),
-                blocked: false,
-            });
+            let entry = self.entries.entry(key.clone()).or_default();
             if written.expectation == Expectation::Deleted {
                 entry
                     .pending
@@ -131,49 +128,32 @@ impl<K: Ord + Clone> Expectations<K> {
     }
 
     fn state(&mut self, key: &K, cache: &Cache, now: Duration) -> ExpectationState {
-        if !self.entries.contains_key(key)
-            || self.prune(key, |pending| pending.is_satisfied(cache, now))
-        {
-            return ExpectationState::Satisfied;
-        }
+        self.prune(key, |pending| pending.is_satisfied(cache, now));
         let Some(entry) = self.entries.get_mut(key) else {
             return ExpectationState::Satisfied;
         };
         entry.blocked = true;
-        let overdue = entry
-            .pending
-            .iter()
-            .find(|pending| now >= pending.deadline())
-            .map(|p| p.written.target.kind);
-        let soonest = entry
-            .pending
-            .iter()
-            .map(PendingWrite::deadline)
-            .filter(|deadline| *deadline > now)
-            .min();
-        match overdue {
-            None => ExpectationState::Pending {
-                until: soonest.unwrap_or(now + RELIST_AFTER),
-            },
-            Some(kind) => self.relist(kind, now),
+        if let Some(overdue) = entry.pending.iter().find(|write| now >= write.deadline()) {
+            let kind = overdue.written.target.kind;
+            return self.relist(kind, now);
+        }
+        let soonest = entry.pending.iter().map(PendingWrite::deadline).min();
+        ExpectationState::Pending {
+            until: soonest.unwrap_or(now + RELIST_AFTER),
         }
     }
 
     fn relist(&mut self, kind: Kind, now: Duration) -> ExpectationState {
-        match self
+        let allowed_at = self
             .relist_requested
             .get(&kind)
-            .map(|relist_requested| *relist_requested + RELIST_AFTER)
-        {
-            Some(until) if now < until => ExpectationState::Pending { until },
-            Some(_) | None => {
-                self.relist_requested.insert(kind, now);
-                ExpectationState::Expired {
-                    kind,
-                    until: now + RELIST_AFTER,
-                }
-            }
+            .map(|at| *at + RELIST_AFTER);
+        if let Some(until) = allowed_at.filter(|at| now < *at) {
+            return ExpectationState::Pending { until };
         }
+        self.relist_requested.insert(kind, now);
+        let until = now + RELIST_AFTER;
+        ExpectationState::Expired { kind, until }
     }
 
     /// Returns the blocked keys that a cached change of `target` unblocks.
@@ -228,15 +208,9 @@ impl<K: Ord + Clone> Expectations<K> {
         keys: BTreeSet<K>,
         is_satisfied: impl Fn(&PendingWrite) -> bool,
     ) -> Vec<K> {
-        let blocked = |expectations: &Self, key: &K| {
-            expectations
-                .entries
-                .get(key)
-                .is_some_and(|entry| entry.blocked)
-        };
         keys.into_iter()
             .filter(|key| {
-                let is_blocked = blocked(self, key);
+                let is_blocked = self.entries.get(key).is_some_and(|entry| entry.blocked);
                 self.prune(key, &is_satisfied) && is_blocked
             })
             .collect()
@@ -285,6 +259,7 @@ impl<K: Ord + Clone> Expectations<K> {
 mod tests {
     use serde_json::json;
 
+    use super::ExpectationState::{Expired, Pending, Satisfied};
     use super::*;
     use crate::cache::Change;
     use crate::model::ObjectKey;
@@ -313,212 +288,170 @@ mod tests {
         written(name, Expectation::Version(version.into()))
     }
 
-    fn observe_pod(cache: &mut Cache, name: &str, version: &str) {
-        let object = json!({"metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": version}});
-        let pod = serde_json::from_value::<Pod>(object).unwrap();
-        cache.apply_pods(Change::Applied(pod.into()));
+    fn pending(until: u64) -> ExpectationState {
+        Pending { until: ms(until) }
+    }
+
+    #[derive(Default)]
+    struct State {
+        expectations: Expectations<&'static str>,
+        cache: Cache,
+    }
+
+    impl State {
+        fn start(&mut self, key: &'static str, now: Duration) -> ExpectationState {
+            self.expectations.try_start(&key, &self.cache, now)
+        }
+
+        /// Records writes and asserts that they do not requeue the key.
+        fn record(&mut self, key: &'static str, written: Vec<Written>, now: Duration) {
+            assert!(!self.expectations.record(&key, written, now));
+        }
+
+        /// Delivers the watch event of a pod and returns the unblocked keys.
+        fn observe(&mut self, name: &str, version: &str) -> Vec<&'static str> {
+            let object = json!({"metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": version}});
+            let pod = serde_json::from_value::<Pod>(object).unwrap();
+            self.cache.apply_pods(Change::Applied(pod.into()));
+            self.expectations.observe_event(&target(name), &self.cache)
+        }
+
+        fn list(&mut self, kind: Kind) -> Vec<&'static str> {
+            self.expectations.observe_list(kind, &self.cache)
+        }
     }
 
     #[test]
     fn key_waits_for_all_its_writes_without_blocking_others() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(&"x", vec![version("a", "5"), version("b", "7")], ms(100)));
-        assert_eq!(
-            expectations.try_start(&"y", &cache, ms(100)),
-            ExpectationState::Satisfied
-        );
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(100)),
-            ExpectationState::Pending { until: ms(30_100) }
-        );
-        observe_pod(&mut cache, "a", "5");
-        assert_eq!(expectations.observe_event(&target("a"), &cache), [""; 0]);
-        observe_pod(&mut cache, "b", "8");
-        assert_eq!(expectations.observe_event(&target("b"), &cache), ["x"]);
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(100)),
-            ExpectationState::Satisfied
-        );
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5"), version("b", "7")], ms(100));
+        assert_eq!(state.start("y", ms(100)), Satisfied);
+        assert_eq!(state.start("x", ms(100)), pending(30_100));
+        assert_eq!(state.observe("a", "5"), [""; 0]);
+        assert_eq!(state.observe("b", "8"), ["x"]);
+        assert_eq!(state.start("x", ms(100)), Satisfied);
         for key in ["x", "y"] {
-            assert!(!expectations.record(&key, vec![], ms(100)));
+            state.record(key, vec![], ms(100));
         }
-        assert_eq!(expectations, Expectations::default());
+        assert_eq!(state.expectations, Expectations::default());
     }
 
     /// The pod is created and deleted before a LIST, but the create response arrives after it.
     #[test]
     fn write_during_a_list_requeues_the_key() {
-        let (mut expectations, cache) = (Expectations::default(), Cache::default());
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(0)),
-            ExpectationState::Satisfied
-        );
-        assert_eq!(
-            expectations.try_start(&"y", &cache, ms(0)),
-            ExpectationState::Satisfied
-        );
-        expectations.list_started(Kind::Pod, ms(1));
-        assert_eq!(expectations.observe_list(Kind::Pod, &cache), [""; 0]);
-        assert!(expectations.record(&"x", vec![version("a", "5")], ms(2)));
+        let mut state = State::default();
+        assert_eq!(state.start("x", ms(0)), Satisfied);
+        assert_eq!(state.start("y", ms(0)), Satisfied);
+        state.expectations.list_started(Kind::Pod, ms(1));
+        assert_eq!(state.list(Kind::Pod), [""; 0]);
         assert!(
-            !expectations.record(&"y", vec![], ms(2)),
-            "it wrote nothing"
+            state
+                .expectations
+                .record(&"x", vec![version("a", "5")], ms(2))
         );
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(3)),
-            ExpectationState::Pending { until: ms(30_002) }
-        );
+        state.record("y", vec![], ms(2));
+        assert_eq!(state.start("x", ms(3)), pending(30_002));
     }
 
     #[test]
     fn key_that_was_not_blocked_is_not_enqueued() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        observe_pod(&mut cache, "a", "5");
-        assert_eq!(expectations.observe_event(&target("a"), &cache), [""; 0]);
-        assert!(expectations.entries.is_empty());
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5")], ms(0));
+        assert_eq!(state.observe("a", "5"), [""; 0]);
+        assert!(state.expectations.entries.is_empty());
     }
 
     #[test]
     fn write_observed_before_its_response_does_not_block() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        observe_pod(&mut cache, "a", "6");
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(0)),
-            ExpectationState::Satisfied
-        );
+        let mut state = State::default();
+        state.observe("a", "6");
+        state.record("x", vec![version("a", "5")], ms(0));
+        assert_eq!(state.start("x", ms(0)), Satisfied);
     }
 
     #[test]
     fn observed_write_stays_satisfied_after_a_deletion() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        observe_pod(&mut cache, "a", "5");
-        expectations.observe_event(&target("a"), &cache);
-        cache.apply_pods(Change::relisted(vec![]));
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(1)),
-            ExpectationState::Satisfied
-        );
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5")], ms(0));
+        state.observe("a", "5");
+
+        state.cache.apply_pods(Change::relisted(vec![]));
+        assert_eq!(state.start("x", ms(1)), Satisfied);
     }
 
     #[test]
     fn deletion_supersedes_earlier_writes() {
-        let (mut expectations, cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(
-            &"x",
+        let mut state = State::default();
+        state.record(
+            "x",
             vec![version("a", "5"), written("a", Expectation::Deleted)],
             ms(0),
-        ));
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(0)),
-            ExpectationState::Satisfied
         );
+        assert_eq!(state.start("x", ms(0)), Satisfied);
     }
 
     #[test]
     fn conflict_blocks_for_at_most_one_second() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        observe_pod(&mut cache, "a", "5");
+        let mut state = State::default();
+        state.observe("a", "5");
         let conflict = || vec![written("a", Expectation::NotVersion("5".into()))];
-        assert!(!expectations.record(&"x", conflict(), ms(0)));
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(999)),
-            ExpectationState::Pending { until: ms(1000) }
-        );
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(1000)),
-            ExpectationState::Satisfied
-        );
-        assert!(!expectations.record(&"x", conflict(), ms(2000)));
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(2000)),
-            ExpectationState::Pending { until: ms(3000) }
-        );
-        observe_pod(&mut cache, "a", "6");
-        assert_eq!(expectations.observe_event(&target("a"), &cache), ["x"]);
+        state.record("x", conflict(), ms(0));
+        assert_eq!(state.start("x", ms(999)), pending(1000));
+        assert_eq!(state.start("x", ms(1000)), Satisfied);
+        state.record("x", conflict(), ms(2000));
+        assert_eq!(state.start("x", ms(2000)), pending(3000));
+        assert_eq!(state.observe("a", "6"), ["x"]);
     }
 
     #[test]
     fn expired_writes_share_one_relist() {
-        let (mut expectations, cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        assert!(!expectations.record(&"y", vec![version("b", "5")], ms(0)));
-        let until = ms(60_000);
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(29_999)),
-            ExpectationState::Pending { until: ms(30_000) }
-        );
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(30_000)),
-            ExpectationState::Expired {
-                kind: Kind::Pod,
-                until
-            }
-        );
-        assert_eq!(
-            expectations.try_start(&"x", &cache, ms(30_001)),
-            ExpectationState::Pending { until }
-        );
-        assert_eq!(
-            expectations.try_start(&"y", &cache, ms(30_001)),
-            ExpectationState::Pending { until }
-        );
-        assert_eq!(
-            expectations.try_start(&"y", &cache, until),
-            ExpectationState::Expired {
-                kind: Kind::Pod,
-                until: ms(90_000)
-            }
-        );
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5")], ms(0));
+        state.record("y", vec![version("b", "5")], ms(0));
+        let expired = |until| Expired {
+            kind: Kind::Pod,
+            until: ms(until),
+        };
+        assert_eq!(state.start("x", ms(29_999)), pending(30_000));
+        assert_eq!(state.start("x", ms(30_000)), expired(60_000));
+        assert_eq!(state.start("x", ms(30_001)), pending(60_000));
+        assert_eq!(state.start("y", ms(30_001)), pending(60_000));
+        assert_eq!(state.start("y", ms(60_000)), expired(90_000));
     }
 
     #[test]
     fn only_a_later_list_satisfies_a_write() {
-        let (mut expectations, cache) = (Expectations::default(), Cache::default());
-        expectations.list_started(Kind::Pod, ms(0));
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(1)));
-        expectations.try_start(&"x", &cache, ms(1));
-        assert_eq!(
-            expectations.observe_list(Kind::Pod, &cache),
-            [""; 0],
-            "it started before"
-        );
-        expectations.list_started(Kind::Service, ms(2));
-        assert_eq!(
-            expectations.observe_list(Kind::Service, &cache),
-            [""; 0],
-            "another kind"
-        );
-        assert_eq!(
-            expectations.observe_list(Kind::Pod, &cache),
-            [""; 0],
-            "no list"
-        );
-        expectations.list_started(Kind::Pod, ms(2));
-        assert_eq!(expectations.observe_list(Kind::Pod, &cache), ["x"]);
-        assert_eq!(expectations, Expectations::default());
+        let mut state = State::default();
+        state.expectations.list_started(Kind::Pod, ms(0));
+        state.record("x", vec![version("a", "5")], ms(1));
+        state.start("x", ms(1));
+        assert_eq!(state.list(Kind::Pod), [""; 0], "it started before");
+        state.expectations.list_started(Kind::Service, ms(2));
+        assert_eq!(state.list(Kind::Service), [""; 0], "another kind");
+        assert_eq!(state.list(Kind::Pod), [""; 0], "no list");
+        state.expectations.list_started(Kind::Pod, ms(2));
+        assert_eq!(state.list(Kind::Pod), ["x"]);
+        assert_eq!(state.expectations, Expectations::default());
     }
 
     /// The pod is created and deleted before the LIST, so the cache does not change.
     #[test]
     fn list_enqueues_the_keys_that_it_satisfies() {
-        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        assert!(!expectations.record(&"late", vec![version("b", "6")], ms(2)));
-        expectations.list_started(Kind::Pod, ms(1));
-        cache.apply_pods(Change::relisted(Vec::new()));
-        assert_eq!(expectations.observe_list(Kind::Pod, &cache), ["x"]);
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5")], ms(0));
+        state.record("late", vec![version("b", "6")], ms(2));
+        state.expectations.list_started(Kind::Pod, ms(1));
+        state.cache.apply_pods(Change::relisted(Vec::new()));
+        assert_eq!(state.list(Kind::Pod), ["x"]);
     }
 
     #[test]
     fn removed_keys_leave_no_state() {
-        let mut expectations = Expectations::default();
-        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
-        assert!(!expectations.record(&"y", vec![version("a", "5")], ms(0)));
-        expectations.remove(&"x");
-        expectations.remove(&"y");
-        assert_eq!(expectations, Expectations::default());
+        let mut state = State::default();
+        state.record("x", vec![version("a", "5")], ms(0));
+        state.record("y", vec![version("a", "5")], ms(0));
+        state.expectations.remove(&"x");
+        state.expectations.remove(&"y");
+        assert_eq!(state.expectations, Expectations::default());
     }
 }

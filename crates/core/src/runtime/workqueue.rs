@@ -111,8 +111,9 @@ pub struct Counts {
     pub retries: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Phase {
+    #[default]
     Idle,
     Ready {
         since: Duration,
@@ -123,7 +124,7 @@ enum Phase {
     },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 struct Slot {
     phase: Phase,
     due: Option<Duration>,
@@ -163,24 +164,22 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Marks `key` as ready, after its current reconcile and cooldown if it has any.
     pub fn add(&mut self, key: K, now: Duration) {
-        let slot = self.slot(&key);
-        match slot.phase {
-            Phase::Idle => match slot.cooldown.filter(|cooldown| cooldown.until > now) {
-                Some(cooldown) => self.add_after_cooldown(key, slot, cooldown),
-                None => self.make_ready(key, now),
-            },
-            Phase::Ready { .. } => {}
-            Phase::Running { since, triggered } => {
-                let triggered = Some(triggered.unwrap_or(now));
-                self.put(
-                    key,
-                    Slot {
-                        phase: Phase::Running { since, triggered },
-                        ..slot
-                    },
-                );
+        let mut slot = self.slot(&key);
+        match (&mut slot.phase, &mut slot.cooldown) {
+            (Phase::Ready { .. }, _) => return,
+            (Phase::Running { triggered, .. }, _) => *triggered = triggered.or(Some(now)),
+            (Phase::Idle, Some(cooldown)) if cooldown.until > now => {
+                cooldown.triggered = true;
+                slot.due = earlier(slot.due, Some(cooldown.until));
+            }
+            (Phase::Idle, _) => {
+                self.counts.adds += 1;
+                self.ready.push(key.clone());
+                slot.phase = Phase::Ready { since: now };
+                (slot.due, slot.cooldown) = (None, None);
             }
         }
+        self.put(key, slot);
     }
 
     /// Calls [`Self::add`] for each key.
@@ -192,14 +191,10 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Adds `key` after `delay`, unless it becomes ready earlier.
     pub fn add_after(&mut self, key: K, delay: Duration, now: Duration) {
-        let due = now.saturating_add(delay);
-        let slot = self.slot(&key);
-        let is_earlier = match slot.phase {
-            Phase::Ready { .. } => false,
-            Phase::Idle | Phase::Running { .. } => slot.due.is_none_or(|planned| due < planned),
-        };
-        if is_earlier {
-            self.set_due(key, slot, Some(due));
+        let mut slot = self.slot(&key);
+        if !matches!(slot.phase, Phase::Ready { .. }) {
+            slot.due = earlier(slot.due, Some(now.saturating_add(delay)));
+            self.put(key, slot);
         }
     }
 
@@ -212,16 +207,11 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             Phase::Ready { since } => now.saturating_sub(since),
             Phase::Idle | Phase::Running { .. } => Duration::ZERO,
         };
-        self.put(
-            key.clone(),
-            Slot {
-                phase: Phase::Running {
-                    since: now,
-                    triggered: None,
-                },
-                ..slot
-            },
-        );
+        let phase = Phase::Running {
+            since: now,
+            triggered: None,
+        };
+        self.put(key.clone(), Slot { phase, ..slot });
         Some(WorkItem { key, waited })
     }
 
@@ -237,7 +227,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
     pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
-        let slot = self.slot(key);
+        let mut slot = self.slot(key);
         // A triggered reconcile that fails during a backoff does not extend it. Otherwise a burst
         // of watch events would reach the maximum delay immediately.
         let backing_off = slot.retry_at.filter(|at| *at > now);
@@ -254,12 +244,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         };
         let retry = delay.map(|delay| now.saturating_add(delay));
         let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
-        let retry_at = retry.filter(|_| attempts > 0);
-        let slot = Slot {
-            attempts,
-            retry_at,
-            ..slot
-        };
+        slot.attempts = attempts;
+        slot.retry_at = retry.filter(|_| attempts > 0);
         self.release(key, slot, earlier(retry, requeue));
     }
 
@@ -276,32 +262,19 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Resets the backoff of `key`.
     pub fn forget(&mut self, key: &K) {
-        let slot = self.slot(key);
-        self.put(
-            key.clone(),
-            Slot {
-                attempts: 0,
-                retry_at: None,
-                ..slot
-            },
-        );
+        let mut slot = self.slot(key);
+        (slot.attempts, slot.retry_at) = (0, None);
+        self.put(key.clone(), slot);
     }
 
     /// Removes the timer and backoff of a deleted object. A pending trigger is kept, because the
     /// object may have been recreated.
     pub fn remove(&mut self, key: &K) {
-        let slot = self.slot(key);
-        let cooldown = slot.cooldown.filter(|cooldown| cooldown.triggered);
-        self.set_due(
-            key.clone(),
-            Slot {
-                attempts: 0,
-                retry_at: None,
-                cooldown,
-                ..slot
-            },
-            cooldown.map(|cooldown| cooldown.until),
-        );
+        let mut slot = self.slot(key);
+        (slot.attempts, slot.retry_at) = (0, None);
+        slot.cooldown = slot.cooldown.filter(|cooldown| cooldown.triggered);
+        slot.due = slot.cooldown.map(|cooldown| cooldown.until);
+        self.put(key.clone(), slot);
     }
 
     /// Returns the number of ready keys.
@@ -340,81 +313,36 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
                 return;
             }
             let slot = self.slot(&key);
-            self.set_due(key.clone(), slot, None);
+            self.put(key.clone(), Slot { due: None, ..slot });
             self.add(key, due);
         }
     }
 
-    fn release(&mut self, key: &K, slot: Slot, due: Option<Duration>) {
+    fn release(&mut self, key: &K, mut slot: Slot, due: Option<Duration>) {
         let Phase::Running { triggered, .. } = slot.phase else {
             return;
         };
         self.ready.done(key);
-        let due = earlier(slot.due, due);
-        self.set_due(
-            key.clone(),
-            Slot {
-                phase: Phase::Idle,
-                ..slot
-            },
-            due,
-        );
+        slot.phase = Phase::Idle;
+        slot.due = earlier(slot.due, due);
+        self.put(key.clone(), slot);
         if let Some(since) = triggered {
             self.add(key.clone(), since);
         }
     }
 
-    fn add_after_cooldown(&mut self, key: K, slot: Slot, cooldown: Cooldown) {
-        let cooldown = Cooldown {
-            triggered: true,
-            ..cooldown
-        };
-        let slot = Slot {
-            cooldown: Some(cooldown),
-            ..slot
-        };
-        let due = earlier(slot.due, Some(cooldown.until));
-        self.set_due(key, slot, due);
-    }
-
-    fn make_ready(&mut self, key: K, since: Duration) {
-        let slot = self.slot(&key);
-        self.counts.adds += 1;
-        self.ready.push(key.clone());
-        self.set_due(
-            key,
-            Slot {
-                phase: Phase::Ready { since },
-                cooldown: None,
-                ..slot
-            },
-            None,
-        );
-    }
-
     fn slot(&self, key: &K) -> Slot {
-        let absent = Slot {
-            phase: Phase::Idle,
-            due: None,
-            attempts: 0,
-            retry_at: None,
-            cooldown: None,
-        };
-        self.slots.get(key).copied().unwrap_or(absent)
+        self.slots.get(key).copied().unwrap_or_default()
     }
 
-    fn set_due(&mut self, key: K, slot: Slot, due: Option<Duration>) {
+    /// Updates the timer and stores the slot, or removes the slot if it holds no state.
+    fn put(&mut self, key: K, slot: Slot) {
         if let Some(old) = self.slot(&key).due {
             self.timers.remove(&(old, key.clone()));
         }
-        if let Some(new) = due {
+        if let Some(new) = slot.due {
             self.timers.insert((new, key.clone()));
         }
-        self.put(key, Slot { due, ..slot });
-    }
-
-    /// Stores the slot, or removes it if it holds no state.
-    fn put(&mut self, key: K, slot: Slot) {
         let is_empty = slot.phase == Phase::Idle
             && slot.due.is_none()
             && slot.attempts == 0
@@ -437,28 +365,23 @@ fn backs_off(retry: &Retry) -> bool {
 
 /// Returns the new number of consecutive failures and the delay before the retry.
 fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Duration>) {
+    let fixed = |delay| (attempts, Some(delay));
+    let growing = |first| {
+        let delay = backoff(first, attempts, jitter);
+        (attempts.saturating_add(1), Some(delay))
+    };
     match retry {
-        Retry::After(delay) => (attempts, Some(*delay)),
-        Retry::Conflict => (attempts, Some(CONFLICT_DELAY)),
+        Retry::After(delay) => fixed(*delay),
+        Retry::Conflict => fixed(CONFLICT_DELAY),
         Retry::Failed { kind, after } => match kind {
-            ErrorKind::NotFound | ErrorKind::Conflict => (attempts, Some(CONFLICT_DELAY)),
-            ErrorKind::AlreadyExists => (attempts, Some(FOREIGN_DELAY)),
-            ErrorKind::Throttled => (
-                attempts,
-                Some(
-                    after
-                        .filter(|after| !after.is_zero())
-                        .unwrap_or(THROTTLED_DELAY),
-                ),
-            ),
-            ErrorKind::Rejected => (
-                attempts.saturating_add(1),
-                Some(backoff(BASE_DELAY_REJECTED, attempts, jitter)),
-            ),
-            ErrorKind::Unknown => (
-                attempts.saturating_add(1),
-                Some(backoff(BASE_DELAY, attempts, jitter)),
-            ),
+            ErrorKind::NotFound | ErrorKind::Conflict => fixed(CONFLICT_DELAY),
+            ErrorKind::AlreadyExists => fixed(FOREIGN_DELAY),
+            ErrorKind::Throttled => {
+                let requested = after.filter(|after| !after.is_zero());
+                fixed(requested.unwrap_or(THROTTLED_DELAY))
+            }
+            ErrorKind::Rejected => growing(BASE_DELAY_REJECTED),
+            ErrorKind::Unknown => growing(BASE_DELAY),
             ErrorKind::NamespaceTerminating => (0, None),
         },
     }

@@ -28,6 +28,20 @@ fn get(queue: &mut WorkQueue<&'static str>, now: Duration) -> Option<&'static st
     queue.get(now).map(|item| item.key)
 }
 
+/// Returns a queue whose key `x` was dequeued at time 0.
+fn reconciling(workers: usize) -> WorkQueue<&'static str> {
+    let mut queue = WorkQueue::new(workers);
+    queue.add("x", ms(0));
+    assert_eq!(get(&mut queue, ms(0)), Some("x"));
+    queue
+}
+
+fn assert_holds_no_state(queue: &WorkQueue<&'static str>) {
+    let mut empty = WorkQueue::new(queue.workers());
+    empty.counts = queue.counts;
+    assert_eq!(*queue, empty);
+}
+
 /// Reconciles a key at its deadline and returns the delay that `result` causes.
 fn delay(
     queue: &mut WorkQueue<&'static str>,
@@ -81,9 +95,7 @@ fn keys_are_deduplicated_and_returned_in_order() {
 
 #[test]
 fn trigger_during_a_reconcile_causes_another() {
-    let mut queue = WorkQueue::new(9);
-    queue.add("x", ms(0));
-    assert_eq!(get(&mut queue, ms(0)), Some("x"));
+    let mut queue = reconciling(9);
     queue.add("x", ms(1));
     queue.add("x", ms(2));
     assert_eq!(
@@ -101,14 +113,7 @@ fn trigger_during_a_reconcile_causes_another() {
         "backoff does not delay a trigger"
     );
     queue.done(&"x", &ReconcileResult::default(), ms(4), 0.0);
-    assert_eq!(
-        queue,
-        WorkQueue {
-            counts: queue.counts(),
-            ..WorkQueue::new(9)
-        },
-        "an idle key leaves no state"
-    );
+    assert_holds_no_state(&queue);
 }
 
 #[test]
@@ -149,9 +154,7 @@ fn ready_key_has_no_timer() {
 
 #[test]
 fn timer_that_expires_during_a_reconcile_is_kept() {
-    let mut queue = WorkQueue::new(2);
-    queue.add("x", ms(0));
-    assert_eq!(get(&mut queue, ms(0)), Some("x"));
+    let mut queue = reconciling(2);
     queue.add_after("x", ms(5), ms(0));
     assert_eq!(get(&mut queue, ms(6)), None);
     queue.done(&"x", &ReconcileResult::default(), ms(7), 0.0);
@@ -162,14 +165,9 @@ fn timer_that_expires_during_a_reconcile_is_kept() {
 fn concurrency_is_limited() {
     let mut queue = WorkQueue::new(2);
     queue.add_all(["a", "ns/b", "c"], ms(0));
-    assert_eq!(
-        (
-            get(&mut queue, ms(0)),
-            get(&mut queue, ms(0)),
-            get(&mut queue, ms(0))
-        ),
-        (Some("a"), Some("ns/b"), None)
-    );
+    for expected in [Some("a"), Some("ns/b"), None] {
+        assert_eq!(get(&mut queue, ms(0)), expected);
+    }
     assert_eq!(
         queue.running().map(|(key, _)| *key).collect::<Vec<_>>(),
         ["a", "ns/b"]
@@ -279,83 +277,39 @@ fn failure_takes_precedence_over_conflict_and_plan_error() {
         ..Outcome::default()
     };
     let good = Outcome::default();
-    let unknown = Retry::Failed {
-        kind: ErrorKind::Unknown,
-        after: None,
-    };
-    let rejected = Retry::Failed {
-        kind: ErrorKind::Rejected,
-        after: None,
-    };
-    for (requeue, errors, outcomes, expected_requeue, expected) in [
-        (None, vec![], vec![&good], None, None),
-        (Some(9), vec![], vec![&good, &good], Some(9), None),
-        (
-            None,
-            vec![],
-            vec![&good, &bad],
-            None,
-            Some(rejected.clone()),
-        ),
-        (
-            None,
-            vec![],
-            vec![&stale, &bad],
-            None,
-            Some(rejected.clone()),
-        ),
-        (
-            None,
-            vec![error(None)],
-            vec![&stale],
-            None,
-            Some(Retry::Conflict),
-        ),
-        (None, vec![error(None)], vec![&good], None, Some(unknown)),
-        (
-            Some(9),
-            vec![error(Some(5))],
-            vec![&good],
-            Some(5),
-            Some(Retry::After(ms(5))),
-        ),
+    let unknown = failed(ErrorKind::Unknown).retry;
+    let rejected = failed(ErrorKind::Rejected).retry;
+    let (conflict, after) = (Some(Retry::Conflict), Some(Retry::After(ms(5))));
+    for (requeue, error, outcomes, expected_requeue, expected) in [
+        (None, None, vec![&good], None, &None),
+        (Some(9), None, vec![&good, &good], Some(9), &None),
+        (None, None, vec![&good, &bad], None, &rejected),
+        (None, None, vec![&stale, &bad], None, &rejected),
+        (None, Some(error(None)), vec![&stale], None, &conflict),
+        (None, Some(error(None)), vec![&good], None, &unknown),
+        (Some(9), Some(error(Some(5))), vec![&good], Some(5), &after),
         (
             Some(3),
-            vec![error(Some(5))],
+            Some(error(Some(5))),
             vec![&bad],
             Some(3),
-            Some(rejected),
+            &rejected,
         ),
     ] {
-        let result = ReconcileResult::new(requeue.map(ms), &errors, &outcomes);
-        assert_eq!(
-            result,
-            ReconcileResult {
-                requeue_after: expected_requeue.map(ms),
-                retry: expected
-            }
-        );
+        let result = ReconcileResult::new(requeue.map(ms), error.as_slice(), &outcomes);
+        assert_eq!(result.requeue_after, expected_requeue.map(ms));
+        assert_eq!(result.retry, *expected);
     }
 }
 
 #[test]
 fn earlier_of_requeue_and_retry_wins() {
-    let result = |requeue: u64, retry| ReconcileResult {
-        requeue_after: Some(ms(requeue)),
-        retry: Some(retry),
-    };
-    let exists = || Retry::Failed {
-        kind: ErrorKind::AlreadyExists,
-        after: None,
-    };
-    assert_eq!(
-        delay(&mut WorkQueue::new(1), &result(2_000, exists()), 0.0),
-        Some(ms(2_000))
-    );
-    assert_eq!(
-        delay(&mut WorkQueue::new(1), &result(40_000, exists()), 0.0),
-        Some(ms(30_000))
-    );
+    for (requeue, expected) in [(2_000, 2_000), (40_000, 30_000)] {
+        let mut result = failed(ErrorKind::AlreadyExists);
+        result.requeue_after = Some(ms(requeue));
+        let actual = delay(&mut WorkQueue::new(1), &result, 0.0);
+        assert_eq!(actual, Some(ms(expected)));
+    }
 }
 
 #[test]
@@ -378,37 +332,17 @@ fn remove_clears_timer_and_backoff() {
     let mut queue = WorkQueue::new(1);
     delay(&mut queue, &failed(ErrorKind::Unknown), 0.0);
     queue.remove(&"x");
-    assert_eq!(
-        queue,
-        WorkQueue {
-            counts: queue.counts(),
-            ..WorkQueue::new(1)
-        }
-    );
+    assert_holds_no_state(&queue);
     queue.add("x", ms(0));
     queue.remove(&"x");
     assert_eq!(get(&mut queue, ms(0)), Some("x"), "a trigger stays");
-}
-
-#[derive(Clone, Debug)]
-enum Event {
-    Add(u8),
-    AddAfter(u8, u64),
-    Get,
-    Done(usize, ReconcileResult),
-    Cooldown(usize, u64),
-    Defer(usize, u64),
-    Advance(u64),
-    Remove(u8),
 }
 
 #[test]
 fn cooldown_coalesces_triggers() {
     for cooldown in [0, 200] {
         let duration = ms(cooldown);
-        let mut queue = WorkQueue::new(9);
-        queue.add("x", ms(0));
-        assert_eq!(get(&mut queue, ms(0)), Some("x"));
+        let mut queue = reconciling(9);
         queue.add("x", ms(1));
         queue.cooldown(&"x", duration, ms(10));
         queue.done(&"x", &ReconcileResult::default(), ms(10), 0.0);
@@ -434,15 +368,25 @@ fn cooldown_coalesces_triggers() {
 
 #[test]
 fn remove_keeps_a_trigger_that_waits_for_the_cooldown() {
-    let mut queue = WorkQueue::new(9);
-    queue.add("x", ms(0));
-    assert_eq!(get(&mut queue, ms(0)), Some("x"));
+    let mut queue = reconciling(9);
     queue.cooldown(&"x", ms(100), ms(0));
     queue.done(&"x", &ReconcileResult::default(), ms(0), 0.0);
     queue.add("x", ms(5));
     queue.remove(&"x");
     queue.remove(&"x");
     assert_eq!(get(&mut queue, ms(100)), Some("x"));
+}
+
+#[derive(Clone, Debug)]
+enum Event {
+    Add(u8),
+    AddAfter(u8, u64),
+    Get,
+    Done(usize, ReconcileResult),
+    Cooldown(usize, u64),
+    Defer(usize, u64),
+    Advance(u64),
+    Remove(u8),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -508,15 +452,9 @@ fn apply(queue: &mut WorkQueue<u8>, model: &mut Model, event: Event) {
         Event::Done(which, result) if !model.running.is_empty() => {
             let key = model.running.remove(which % model.running.len());
             queue.done(&key, &result, now, 0.5);
-            let again = result.requeue_after.is_some()
-                || result.retry.is_some_and(|retry| {
-                    retry
-                        != Retry::Failed {
-                            kind: ErrorKind::NamespaceTerminating,
-                            after: None,
-                        }
-                });
-            if again {
+            let is_retried = result.retry.is_some()
+                && result.retry != failed(ErrorKind::NamespaceTerminating).retry;
+            if is_retried || result.requeue_after.is_some() {
                 model.due.insert(key);
             }
         }
