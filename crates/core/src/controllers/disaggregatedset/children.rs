@@ -65,6 +65,11 @@ impl Child {
         }
     }
 
+    /// Returns the value of an annotation, if it is present.
+    pub(super) fn annotation(&self, key: &str) -> Option<&str> {
+        self.lws.meta.annotations.get(key)
+    }
+
     /// Returns the role label.
     pub fn role(&self) -> &str {
         self.lws.meta.label(ds_label::ROLE)
@@ -78,7 +83,7 @@ impl Child {
     /// Returns the hash of the roles that the child was created or adopted for. A child created by
     /// upstream has none until it is adopted.
     pub fn content_hash(&self) -> Option<&str> {
-        self.lws.meta.annotations.get(ds_annotation::CONTENT_HASH)
+        self.annotation(ds_annotation::CONTENT_HASH)
     }
 
     /// Returns `spec.replicas`.
@@ -97,32 +102,30 @@ impl Child {
 
     /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
-        let value = self
-            .lws
-            .meta
-            .annotations
-            .get(ds_annotation::INITIAL_REPLICAS)?;
+        let value = self.annotation(ds_annotation::INITIAL_REPLICAS)?;
         let number: i32 = value.parse().ok()?;
         u32::try_from(number).ok()
     }
 
+    /// Returns the size outside a rollout: `initial-replicas`, or else `spec.replicas`.
+    pub(super) fn full_size(&self) -> u32 {
+        self.initial_replicas().unwrap_or(self.replicas())
+    }
+
     /// Returns `spec.replicas` per sub-role, or `None` if the annotation is missing or invalid.
     pub fn sub_role_replicas(&self) -> Option<Counts> {
-        let annotations = &self.lws.meta.annotations;
-        Counts::parse(annotations.get(ds_annotation::SUBROLE_REPLICAS)?).ok()
+        Counts::parse(self.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
     }
 
     /// Returns the full size per sub-role, or `None` if the annotation is missing or invalid.
     pub fn sub_role_baseline(&self) -> Option<Counts> {
-        let annotations = &self.lws.meta.annotations;
-        Counts::parse(annotations.get(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
+        Counts::parse(self.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
     }
 
     /// Checks whether any sub-role annotation is present.
     pub fn has_sub_role_state(&self) -> bool {
-        let annotations = &self.lws.meta.annotations;
         let mut keys = SUB_ROLE_ANNOTATIONS.iter();
-        keys.any(|key| annotations.get(key).is_some())
+        keys.any(|key| self.annotation(key).is_some())
     }
 
     /// Checks whether the child has a deletion timestamp.

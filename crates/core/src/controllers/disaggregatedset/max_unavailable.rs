@@ -16,8 +16,8 @@ pub struct MaxUnavailable(BTreeMap<String, u64>);
 impl MaxUnavailable {
     /// Reads the annotation. Malformed JSON and negative values count as absent.
     pub fn recorded(ds: &Ds) -> Self {
-        let text = ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
-        let entries: BTreeMap<String, i32> = serde_json::from_str(text).unwrap_or_default();
+        let value = ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
+        let entries: BTreeMap<String, i32> = serde_json::from_str(value).unwrap_or_default();
         let entries = entries.into_iter();
         Self(
             entries

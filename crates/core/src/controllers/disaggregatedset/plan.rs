@@ -16,9 +16,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::ds_annotation;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use self::patches::Patches;
 use super::children::Child;
 use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
@@ -155,9 +154,7 @@ fn is_paused(snapshot: &Snapshot) -> bool {
     let has_children = |slice| {
         ds.spec.roles.iter().all(|role| {
             let mut children = snapshot.children.in_slice(slice);
-            children.any(|child| {
-                child.role() == role.name && child.revision() == snapshot.target.revision
-            })
+            children.any(|child| child.role() == role.name && snapshot.is_target(child))
         })
     };
     ds.unsupported.blocks_scaling()
@@ -220,40 +217,28 @@ impl<'a> PlanBuilder<'a> {
     /// because the revision would no longer match the spec once one of its children is deleted.
     fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
-        let mut patches = Patches::default();
-        for child in self.snapshot.children.list.iter().filter(|child| {
-            child.revision() == target.revision && child.content_hash() != Some(&target.hash)
-        }) {
-            patches.annotate(
-                child,
-                ds_annotation::CONTENT_HASH,
-                &target.hash,
-                Reason::ChildAdopted,
-            );
+        let body = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: target.hash}}});
+        for child in &self.snapshot.children.list {
+            if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
+                let meta = &child.lws.meta;
+                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, body.clone());
+                self.plan
+                    .steps
+                    .push(Step::new(Reason::ChildAdopted, intent));
+            }
         }
-        self.plan.steps.extend(patches.into_steps());
     }
 
     /// Deletes the children of removed slices without draining them.
     fn remove_slices(&mut self) {
-        let is_removed =
-            |child: &&Child| child.slice >= self.snapshot.slices() && !child.is_terminating();
-        let steps: Vec<Step> = self
-            .snapshot
-            .children
-            .list
-            .iter()
-            .filter(is_removed)
-            .filter(|child| !self.snapshot.claims.block_deletion(child))
-            .map(|child| {
-                delete(
-                    child,
-                    Reason::SliceRemoved,
-                    events::deleted_with_slice(self.ds(), child),
-                )
-            })
-            .collect();
-        self.plan.steps.extend(steps);
+        let snapshot = self.snapshot;
+        for child in &snapshot.children.list {
+            let is_removed = child.slice >= snapshot.slices() && !child.is_terminating();
+            if is_removed && !snapshot.claims.block_deletion(child) {
+                let event = events::deleted_with_slice(self.ds(), child);
+                self.push(delete(child, Reason::SliceRemoved, event));
+            }
+        }
     }
 
     /// Updates the DisaggregatedSet's annotations in one patch, and returns that step's index.
@@ -294,15 +279,13 @@ impl<'a> PlanBuilder<'a> {
             return true;
         }
         for scaler in scalers.obsolete() {
-            let step = self.remove_scaler(scaler);
-            self.push(step);
+            self.push(self.remove_scaler(scaler));
         }
         let mut is_settled = true;
         for (leaf, name) in scalers.missing(self.ds()) {
             match self.snapshot.scalers_by_name.get(name.as_str()) {
                 None => {
-                    let step = self.create_scaler(&leaf, &name);
-                    self.push(step);
+                    self.push(self.create_scaler(&leaf, &name));
                     is_settled = false;
                 }
                 Some(found) if scalers.obsolete().contains(found) => is_settled = false,
@@ -337,18 +320,8 @@ impl<'a> PlanBuilder<'a> {
             scalers::initial_replicas(ds, &snapshot.children, &snapshot.target.revision, leaf);
         let body =
             resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
-        let intent = Intent::Create {
-            target: Target {
-                kind: Kind::RoleScaler,
-                key: ds.key().sibling(name),
-            },
-            body: Arc::new(body),
-            on_already_exists: OnAlreadyExists::AcceptIfControlled {
-                controller: controller(ds),
-                foreign: events::foreign_scaler(ds, name),
-            },
-            upgrade_managed_fields: false,
-        };
+        let foreign = events::foreign_scaler(ds, name);
+        let intent = create_owned(ds, Kind::RoleScaler, name, body, foreign);
         Step::new(Reason::ScalerMissing, intent)
             .event_on_success(events::scaler_created(ds, name, leaf))
             .event_on_failure(events::scaler_not_created(ds, name))
@@ -372,11 +345,23 @@ impl<'a> PlanBuilder<'a> {
     }
 }
 
-fn controller(ds: &Ds) -> ExpectedController {
-    ExpectedController {
+/// Builds the creation of an object that `ds` controls. `foreign` is the error to report if another
+/// owner's object has the name.
+fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign: String) -> Intent {
+    let key = ds.key().sibling(name);
+    let controller = ExpectedController {
         kind: Kind::DisaggregatedSet.name(),
         name: ds.key().name.to_string(),
         uid: ds.meta.uid.clone(),
+    };
+    Intent::Create {
+        target: Target { kind, key },
+        body: Arc::new(body),
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller,
+            foreign,
+        },
+        upgrade_managed_fields: false,
     }
 }
 

@@ -37,17 +37,11 @@ impl Target {
                 hash,
             };
         }
-        match adoptable(ds, children) {
-            Some(revision) => Self {
-                revision: revision.to_owned(),
-                hash,
-                needs_adoption: true,
-            },
-            None => Self {
-                revision: hash.clone(),
-                hash,
-                needs_adoption: false,
-            },
+        let adopted = adoptable(ds, children);
+        Self {
+            revision: adopted.unwrap_or(hash.as_str()).to_owned(),
+            needs_adoption: adopted.is_some(),
+            hash,
         }
     }
 }

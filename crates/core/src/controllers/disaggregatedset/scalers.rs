@@ -160,10 +160,7 @@ pub(crate) fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
 /// Returns the role and sub-role in a scaler's labels.
 pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
     let (role, sub_role) = scaler.target();
-    LeafKey {
-        role: role.into(),
-        sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
-    }
+    LeafKey::new(role, (!sub_role.is_empty()).then_some(sub_role))
 }
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
@@ -193,13 +190,6 @@ mod tests {
         )
     }
 
-    fn leaf(role: &str, sub_role: Option<&str>) -> LeafKey {
-        LeafKey {
-            role: role.into(),
-            sub_role: sub_role.map(Into::into),
-        }
-    }
-
     #[test]
     fn foreign_and_terminating_scalers_count_as_missing() {
         let ds = sample_ds();
@@ -219,7 +209,7 @@ mod tests {
             .map(|(leaf, name)| format!("{leaf} {name}"))
             .collect();
         assert_eq!(missing, ["a pd-a", "c/x pd-c-x"]);
-        assert_eq!(scalers.replicas(&leaf("c", Some("y"))), Some(5));
+        assert_eq!(scalers.replicas(&LeafKey::new("c", Some("y"))), Some(5));
         assert!(scalers.obsolete().is_empty());
     }
 
@@ -248,7 +238,12 @@ mod tests {
             list: children,
             without_slice: Vec::new(),
         };
-        initial_replicas(&sample_ds(), &children, "new", &leaf(role, sub_role))
+        initial_replicas(
+            &sample_ds(),
+            &children,
+            "new",
+            &LeafKey::new(role, sub_role),
+        )
     }
 
     #[test]

@@ -222,8 +222,8 @@ pub enum SliceError {
 
 /// Plans a rollout step while an old child exists, and plain scaling otherwise.
 pub fn plan(slice: &Slice) -> SlicePlan {
-    let is_old = |child: &&Child| child.revision != slice.revision && !child.is_terminating;
-    if slice.children.iter().any(|child| is_old(&child)) {
+    let is_old = |child: &Child| child.revision != slice.revision && !child.is_terminating;
+    if slice.children.iter().any(is_old) {
         rollout::plan(slice)
     } else {
         scaling::plan(slice)

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
 use super::children::{Child, Children};
@@ -45,6 +46,22 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Finds a role in the spec.
+    pub(super) fn role(&self, name: &str) -> Option<&Role> {
+        self.ds.spec.roles.iter().find(|role| role.name == name)
+    }
+
+    /// Checks whether a child belongs to the target revision.
+    pub(super) fn is_target(&self, child: &Child) -> bool {
+        child.revision() == self.target.revision
+    }
+
+    /// Lists the children of the target revision, except those of removed slices.
+    pub(super) fn target_children(&self) -> impl Iterator<Item = &Child> {
+        let children = self.children.list.iter();
+        children.filter(move |child| self.is_target(child) && child.slice < self.slices())
+    }
+
     /// Returns the groups of a child, if they were read successfully.
     pub(super) fn observation(&self, child: &Child) -> Option<&Observation> {
         self.observations.get(child.name())?.as_ref().ok()
@@ -53,7 +70,7 @@ impl Snapshot {
     /// Returns whether the groups of a child belong to sub-roles. Only the target revision follows
     /// the spec; an old revision keeps the sub-roles recorded on it.
     pub(super) fn has_sub_roles(&self, child: &Child) -> bool {
-        if child.revision() != self.target.revision {
+        if !self.is_target(child) {
             return child.has_sub_role_state();
         }
         let mut roles = self.ds.spec.roles.iter();
@@ -141,9 +158,8 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a Children) -> Vec<&'a Child> {
 fn name_conflicts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
     let (ds, children, target) = (&snapshot.ds, &snapshot.children, &snapshot.target);
     let key = ds.key();
-    let slices = u32::try_from(ds.spec.slices()).unwrap_or_default();
     children
-        .slices_to_reconcile(slices)
+        .slices_to_reconcile(snapshot.slices())
         .into_iter()
         .flat_map(|slice| ds.spec.roles.iter().map(move |role| (slice, role)))
         .filter_map(|(slice, role)| {

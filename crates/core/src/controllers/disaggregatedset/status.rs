@@ -3,6 +3,7 @@
 //! A status is written only if it changed, and also after a failed write in a slice.
 
 use jiff::Timestamp;
+use lws_api::disaggregatedset::DisaggregatedSetStatus;
 
 use super::plan::{DsPlan, StatusInput};
 use super::snapshot::Snapshot;
@@ -39,14 +40,8 @@ pub fn plan_status(
     let rejection =
         dry_run::rejection(status_input.rejection.as_deref(), &plan.plan.steps, outcome);
     let stalled = rejection.map(|message| Cause::new(dry_run::TEMPLATE_REJECTED, message));
-    steps.extend(ds_status_step(
-        snapshot,
-        status_input,
-        outcome,
-        failure,
-        stalled,
-        now,
-    ));
+    let status = status_builder::ds_status(snapshot, &status_input.desired, failure, stalled, now);
+    steps.extend(ds_status_step(snapshot, status_input, outcome, status, now));
     steps
 }
 
@@ -124,13 +119,10 @@ fn ds_status_step(
     snapshot: &Snapshot,
     status_input: &StatusInput,
     outcome: &Outcome,
-    failure: Option<Cause>,
-    stalled: Option<Cause>,
+    mut status: DisaggregatedSetStatus,
     now: Timestamp,
 ) -> Option<Step> {
     let ds = &*snapshot.ds;
-    let mut status =
-        status_builder::ds_status(snapshot, &status_input.desired, failure, stalled, now);
     let event = ds
         .unsupported
         .report(ds, ds.meta.generation, &mut status.conditions, now);

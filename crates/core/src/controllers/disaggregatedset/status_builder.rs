@@ -106,14 +106,7 @@ pub(super) fn ds_status(
     ] {
         let conditions = &mut status.conditions;
         match state {
-            Some((value, Cause { reason, message })) => put(
-                conditions,
-                kind,
-                value,
-                (&reason, &message),
-                generation,
-                now,
-            ),
+            Some((value, cause)) => put(conditions, kind, value, cause, generation, now),
             None => conditions.retain(|condition| condition.type_ != kind),
         }
     }
@@ -155,7 +148,7 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> 
 fn soaking(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<Cause> {
     let spec = &snapshot.ds.spec;
     let roles = list(entries, |entry| {
-        let role = spec.roles.iter().find(|role| role.name == entry.name)?;
+        let role = snapshot.role(&entry.name)?;
         let (available, ready) = (entry.available_replicas, entry.ready_replicas);
         (spec.min_ready_seconds_for(role)? > 0 && available < ready)
             .then(|| format!("{available} of {ready} available"))
@@ -200,11 +193,8 @@ fn list(
 /// Finds a True condition on a child of the target revision. Children that are being replaced do
 /// not count: their failure must not fail the release that fixes it.
 fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
-    let current = snapshot.children.list.iter().filter(|child| {
-        child.revision() == snapshot.target.revision
-            && child.slice < snapshot.slices()
-            && !child.is_terminating()
-            && child.lws.status.observed_generation >= child.lws.meta.generation
+    let current = snapshot.target_children().filter(|child| {
+        !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     first_condition(current, kind)
 }
@@ -236,7 +226,7 @@ fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
 fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
     let recorded = child.sub_role_replicas().unwrap_or_default();
     let is_valid = |label: &str| {
-        if child.revision() != snapshot.target.revision {
+        if !snapshot.is_target(child) {
             return recorded.get(label) > 0;
         }
         let roles = snapshot.ds.spec.roles.iter();
@@ -255,15 +245,15 @@ fn put(
     conditions: &mut Vec<Condition>,
     kind: &str,
     status: &str,
-    (reason, message): (&str, &str),
+    cause: Cause,
     generation: i64,
     now: Timestamp,
 ) {
     let new = Condition {
         type_: kind.to_owned(),
         status: status.to_owned(),
-        reason: reason.to_owned(),
-        message: message.to_owned(),
+        reason: cause.reason,
+        message: cause.message,
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };
@@ -279,19 +269,13 @@ pub(super) fn scaler_status(
 ) -> DisaggregatedSetRoleScalerStatus {
     let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
     let mut conditions = scaler.status.conditions.clone();
-    let value = ("Bound", "Scaler bound to a live DisaggregatedSet role");
-    put(
-        &mut conditions,
-        "Ready",
-        "True",
-        value,
-        scaler.meta.generation,
-        now,
-    );
+    let cause = Cause::new("Bound", "Scaler bound to a live DisaggregatedSet role");
+    let generation = scaler.meta.generation;
+    put(&mut conditions, "Ready", "True", cause, generation, now);
     DisaggregatedSetRoleScalerStatus {
         replicas: replicas.unwrap_or(scaler.status.replicas),
         selector: selector(&snapshot.ds.key().name, leaf),
-        observed_generation: scaler.meta.generation,
+        observed_generation: generation,
         conditions,
     }
 }

@@ -22,6 +22,15 @@ pub struct LeafKey {
     pub sub_role: Option<Arc<str>>,
 }
 
+impl LeafKey {
+    pub(super) fn new(role: &str, sub_role: Option<&str>) -> Self {
+        Self {
+            role: role.into(),
+            sub_role: sub_role.map(Into::into),
+        }
+    }
+}
+
 impl fmt::Display for LeafKey {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.sub_role {
@@ -116,15 +125,15 @@ impl RolloutLimits {
     ) -> Self {
         let strategy = spec.and_then(|spec| spec.rollout_strategy.as_ref());
         let limits = strategy.and_then(|strategy| strategy.rolling_update_configuration.as_ref());
-        let of = u32::try_from(replicas).unwrap_or(u32::MAX);
+        let total = u32::try_from(replicas).unwrap_or(u32::MAX);
         let number = |value: Option<&IntOrString>, default, round| {
             value.map_or(default, |value| {
-                u64::from(IntOrPercent::resolve(value, of, round).unwrap_or_default())
+                u64::from(IntOrPercent::resolve(value, total, round).unwrap_or_default())
             })
         };
-        let surge = sub_role.and_then(|of| of.max_surge.as_ref());
+        let surge = sub_role.and_then(|sub_role| sub_role.max_surge.as_ref());
         let surge = number(surge.or_else(|| limits?.max_surge.as_ref()), 0, Round::Up);
-        let unavailable = sub_role.and_then(|of| of.max_unavailable.as_ref());
+        let unavailable = sub_role.and_then(|sub_role| sub_role.max_unavailable.as_ref());
         let unavailable = unavailable.or_else(|| limits?.max_unavailable.as_ref());
         let unavailable = number(unavailable, 1, Round::Down);
         if surge == 0 && unavailable == 0 {
@@ -221,25 +230,14 @@ impl Source {
 }
 
 fn leaves(role: &Role) -> impl Iterator<Item = (LeafKey, Source)> {
-    let name: Arc<str> = role.name.as_str().into();
-    let role_name = name.clone();
-    let whole = (!role.has_sub_roles()).then(move || {
+    let whole = (!role.has_sub_roles()).then(|| {
         let replicas = role.spec.as_ref().map_or(1, LeaderWorkerSetSpec::replicas);
-        let key = LeafKey {
-            role: role_name,
-            sub_role: None,
-        };
-        (key, Source::new(role.scaling_mode(), replicas))
+        let source = Source::new(role.scaling_mode(), replicas);
+        (LeafKey::new(&role.name, None), source)
     });
     let sub_roles = role.sub_roles().iter().map(move |sub_role| {
-        let key = LeafKey {
-            role: name.clone(),
-            sub_role: Some(sub_role.name.as_str().into()),
-        };
-        (
-            key,
-            Source::new(sub_role.scaling_mode(), sub_role.replicas()),
-        )
+        let source = Source::new(sub_role.scaling_mode(), sub_role.replicas());
+        (LeafKey::new(&role.name, Some(&sub_role.name)), source)
     });
     whole.into_iter().chain(sub_roles)
 }

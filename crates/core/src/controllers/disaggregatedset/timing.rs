@@ -25,18 +25,18 @@ pub(super) fn is_soaking(
     group: &Group,
     now: Timestamp,
 ) -> bool {
-    let spec = &snapshot.ds.spec;
-    let role = spec.roles.iter().find(|role| role.name == child.role());
-    let minimum = role.and_then(|role| spec.min_ready_seconds_for(role));
-    child.revision() == snapshot.target.revision
-        && group.is_ready
-        && !group.is_available(minimum, now)
+    let role = snapshot.role(child.role());
+    let minimum = role.and_then(|role| snapshot.ds.spec.min_ready_seconds_for(role));
+    snapshot.is_target(child) && group.is_ready && !group.is_available(minimum, now)
 }
 
 /// Checks whether all new groups of a slice are ready and some are soaking.
 pub(super) fn is_slice_soaking(snapshot: &Snapshot, slice: u32, now: Timestamp) -> bool {
     let mut has_soaking = false;
-    for child in target_children(snapshot).filter(|child| child.slice == slice) {
+    for child in snapshot
+        .target_children()
+        .filter(|child| child.slice == slice)
+    {
         let Some(observation) = snapshot
             .observation(child)
             .filter(|found| found.unready() == 0)
@@ -59,17 +59,19 @@ pub(super) fn track(
 ) -> Option<RolloutProgress> {
     let ds = &snapshot.ds;
     let new = |count: fn(&Child) -> i32| {
-        target_children(snapshot)
+        snapshot
+            .target_children()
             .map(|child| unsigned(count(child)).min(child.replicas()))
             .fold(0, u32::saturating_add)
     };
     let rollout = Rollout {
         target: snapshot.target.revision.clone(),
-        replicas: target_children(snapshot)
-            .map(|child| child.initial_replicas().unwrap_or(child.replicas()))
+        replicas: snapshot
+            .target_children()
+            .map(Child::full_size)
             .fold(0, u32::saturating_add),
         outdated: (snapshot.children.list.iter())
-            .filter(|child| child.revision() != snapshot.target.revision)
+            .filter(|child| !snapshot.is_target(child))
             .map(|child| unsigned(child.lws.status.replicas).max(child.replicas()))
             .fold(0, u32::saturating_add),
         updated: new(|child| child.lws.status.replicas),
@@ -90,7 +92,7 @@ pub(super) fn track(
 pub(super) fn deadline(snapshot: &Snapshot) -> Option<i32> {
     let spec = &snapshot.ds.spec;
     let is_awaited = |role: &Role| {
-        target_children(snapshot).any(|child| {
+        snapshot.target_children().any(|child| {
             child.role() == role.name && unsigned(child.available_replicas()) < child.replicas()
         })
     };
@@ -118,12 +120,6 @@ pub(super) fn requeue_after(snapshot: &Snapshot, now: Timestamp) -> Option<Durat
         .into_iter()
         .chain(until_deadline)
         .min()
-}
-
-fn target_children(snapshot: &Snapshot) -> impl Iterator<Item = &Child> {
-    snapshot.children.list.iter().filter(|child| {
-        child.revision() == snapshot.target.revision && child.slice < snapshot.slices()
-    })
 }
 
 fn unsigned(count: i32) -> u32 {

@@ -136,6 +136,6 @@ fn restore_size(role: &mut Role, child: &Child) {
     } else if role.scaling_mode() == ScalingMode::Static
         && let Some(spec) = &mut role.spec
     {
-        spec.replicas = Some(int32(child.initial_replicas().unwrap_or(child.replicas())));
+        spec.replicas = Some(int32(child.full_size()));
     }
 }

@@ -1,19 +1,18 @@
 //! Creates, adopts, renumbers and prunes the ControllerRevisions.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
 use lws_api::names::ds_annotation::CONTENT_HASH;
 
-use super::{PlanBuilder, controller};
+use super::{PlanBuilder, create_owned};
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::history::{Entry, entries};
-use crate::model::{Kind, Target};
+use crate::model::Kind;
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::history::{promote, prune};
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
+use crate::plan::{OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 
 impl PlanBuilder<'_> {
@@ -96,18 +95,9 @@ impl PlanBuilder<'_> {
                 .filter(|_| entry.is_current),
             data: &entry.data,
         };
-        let intent = Intent::Create {
-            target: Target {
-                kind: Kind::ControllerRevision,
-                key: ds.key().sibling(&name),
-            },
-            body: Arc::new(revision.build(ds)),
-            on_already_exists: OnAlreadyExists::AcceptIfControlled {
-                controller: controller(ds),
-                foreign: format!("ControllerRevision {name} already exists and has another owner"),
-            },
-            upgrade_managed_fields: false,
-        };
+        let foreign = format!("ControllerRevision {name} already exists and has another owner");
+        let body = revision.build(ds);
+        let intent = create_owned(ds, Kind::ControllerRevision, &name, body, foreign);
         let failed = events::revision_not_created(ds, &name);
         Some(Step::new(Reason::RevisionMissing, intent).event_on_failure(failed))
     }

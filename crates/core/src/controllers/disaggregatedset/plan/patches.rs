@@ -38,15 +38,6 @@ impl<'a> Patches<'a> {
         merge_keeping_nulls(&mut patch.body, body);
     }
 
-    /// Sets an annotation of `child`.
-    pub fn annotate(&mut self, child: &'a Child, key: &str, value: &str, reason: Reason) {
-        self.merge(
-            child,
-            &json!({"metadata": {"annotations": {key: value}}}),
-            reason,
-        );
-    }
-
     /// Adds an event to emit if the patch of `child` succeeds.
     pub fn add_event(&mut self, child: &Child, event: Event) {
         if let Some(patch) = self.by_name.get_mut(child.name()) {
@@ -56,21 +47,15 @@ impl<'a> Patches<'a> {
 
     /// Returns one step per patched child.
     pub fn into_steps(mut self) -> Vec<Step> {
-        let order = std::mem::take(&mut self.order);
-        order
-            .into_iter()
-            .filter_map(|child| {
-                let PendingPatch {
-                    body,
-                    reason,
-                    events,
-                } = self.by_name.remove(child.name())?;
-                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, body);
-                let mut step = Step::new(reason, intent);
-                step.on_success = events;
-                Some(step)
-            })
-            .collect()
+        let steps = self.order.into_iter().filter_map(|child| {
+            let patch = self.by_name.remove(child.name())?;
+            let intent =
+                Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, patch.body);
+            let mut step = Step::new(patch.reason, intent);
+            step.on_success = patch.events;
+            Some(step)
+        });
+        steps.collect()
     }
 }
 
@@ -79,12 +64,7 @@ fn merge_keeping_nulls(into: &mut Value, from: &Value) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {
             for (name, field) in from {
-                match into.get_mut(name) {
-                    Some(known) => merge_keeping_nulls(known, field),
-                    None => {
-                        into.insert(name.clone(), field.clone());
-                    }
-                }
+                merge_keeping_nulls(into.entry(name).or_insert(Value::Null), field);
             }
         }
         (into, from) => *into = from.clone(),

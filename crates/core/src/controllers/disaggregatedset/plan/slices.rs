@@ -11,7 +11,7 @@ use lws_api::names::ds_annotation;
 use serde_json::{Map, Value, json};
 
 use super::patches::Patches;
-use super::{IN_PROGRESS_REQUEUE, PlanBuilder, controller, delete};
+use super::{IN_PROGRESS_REQUEUE, PlanBuilder, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::slice::{
@@ -19,10 +19,10 @@ use crate::controllers::disaggregatedset::slice::{
 };
 use crate::controllers::disaggregatedset::targets::{RoleTarget, RolloutLimits};
 use crate::controllers::disaggregatedset::{events, slice, timing};
-use crate::model::{Kind, Target};
+use crate::model::Kind;
 use crate::plan::batch::CreateBatch;
 use crate::plan::events::Event;
-use crate::plan::{Intent, OnAlreadyExists, OnError, PlanError, Reason, Step};
+use crate::plan::{OnError, PlanError, Reason, Step};
 use crate::resources::child_lws;
 use crate::resources::child_lws::{ChildLws, budget_patch};
 
@@ -79,13 +79,10 @@ impl<'a> PlanBuilder<'a> {
                         self.blocked.push(slice);
                     }
                 }
+                let event = self.build_event(slice, event);
+                self.plan.events.push(event);
             }
-            let events: Vec<Event> = slice_plan
-                .events
-                .iter()
-                .map(|event| self.build_event(slice, event))
-                .collect();
-            self.plan.events.extend(events);
+
             let first = self.plan.steps.len();
             let mut slice = SliceWrites {
                 slice,
@@ -141,27 +138,15 @@ impl<'a> PlanBuilder<'a> {
     fn build_event(&self, slice: u32, event: &SliceEvent) -> Event {
         let ds = self.ds();
         let revision = &self.snapshot.target.revision;
-        let child = |name: &Arc<str>| {
-            self.snapshot
-                .children
-                .in_slice(slice)
-                .find(|child| child.name() == name)
-        };
         match event {
             SliceEvent::Started => events::rollout_started(ds, slice, revision),
             SliceEvent::Completed => events::rollout_completed(ds, slice, revision),
-            SliceEvent::InitialReplicasMissing {
-                child: name,
-                replicas,
-            } => {
-                let annotation = child(name).and_then(|child| {
-                    child
-                        .lws
-                        .meta
-                        .annotations
-                        .get(ds_annotation::INITIAL_REPLICAS)
-                });
-                events::initial_replicas_missing(ds, name, annotation, *replicas)
+            SliceEvent::InitialReplicasMissing { child, replicas } => {
+                let mut children = self.snapshot.children.in_slice(slice);
+                let value = children
+                    .find(|found| found.name() == child)
+                    .and_then(|found| found.annotation(ds_annotation::INITIAL_REPLICAS));
+                events::initial_replicas_missing(ds, child, value, *replicas)
             }
             SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
             SliceEvent::AvailabilityFallback { revision, roles } => {
@@ -175,16 +160,24 @@ impl<'a> PlanBuilder<'a> {
         match action {
             SliceAction::Create {
                 role,
-                replicas: starting,
+                replicas,
                 initial_replicas,
-            } => self.create(&role, starting, initial_replicas, slice),
+            } => self.create(&role, replicas, initial_replicas, slice),
             SliceAction::Update {
                 child,
                 initial,
                 replicas,
             } => {
-                if let Some(child) = slice.by_name.get(&child).copied() {
-                    self.update(child, initial, replicas, slice);
+                let Some(child) = slice.by_name.get(&child).copied() else {
+                    return;
+                };
+                if let Some(initial) = initial {
+                    let annotations = json!({ds_annotation::INITIAL_REPLICAS: initial.to_string()});
+                    let body = json!({"metadata": {"annotations": annotations}});
+                    slice.patches.merge(child, &body, patch_reason(replicas));
+                }
+                if let Some(scale) = replicas {
+                    self.scale(child, scale, slice);
                 }
             }
             SliceAction::SyncSubRoles {
@@ -215,7 +208,7 @@ impl<'a> PlanBuilder<'a> {
     fn create(
         &mut self,
         name: &str,
-        starting: u64,
+        replicas: u64,
         initial_replicas: u64,
         slice: &mut SliceWrites<'a, '_>,
     ) {
@@ -233,47 +226,16 @@ impl<'a> PlanBuilder<'a> {
             slice: slice.slice,
             revision: &target.revision,
             content_hash: &target.hash,
-            replicas: saturating_u32(starting),
+            replicas: saturating_u32(replicas),
             initial_replicas: saturating_u32(initial_replicas),
             budget: resolve_limits(Some((role, desired))),
         });
-        let intent = Intent::Create {
-            target: Target {
-                kind: Kind::LeaderWorkerSet,
-                key: ds.key().sibling(&child),
-            },
-            body: Arc::new(body),
-            on_already_exists: OnAlreadyExists::AcceptIfControlled {
-                controller: controller(ds),
-                foreign: events::foreign_child(ds, &child),
-            },
-            upgrade_managed_fields: false,
-        };
+        let foreign = events::foreign_child(ds, &child);
+        let intent = create_owned(ds, Kind::LeaderWorkerSet, &child, body, foreign);
         let failed = events::child_not_created(ds, &child);
         slice
             .others
             .push(Step::new(Reason::ChildMissing, intent).event_on_failure(failed));
-    }
-
-    fn update(
-        &self,
-        child: &'a Child,
-        initial: Option<u64>,
-        replicas: Option<Scale>,
-        slice: &mut SliceWrites<'a, '_>,
-    ) {
-        let reason = patch_reason(replicas);
-        if let Some(initial) = initial {
-            slice.patches.annotate(
-                child,
-                ds_annotation::INITIAL_REPLICAS,
-                &initial.to_string(),
-                reason,
-            );
-        }
-        if let Some(scale) = replicas {
-            self.scale(child, scale, slice);
-        }
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
@@ -296,19 +258,9 @@ impl<'a> PlanBuilder<'a> {
 
     /// Copies the fields that need no rollout from each role to its children.
     fn sync_in_place_fields(&self, slice: &mut SliceWrites<'a, '_>) {
-        let children: Vec<&Child> = slice
-            .by_name
-            .values()
-            .copied()
-            .filter(|child| !child.is_terminating())
-            .collect();
-        for child in children {
-            let role = self
-                .ds()
-                .spec
-                .roles
-                .iter()
-                .find(|role| role.name == child.role());
+        let children = slice.by_name.values().copied();
+        for child in children.filter(|child| !child.is_terminating()) {
+            let role = self.snapshot.role(child.role());
             if let Some(spec) = role.and_then(|role| role.spec.as_ref())
                 && let Some(body) = in_place_patch(spec, &child.lws.spec)
             {
@@ -320,7 +272,7 @@ impl<'a> PlanBuilder<'a> {
                 let body = json!({"spec": {"minReadySeconds": seconds}});
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
-            if child.revision() == self.snapshot.target.revision
+            if self.snapshot.is_target(child)
                 && let Some((role, desired)) = slice.role(self, child.role())
                 && let Some(body) = limits_patch_if_changed(role, desired, &child.lws.spec)
             {
@@ -343,12 +295,7 @@ pub(super) struct SliceWrites<'a, 'b> {
 impl SliceWrites<'_, '_> {
     /// Returns a role of the spec and its desired replicas.
     fn role<'a>(&self, builder: &PlanBuilder<'a>, name: &str) -> Option<(&'a Role, u64)> {
-        let role = builder
-            .ds()
-            .spec
-            .roles
-            .iter()
-            .find(|role| role.name == name)?;
+        let role = builder.snapshot.role(name)?;
         let target = self.targets.iter().find(|target| *target.role == *name)?;
         Some((role, target.replicas))
     }
@@ -365,13 +312,13 @@ fn patch_reason(replicas: Option<Scale>) -> Reason {
 /// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
 /// (`None`) gets the defaults.
 fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let RolloutLimits {
-        max_surge: surge,
-        max_unavailable: unavailable,
-    } = role.map_or(RolloutLimits::DEFAULT, |(role, desired)| {
+    let limits = role.map_or(RolloutLimits::DEFAULT, |(role, desired)| {
         RolloutLimits::resolve(role.spec.as_ref(), desired)
     });
-    (saturating_u32(surge), saturating_u32(unavailable))
+    (
+        saturating_u32(limits.max_surge),
+        saturating_u32(limits.max_unavailable),
+    )
 }
 
 /// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
@@ -409,17 +356,13 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
             json!(desired.max_group_restarts),
         );
     }
-    let backoff = |backoff: &Option<RestartBackoff>| {
-        backoff
-            .as_ref()
-            .map(|settings| (settings.base_seconds(), settings.cap_seconds()))
+    let backoff = |settings: &RestartBackoff| {
+        let (base, cap) = (settings.base_seconds(), settings.cap_seconds());
+        json!({"baseSeconds": base, "capSeconds": cap})
     };
-    if recreates && backoff(&desired.restart_backoff) != backoff(&current.restart_backoff) {
-        let fields = desired
-            .restart_backoff
-            .as_ref()
-            .map(|settings| json!({"baseSeconds": settings.base_seconds(), "capSeconds": settings.cap_seconds()}));
-        template.insert("restartBackoff".to_owned(), fields.unwrap_or_default());
+    let desired_backoff = desired.restart_backoff.as_ref().map(backoff);
+    if recreates && desired_backoff != current.restart_backoff.as_ref().map(backoff) {
+        template.insert("restartBackoff".to_owned(), json!(desired_backoff));
     }
     let mut spec = merge_diff(&policies(child), &policies(role));
     if spec.contains_key("disruptionPolicy") && changes_leader_gate(child, role) {

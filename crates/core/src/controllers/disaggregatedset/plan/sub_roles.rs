@@ -125,36 +125,21 @@ fn patch(pod: &Pod, metadata: Value) -> Step {
 
 /// Returns the changed annotations, with null for those to remove.
 fn annotations(child: &Child, write: &ChildPatch) -> Map<String, Value> {
-    let ChildPatch {
-        replicas: _,
-        initial,
-        current_counts,
-        baseline,
-        plan,
-        ready_floor,
-    } = write;
-    let json_value = |counts: &Option<_>| counts.as_ref().map(Counts::to_json);
+    let initial = write.initial.map(|number| number.to_string());
+    let counts = write.current_counts.as_ref().map(Counts::to_json);
+    let baseline = write.baseline.as_ref().map(Counts::to_json);
+    let floor = write.ready_floor.as_ref();
+    let plan = write.plan.as_ref().map(|plan| plan.to_plan_json(floor));
     let desired = [
-        (
-            ds_annotation::INITIAL_REPLICAS,
-            initial.map(|number| number.to_string()),
-        ),
-        (ds_annotation::SUBROLE_REPLICAS, json_value(current_counts)),
-        (
-            ds_annotation::INITIAL_SUBROLE_REPLICAS,
-            json_value(baseline),
-        ),
-        (
-            ds_annotation::SUBROLE_PLAN,
-            plan.as_ref()
-                .map(|plan| plan.to_plan_json(ready_floor.as_ref())),
-        ),
+        (ds_annotation::INITIAL_REPLICAS, initial),
+        (ds_annotation::SUBROLE_REPLICAS, counts),
+        (ds_annotation::INITIAL_SUBROLE_REPLICAS, baseline),
+        (ds_annotation::SUBROLE_PLAN, plan),
         (ds_annotation::SUBROLE_SCALE_PLAN, None),
     ];
-    let current = &child.lws.meta.annotations;
     desired
         .into_iter()
-        .filter(|(key, value)| current.get(key) != value.as_deref())
+        .filter(|(key, value)| child.annotation(key) != value.as_deref())
         .map(|(key, value)| (key.to_owned(), json!(value)))
         .collect()
 }

@@ -61,6 +61,13 @@ impl Rollout {
     }
 }
 
+/// The part that a revision plays in a step.
+enum Position {
+    Active,
+    Parked,
+    Target,
+}
+
 /// One role. The *active* revision is the one to drain; the other old ones are *parked*.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoleBounds {
@@ -203,60 +210,34 @@ impl Bounds {
             row.baseline = *baseline;
             row.active_serving = serving;
         }
-        for revision in parked
-            .iter()
-            .chain([active])
-            .filter(|old| old.has_replicas())
-        {
-            for ((row, groups), size) in rows
-                .iter_mut()
-                .zip(&revision.groups)
-                .zip(&revision.baselines)
-            {
+        let old = parked.iter().chain([active]);
+        for revision in old.filter(|old| old.has_replicas()) {
+            let sizes = revision.groups.iter().zip(&revision.baselines);
+            for (row, (groups, size)) in rows.iter_mut().zip(sizes) {
                 row.old_replicas += groups.replicas;
                 row.old_size = row.old_size.max(*size);
             }
         }
-        let mut add =
-            |field: fn(&mut RoleBounds) -> &mut u64, total: &Revision, counts: Vec<u64>| {
+        let parked = parked.iter().map(|revision| (revision, Position::Parked));
+        let others = [(active, Position::Active), (target, Position::Target)];
+        for (revision, position) in parked.chain(others) {
+            let is_renamed = revision.is_renamed(&rollout.roles);
+            let serving = revision.serving(ready).zip(revision.serving(committed));
+            let counts = revision.groups.iter().zip(serving);
+            for (row, (groups, (serving, committed_serving))) in rows.iter_mut().zip(counts) {
                 // A removed role counts only in revisions in which a successor replaces it.
-                let is_renamed = total.is_renamed(&rollout.roles);
-                for (row, count) in rows.iter_mut().zip(counts) {
-                    if row.role.desired > 0 || is_renamed {
-                        *field(row) += count;
-                    }
+                if row.role.desired == 0 && !is_renamed {
+                    continue;
                 }
-            };
-        add(
-            |row| &mut row.target_serving,
-            target,
-            target.serving(committed).collect(),
-        );
-        for total in parked {
-            add(
-                |row| &mut row.parked_serving,
-                total,
-                total.serving(committed).collect(),
-            );
-        }
-        for total in parked.iter().chain([target]) {
-            add(
-                |row| &mut row.committed_elsewhere,
-                total,
-                total.groups.iter().map(committed).collect(),
-            );
-        }
-        for total in parked.iter().chain([active, target]) {
-            add(
-                |row| &mut row.total_serving,
-                total,
-                total.serving(ready).collect(),
-            );
-            add(
-                |row| &mut row.total_ready,
-                total,
-                total.groups.iter().map(ready).collect(),
-            );
+                row.total_serving += serving;
+                row.total_ready += groups.ready;
+                match position {
+                    Position::Active => continue,
+                    Position::Parked => row.parked_serving += committed_serving,
+                    Position::Target => row.target_serving += committed_serving,
+                }
+                row.committed_elsewhere += groups.committed;
+            }
         }
         Self {
             rows,

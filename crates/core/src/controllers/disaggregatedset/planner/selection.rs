@@ -2,7 +2,7 @@
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use super::{OldRole, Rollout, Step, StepKind, step};
+use super::{Rollout, Step, StepKind, step};
 
 /// The planner's result for one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,20 +38,10 @@ pub fn decide(rollout: &Rollout) -> Decision {
 /// Revisions without a ready group come first, because removing them costs no availability. Then
 /// newer ones precede older ones, which keeps the longest-running revision for a rollback.
 fn candidates(rollout: &Rollout) -> Vec<usize> {
-    let has_ready = |old_role: &OldRole| old_role.groups.ready > 0;
-    let old = rollout.old.iter().enumerate();
-    let with_replicas = old.filter(|(_, old_roles)| {
-        old_roles
-            .iter()
-            .any(|old_role| old_role.groups.replicas > 0)
-    });
-    let (ready, unready): (Vec<_>, Vec<_>) =
-        with_replicas.partition(|(_, old_roles)| old_roles.iter().any(has_ready));
-    unready
-        .into_iter()
-        .chain(ready)
-        .map(|(index, _)| index)
-        .collect()
+    let mut old: Vec<_> = rollout.old.iter().enumerate().collect();
+    old.retain(|(_, roles)| roles.iter().any(|role| role.groups.replicas > 0));
+    old.sort_by_key(|(_, roles)| roles.iter().any(|role| role.groups.ready > 0));
+    old.into_iter().map(|(index, _)| index).collect()
 }
 
 /// Returns the first possible step. Each kind is tried for all candidates before the next, so a

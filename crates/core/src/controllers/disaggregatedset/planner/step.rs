@@ -29,13 +29,7 @@ pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step>
 pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
     let bounds = Bounds::new(rollout, Some(active));
     let target = scale_down::towards(rollout, &bounds, |row| scale_down::trimmed(&bounds, row))?;
-    step_if_changed(
-        &bounds,
-        StepKind::Ordinary,
-        Some(active),
-        active_counts(&bounds),
-        target,
-    )
+    resize_target(&bounds, StepKind::Ordinary, active, target)
 }
 
 /// Drains one group ahead of the other roles to make room for a role that would bootstrap.
@@ -61,13 +55,7 @@ pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
         (helps && (left > 0 || bounds.allows_outage) && drain::is_safe(&bounds, &old))
             .then_some(old)
     })?;
-    step_if_changed(
-        &bounds,
-        StepKind::Release,
-        Some(active),
-        old,
-        target_counts(&bounds),
-    )
+    drain_active(&bounds, StepKind::Release, active, old)
 }
 
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
@@ -97,13 +85,7 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
         }
     }
     let target = scale_up::next_replicas(&bounds, &limits);
-    step_if_changed(
-        &bounds,
-        StepKind::Bootstrap,
-        Some(active),
-        active_counts(&bounds),
-        target,
-    )
+    resize_target(&bounds, StepKind::Bootstrap, active, target)
 }
 
 /// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
@@ -118,13 +100,7 @@ pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     if !frees_capacity(&bounds, &old) {
         return None;
     }
-    step_if_changed(
-        &bounds,
-        StepKind::Fallback,
-        Some(active),
-        old,
-        target_counts(&bounds),
-    )
+    drain_active(&bounds, StepKind::Fallback, active, old)
 }
 
 /// Lowers the floors for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
@@ -171,6 +147,14 @@ pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
     })
 }
 
+fn drain_active(bounds: &Bounds, kind: StepKind, active: usize, old: Vec<u64>) -> Option<Step> {
+    step_if_changed(bounds, kind, Some(active), old, target_counts(bounds))
+}
+
+fn resize_target(bounds: &Bounds, kind: StepKind, active: usize, target: Vec<u64>) -> Option<Step> {
+    step_if_changed(bounds, kind, Some(active), active_counts(bounds), target)
+}
+
 fn target_counts(bounds: &Bounds) -> Vec<u64> {
     bounds.rows.iter().map(|row| row.target.replicas).collect()
 }
@@ -186,10 +170,7 @@ fn step_if_changed(
     old: Vec<u64>,
     target: Vec<u64>,
 ) -> Option<Step> {
-    let counts = bounds.rows.iter().zip(old.iter().zip(&target));
-    let mut changes = counts
-        .map(|(row, (old, target))| *old != row.active.replicas || *target != row.target.replicas);
-    changes.any(|differs| differs).then_some(Step {
+    (old != active_counts(bounds) || target != target_counts(bounds)).then_some(Step {
         kind,
         active,
         old,

@@ -96,7 +96,7 @@ pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
     };
     let spec = stripped(to_json(&child.lws.spec), ds, child.slice, &app, false);
     let mut spec: LeaderWorkerSetSpec = serde_json::from_value(spec).ok()?;
-    spec.replicas = Some(int32(child.initial_replicas().unwrap_or(child.replicas())));
+    spec.replicas = Some(int32(child.full_size()));
     // The cached spec includes the placement that the annotations request.
     let placement = spec.placement_policy.take();
     let annotated = spec

@@ -180,7 +180,7 @@ impl Child {
     fn initial_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
         let baseline = self
             .valid_sub_role_state()
-            .and_then(|sub_role_state| sub_role_state.baseline.as_ref());
+            .and_then(|state| state.baseline.as_ref());
         match (sub_role, baseline) {
             (Some(name), Some(counts)) => counts.get(name),
             (None, None) => self.initial.unwrap_or(self.replicas),
@@ -191,36 +191,33 @@ impl Child {
     /// Returns the group counts, or `None` while readiness is unknown.
     fn groups_of(&self, sub_role: Option<&Arc<str>>) -> Option<Groups> {
         let ready = self.readiness?;
-        let spec = self.replicas_of(sub_role);
+        let replicas = self.replicas_of(sub_role);
         let (observed_ready, committed, unready) = match (sub_role, self.valid_sub_role_state()) {
-            (Some(name), Some(sub_role_state)) => {
-                let (observed_ready, committed) = sub_role_state.ready(name);
-                (
-                    observed_ready,
-                    sub_role_state.available(name),
-                    spec.saturating_sub(committed).min(ready.unready),
-                )
+            (Some(name), Some(state)) => {
+                let (observed_ready, committed) = state.ready(name);
+                let unready = replicas.saturating_sub(committed).min(ready.unready);
+                (observed_ready, state.available(name), unready)
             }
             (None, None) => (ready.ready, ready.committed, ready.unready),
             (Some(_), None) | (None, Some(_)) => (0, 0, 0),
         };
         Some(Groups {
-            replicas: spec,
+            replicas,
             ready: observed_ready,
-            committed: committed.min(spec),
-            unready: unready.min(spec),
-            unready_tail: self.unready_tail_of(sub_role, ready).min(spec),
+            committed: committed.min(replicas),
+            unready: unready.min(replicas),
+            unready_tail: self.unready_tail_of(sub_role, ready).min(replicas),
         })
     }
 
     /// Returns a lower bound for a sub-role's part of [`Readiness::unready_tail`].
     fn unready_tail_of(&self, sub_role: Option<&Arc<str>>, ready: Readiness) -> u64 {
-        let Some((name, sub_role_state)) = sub_role.zip(self.valid_sub_role_state()) else {
+        let Some((name, state)) = sub_role.zip(self.valid_sub_role_state()) else {
             return ready.unready_tail;
         };
         let unready = self
             .replicas_of(sub_role)
-            .saturating_sub(sub_role_state.ready(name).0);
+            .saturating_sub(state.ready(name).0);
         // The unready groups outside the tail may all belong to this sub-role.
         unready.saturating_sub(ready.unready.saturating_sub(ready.unready_tail))
     }

@@ -12,12 +12,12 @@ use super::{
     Child, OnFailure, Scale, Slice, SliceAction, SliceError, SliceEvent, SlicePlan, sub_role_drain,
 };
 use crate::controllers::disaggregatedset::planner;
-use crate::controllers::disaggregatedset::planner::{Decision, Groups, Rollout, Step, StepKind};
+use crate::controllers::disaggregatedset::planner::{Decision, Rollout, Step, StepKind};
 use crate::controllers::disaggregatedset::sub_roles::{Counts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 
 /// The reason while the readiness of a child is not known.
-const PENDING: &str = "waiting for observation";
+const READINESS_UNKNOWN: &str = "waiting for observation";
 
 /// Rejects a slice that would take too long to plan.
 ///
@@ -32,10 +32,7 @@ fn check_size(revisions: usize, roles: usize) -> Result<(), SliceError> {
 
 /// Plans one reconcile of a slice that has children of an old revision.
 pub(super) fn plan(slice: &Slice) -> SlicePlan {
-    let slice_rollout = SliceRollout {
-        slice,
-        revisions: Revisions::new(slice),
-    };
+    let slice_rollout = SliceRollout::new(slice);
     let mut builder = PlanBuilder::default();
     slice_rollout.repair_baselines(&mut builder);
     if !slice_rollout.ensure_target_children(&mut builder) {
@@ -52,7 +49,7 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
     }
     slice_rollout.update_target_baselines(&roles, &mut builder);
     let Some(rollout) = slice_rollout.rollout(&roles) else {
-        builder.blocked(PENDING);
+        builder.blocked(READINESS_UNKNOWN);
         return builder.unfinished(OnFailure::SkipRemaining);
     };
     let decision = planner::decide(&rollout);
@@ -81,10 +78,7 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
 
 /// Returns the planner's roles and its input, which is `None` while readiness is unknown.
 pub(crate) fn planner_input(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
-    let slice_rollout = SliceRollout {
-        slice,
-        revisions: Revisions::new(slice),
-    };
+    let slice_rollout = SliceRollout::new(slice);
     let roles = plan_roles(slice, &slice_rollout.revisions);
     let rollout = slice_rollout.rollout(&roles);
     (roles.into_iter().map(|role| role.key).collect(), rollout)
@@ -149,7 +143,12 @@ struct SliceRollout<'a> {
     revisions: Revisions<'a>,
 }
 
-impl SliceRollout<'_> {
+impl<'a> SliceRollout<'a> {
+    fn new(slice: &'a Slice) -> Self {
+        let revisions = Revisions::new(slice);
+        Self { slice, revisions }
+    }
+
     /// Replaces an old child's missing or invalid baseline with its current replicas. The sub-role
     /// sync does this for children with sub-roles.
     fn repair_baselines(&self, builder: &mut PlanBuilder) {
@@ -193,12 +192,8 @@ impl SliceRollout<'_> {
         let old = old.map(|(_, child)| (child, None, None));
         let target = self.revisions.target.iter().map(|(role, child)| {
             let baseline = counts(roles, role, roles.iter().map(|planned| planned.desired));
-            let has_sub_role_state = !baseline.is_empty();
-            (
-                child,
-                self.spec_counts(role),
-                has_sub_role_state.then_some(baseline),
-            )
+            let baseline = (!baseline.is_empty()).then_some(baseline);
+            (child, self.spec_counts(role), baseline)
         });
         let mut is_settled = true;
         for (child, spec_counts, baseline) in old.chain(target) {
@@ -245,21 +240,14 @@ impl SliceRollout<'_> {
     /// Builds the planner's input. Returns `None` while any child's readiness is unknown.
     fn rollout(&self, roles: &[PlanRole<'_>]) -> Option<Rollout> {
         let planned = roles.iter().map(PlanRole::planned);
-        let share = |old: &OldRevision<'_>| {
-            roles
-                .iter()
-                .map(|role| role.old_role(&old.by_role))
-                .collect()
-        };
+        let old = self.revisions.old.iter().map(|old| {
+            let roles = roles.iter().map(|role| role.old_role(&old.by_role));
+            roles.collect::<Option<Vec<_>>>()
+        });
         Some(Rollout {
             policy: self.slice.policy,
             roles: planned.collect::<Option<_>>()?,
-            old: self
-                .revisions
-                .old
-                .iter()
-                .map(share)
-                .collect::<Option<_>>()?,
+            old: old.collect::<Option<_>>()?,
         })
     }
 
@@ -280,10 +268,7 @@ impl SliceRollout<'_> {
                 revision: old.revision.clone(),
                 roles: drained.unwrap_or_default(),
             }),
-            (
-                StepKind::Ordinary | StepKind::Release | StepKind::Fallback | StepKind::GrowOnly,
-                _,
-            ) => None,
+            _ => None,
         });
     }
 
@@ -333,12 +318,8 @@ impl SliceRollout<'_> {
         let waiting =
             waiting.filter(|(_, planned)| planned.target.committed < planned.target.replicas);
         let waiting = waiting.map(|(role, planned)| {
-            let Groups {
-                replicas: spec,
-                committed,
-                ..
-            } = planned.target;
-            format!("{}: {committed}/{spec}", role.key)
+            let target = planned.target;
+            format!("{}: {}/{}", role.key, target.committed, target.replicas)
         });
         let waiting: Vec<String> = waiting.collect();
         if waiting.is_empty() {

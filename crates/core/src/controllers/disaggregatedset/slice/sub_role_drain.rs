@@ -30,10 +30,8 @@ pub(super) fn protect(
             continue;
         };
         let current = child.replicas_of(role.key.sub_role.as_ref());
-        if let (Some(name), Some(sub_role_state)) =
-            (&role.key.sub_role, child.valid_sub_role_state())
-        {
-            let unhealthy = current.saturating_sub(sub_role_state.ready(name).1);
+        if let (Some(name), Some(state)) = (&role.key.sub_role, child.valid_sub_role_state()) {
+            let unhealthy = current.saturating_sub(state.ready(name).1);
             if *next < unhealthy && exceeds_max_unavailable(child, &step, rollout, roles) {
                 *next = unhealthy;
             }
@@ -76,14 +74,12 @@ fn exceeds_max_unavailable(
     rollout: &Rollout,
     roles: &[PlanRole<'_>],
 ) -> bool {
-    let Some(sub_role_state) = child.valid_sub_role_state() else {
+    let Some(state) = child.valid_sub_role_state() else {
         return false;
     };
     let next = counts(roles, &child.role, step.old.iter().copied());
-    let floor = sub_role_state.floor_at(&next);
-    let shortfall = floor
-        .sum()
-        .saturating_sub(sub_role_state.healthy_candidates(&next));
+    let floor = state.floor_at(&next);
+    let shortfall = floor.sum().saturating_sub(state.healthy_candidates(&next));
     let needed = rollout.roles.iter().map(|role| match role.desired {
         // Only the planner knows how far a removed sub-role has been replaced.
         0 => u64::MAX,

@@ -25,7 +25,7 @@ pub(super) fn sync_sub_roles(
         None => return SyncAction::NoSubRoles,
         // The groups' labels are unknown or stale.
         Some(_) if child.readiness.is_none() => return SyncAction::InProgress(None),
-        Some(Ok(sub_role_state)) => sync(sub_role_state, request),
+        Some(Ok(state)) => sync(state, request),
         Some(Err(error)) => Err(*error),
     };
     match synced {

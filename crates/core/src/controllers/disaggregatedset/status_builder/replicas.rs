@@ -29,12 +29,23 @@ pub(super) fn role_statuses(
     let over_slices = |count: u64| {
         i32::try_from(count.saturating_mul(snapshot.slices().into())).unwrap_or(i32::MAX)
     };
+    let observed = |role: &str, sub_role: Option<&str>| {
+        let all = sum(snapshot, &snapshot.children.list, role, sub_role, now)?;
+        let serving = sum(snapshot, serving.iter().copied(), role, sub_role, now)?;
+        Some(ReplicaStatus {
+            replicas: all.replicas,
+            ready_replicas: all.ready,
+            updated_replicas: all.updated,
+            available_replicas: serving.available,
+            ..ReplicaStatus::default()
+        })
+    };
     let entry =
         |role: &str, sub_role: Option<&str>, desired: Option<u64>, minimum: u64| ReplicaStatus {
             name: sub_role.unwrap_or(role).to_owned(),
             desired_replicas: desired.map(over_slices),
             min_available_replicas: desired.map(|_| over_slices(minimum)),
-            ..observed(snapshot, &serving, role, sub_role, now)
+            ..observed(role, sub_role)
                 .or_else(|| stored(snapshot, role, sub_role))
                 .unwrap_or_default()
         };
@@ -83,23 +94,6 @@ fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarg
     targets::targets(&snapshot.ds.spec, &desired).unwrap_or_default()
 }
 
-fn observed(
-    snapshot: &Snapshot,
-    serving: &[&Child],
-    role: &str,
-    sub_role: Option<&str>,
-    now: Timestamp,
-) -> Option<ReplicaStatus> {
-    let all = sum(snapshot, &snapshot.children.list, role, sub_role, now)?;
-    Some(ReplicaStatus {
-        replicas: all.replicas,
-        ready_replicas: all.ready,
-        updated_replicas: all.updated,
-        available_replicas: sum(snapshot, serving.iter().copied(), role, sub_role, now)?.available,
-        ..ReplicaStatus::default()
-    })
-}
-
 fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
     let mut roles = snapshot.ds.status.role_statuses.iter();
     let role = roles.find(|entry| entry.total.name == role)?;
@@ -143,10 +137,7 @@ fn serving_children<'a>(
                 Some(baseline) => baseline
                     .iter()
                     .all(|(name, count)| count == 0 || has_ready(child.role(), Some(name))),
-                None => {
-                    child.initial_replicas().unwrap_or(child.replicas()) == 0
-                        || has_ready(child.role(), None)
-                }
+                None => child.full_size() == 0 || has_ready(child.role(), None),
             })
     });
     revisions.into_values().flatten().collect()
@@ -165,7 +156,7 @@ fn sum<'a>(
         total.replicas = total.replicas.saturating_add(counts.replicas);
         total.ready = total.ready.saturating_add(counts.ready);
         total.available = total.available.saturating_add(counts.available);
-        if child.revision() == snapshot.target.revision {
+        if snapshot.is_target(child) {
             total.updated = total.updated.saturating_add(counts.updated);
         }
     }
@@ -179,7 +170,7 @@ fn count(
     now: Timestamp,
 ) -> Option<Counts> {
     // Groups of an old revision lose their label before they stop, but still count for the role.
-    let is_old = child.revision() != snapshot.target.revision;
+    let is_old = !snapshot.is_target(child);
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;
         return Some(Counts {

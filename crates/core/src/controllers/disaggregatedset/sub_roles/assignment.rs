@@ -9,11 +9,11 @@ use super::{Counts, LabeledGroup, SubRoleState, assign_sticky};
 ///
 /// Healthy groups are placed first, so an unhealthy group is the one that moves or is left over.
 pub(super) fn assign(
-    sub_role_state: &SubRoleState,
+    state: &SubRoleState,
     counts: &Counts,
     ready_floor: &Counts,
 ) -> BTreeMap<u64, Arc<str>> {
-    let (healthy, unhealthy): (Vec<_>, Vec<_>) = sub_role_state
+    let (healthy, unhealthy): (Vec<_>, Vec<_>) = state
         .candidates(counts)
         .partition(|(_, group)| group.is_healthy());
     let labeled = |groups: &[(u64, &LabeledGroup)], name: &str| -> u64 {
@@ -32,7 +32,7 @@ pub(super) fn assign(
         counts.map(|name, count| count.saturating_sub(labeled(&unhealthy, name))),
         counts.clone(),
     ];
-    let mut remaining = sub_role_state.healthy_candidates(counts);
+    let mut remaining = state.healthy_candidates(counts);
     let mut shares = Counts::default();
     for limits in rounds {
         shares = counts.map(|name, count| {

@@ -97,11 +97,7 @@ impl Counts {
 
     /// Formats the counts as an annotation value.
     pub fn to_json(&self) -> String {
-        let counts = self.0.iter();
-        let object: serde_json::Map<_, _> = counts
-            .map(|(name, count)| (name.to_string(), (*count).into()))
-            .collect();
-        serde_json::Value::from(object).to_string()
+        serde_json::json!(self.0).to_string()
     }
 
     /// Returns the total number of groups.
@@ -153,16 +149,15 @@ impl FromIterator<(Arc<str>, u64)> for Counts {
 /// Distributes `total` groups in name order, up to each count. The first name gets any remainder.
 pub fn distribute(counts: &Counts, total: u64) -> Counts {
     let mut left = total;
-    let mut fitted: BTreeMap<Arc<str>, u64> = BTreeMap::new();
-    for (name, count) in counts.iter() {
+    let mut fitted = counts.map(|_, count| {
         let taken = count.min(left);
         left -= taken;
-        fitted.insert(name.clone(), taken);
-    }
-    if let Some(mut first) = fitted.first_entry() {
+        taken
+    });
+    if let Some(mut first) = fitted.0.first_entry() {
         *first.get_mut() += left;
     }
-    Counts(fitted)
+    fitted
 }
 
 /// Maps the current label of each group to a new one, changing as few as `counts` allows. Surplus

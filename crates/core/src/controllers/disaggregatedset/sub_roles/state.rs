@@ -234,8 +234,7 @@ mod tests {
             ds_annotation::INITIAL_SUBROLE_REPLICAS: r#"{"x":2,"y":3}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1,"y":1}"#,
         }));
-        let sub_role_state =
-            SubRoleState::new(&child, &acknowledged(3, vec![])).expect("valid annotations");
+        let state = SubRoleState::new(&child, &acknowledged(3, vec![])).expect("valid annotations");
         let expected = SubRoleState {
             replicas: 3,
             initial: Some(5),
@@ -245,18 +244,13 @@ mod tests {
             is_observed: true,
             ..SubRoleState::default()
         };
-        assert_eq!(sub_role_state, expected);
+        assert_eq!(state, expected);
         let both = with_sub_roles(json!({
             ds_annotation::SUBROLE_PLAN: r#"{"x":0}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1}"#,
         }));
-        let sub_role_state =
-            SubRoleState::new(&both, &acknowledged(3, vec![])).expect("valid annotations");
-        assert_eq!(
-            sub_role_state.plan,
-            counts(r#"{"x":0}"#),
-            "the newer key wins"
-        );
+        let state = SubRoleState::new(&both, &acknowledged(3, vec![])).expect("valid annotations");
+        assert_eq!(state.plan, counts(r#"{"x":0}"#), "the newer key wins");
     }
 
     #[test]
@@ -267,9 +261,9 @@ mod tests {
             ds_annotation::SUBROLE_PLAN,
             ds_annotation::SUBROLE_SCALE_PLAN,
         ] {
-            let sub_role_state =
+            let state =
                 SubRoleState::new(&with_sub_roles(json!({key: "x"})), &acknowledged(3, vec![]));
-            assert_eq!(sub_role_state, Err(CountsError::Malformed), "{key}");
+            assert_eq!(state, Err(CountsError::Malformed), "{key}");
         }
     }
 
@@ -290,11 +284,11 @@ mod tests {
             broken,
             labeled_group("c", 4, &[""]),
         ];
-        let sub_role_state = |observation: &Observation| {
+        let state = |observation: &Observation| {
             SubRoleState::new(&with_sub_roles(json!({})), observation).expect("counts")
         };
         let mut observation = acknowledged(3, groups);
-        let acknowledged = sub_role_state(&observation);
+        let acknowledged = state(&observation);
         assert_eq!(acknowledged.ready("x"), (2, 1));
         assert_eq!(acknowledged.ready("y"), (0, 0), "the leader's label counts");
         assert_eq!(acknowledged.groups[&4].sub_role, None);
@@ -303,7 +297,7 @@ mod tests {
                 && !acknowledged.groups[&1].has_consistent_labels
         );
         observation.is_acknowledged = false;
-        let lowered = sub_role_state(&observation);
+        let lowered = state(&observation);
         assert_eq!(lowered.ready("x"), (2, 0), "any group may be removed");
         assert!(!lowered.is_observed);
     }

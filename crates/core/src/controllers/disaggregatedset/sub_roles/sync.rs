@@ -76,96 +76,75 @@ impl From<ChildPatch> for SyncResult {
 ///
 /// # Errors
 /// Fails if the recorded counts do not add up to `spec.replicas`.
-pub fn sync(
-    sub_role_state: &SubRoleState,
-    request: &SyncRequest,
-) -> Result<SyncResult, CountsError> {
+pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, CountsError> {
     let is_requested = request
         .spec_counts
         .as_ref()
         .is_some_and(|source| !source.is_empty());
-    let has_sub_role_state = sub_role_state.current_counts.is_some()
-        || sub_role_state.baseline.is_some()
-        || sub_role_state.plan.is_some();
+    let has_sub_role_state =
+        state.current_counts.is_some() || state.baseline.is_some() || state.plan.is_some();
     if !is_requested && !has_sub_role_state {
         return Ok(SyncResult::NoSubRoles);
     }
-    let is_sum = |current_counts: &Counts| current_counts.sum() == sub_role_state.replicas;
-    if !sub_role_state.current_counts.as_ref().is_none_or(is_sum) {
+    let is_sum = |current_counts: &Counts| current_counts.sum() == state.replicas;
+    if !state.current_counts.as_ref().is_none_or(is_sum) {
         return Err(CountsError::WrongSum);
     }
-    if let Some(plan) = &sub_role_state.plan {
-        return Ok(converge(sub_role_state, plan));
+    if let Some(plan) = &state.plan {
+        return Ok(converge(state, plan));
     }
     if request.spec_counts.as_ref().is_some_and(Counts::is_empty) {
-        let plan = Some(Counts::removal_plan(sub_role_state.replicas));
+        let plan = Some(Counts::removal_plan(state.replicas));
         return Ok(ChildPatch {
             plan,
-            ready_floor: sub_role_state.is_hash.then(Counts::default),
-            ..unchanged(sub_role_state)
+            ready_floor: state.is_hash.then(Counts::default),
+            ..unchanged(state)
         }
         .into());
     }
-    let defaulted = with_defaults(sub_role_state, request)?;
-    if defaulted != unchanged(sub_role_state) {
+    let defaulted = with_defaults(state, request)?;
+    if defaulted != unchanged(state) {
         return Ok(defaulted.into());
     }
     let current_counts = defaulted.current_counts.clone().unwrap_or_default();
-    match converge(sub_role_state, &current_counts) {
-        SyncResult::Converged => Ok(retarget(sub_role_state, &current_counts, request)),
+    match converge(state, &current_counts) {
+        SyncResult::Converged => Ok(retarget(state, &current_counts, request)),
         in_progress => Ok(in_progress),
     }
 }
 
 /// Returns the patch that changes nothing.
-fn unchanged(sub_role_state: &SubRoleState) -> ChildPatch {
+fn unchanged(state: &SubRoleState) -> ChildPatch {
     ChildPatch {
-        replicas: sub_role_state.replicas,
-        initial: sub_role_state.initial,
-        current_counts: sub_role_state.current_counts.clone(),
-        baseline: sub_role_state.baseline.clone(),
-        plan: sub_role_state.plan.clone(),
-        ready_floor: sub_role_state.ready_floor.clone(),
+        replicas: state.replicas,
+        initial: state.initial,
+        current_counts: state.current_counts.clone(),
+        baseline: state.baseline.clone(),
+        plan: state.plan.clone(),
+        ready_floor: state.ready_floor.clone(),
     }
 }
 
 /// Fills in missing annotations and lists new sub-roles with 0 replicas.
-fn with_defaults(
-    sub_role_state: &SubRoleState,
-    request: &SyncRequest,
-) -> Result<ChildPatch, CountsError> {
+fn with_defaults(state: &SubRoleState, request: &SyncRequest) -> Result<ChildPatch, CountsError> {
     let spec_counts = request.spec_counts.clone().unwrap_or_default();
     let known = if spec_counts.is_empty() {
-        sub_role_state.baseline.clone().unwrap_or_default()
+        state.baseline.clone().unwrap_or_default()
     } else {
         spec_counts.clone()
     };
-    let current_counts = match &sub_role_state.current_counts {
+    let current_counts = match &state.current_counts {
         Some(current_counts) => current_counts.clone(),
-        None => distribute(&known, sub_role_state.replicas),
+        None => distribute(&known, state.replicas),
     };
-    if current_counts.sum() != sub_role_state.replicas {
+    if current_counts.sum() != state.replicas {
         return Err(CountsError::WrongSum);
     }
-    let baseline = match request
-        .baseline
-        .as_ref()
-        .or(sub_role_state.baseline.as_ref())
-    {
+    let baseline = match request.baseline.as_ref().or(state.baseline.as_ref()) {
         Some(baseline) => baseline.clone(),
         None => {
-            let source = if sub_role_state.current_counts.is_some() {
-                &current_counts
-            } else {
-                &known
-            };
-            distribute(
-                source,
-                sub_role_state
-                    .initial
-                    .unwrap_or_default()
-                    .max(sub_role_state.replicas),
-            )
+            let size = state.initial.unwrap_or_default().max(state.replicas);
+            distribute(state.current_counts.as_ref().unwrap_or(&known), size)
         }
     };
     let baseline = baseline.with_names_of(&spec_counts);
@@ -173,16 +152,12 @@ fn with_defaults(
         initial: Some(baseline.sum()),
         current_counts: Some(current_counts.with_names_of(&spec_counts)),
         baseline: Some(baseline),
-        ..unchanged(sub_role_state)
+        ..unchanged(state)
     })
 }
 
 /// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
-fn retarget(
-    sub_role_state: &SubRoleState,
-    current_counts: &Counts,
-    request: &SyncRequest,
-) -> SyncResult {
+fn retarget(state: &SubRoleState, current_counts: &Counts, request: &SyncRequest) -> SyncResult {
     let Some(target) = &request.target else {
         return SyncResult::Converged;
     };
@@ -191,35 +166,34 @@ fn retarget(
         return SyncResult::Converged;
     }
     if !target.is_below(current_counts) {
-        return scale_to(sub_role_state, &target).into();
+        return scale_to(state, &target).into();
     }
-    let floor = sub_role_state.floor_at(&target);
-    let ready_floor = if sub_role_state.is_hash {
+    let floor = state.floor_at(&target);
+    let ready_floor = if state.is_hash {
         Some(floor)
-    } else if sub_role_state.healthy_candidates(&target) == sub_role_state.retained(&target) {
+    } else if state.healthy_candidates(&target) == state.retained(&target) {
         // Any assignment of healthy groups meets the floor.
         None
     } else {
         Some(floor.map(|name, floor| {
-            let keeps_one = request.is_only_revision
-                && target.get(name) > 0
-                && sub_role_state.ready(name).1 > 0;
+            let keeps_one =
+                request.is_only_revision && target.get(name) > 0 && state.ready(name).1 > 0;
             floor.max(keeps_one.into())
         }))
     };
     ChildPatch {
         plan: Some(target),
         ready_floor,
-        ..unchanged(sub_role_state)
+        ..unchanged(state)
     }
     .into()
 }
 
-fn scale_to(sub_role_state: &SubRoleState, counts: &Counts) -> ChildPatch {
+fn scale_to(state: &SubRoleState, counts: &Counts) -> ChildPatch {
     ChildPatch {
         replicas: counts.sum(),
         current_counts: Some(counts.clone()),
-        ..unchanged(sub_role_state)
+        ..unchanged(state)
     }
 }
 
@@ -234,26 +208,26 @@ impl ChildPatch {
 }
 
 /// Takes one step towards `counts`: those of the plan if there is one, else the current ones.
-fn converge(sub_role_state: &SubRoleState, counts: &Counts) -> SyncResult {
+fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
     if counts.is_removal_plan() {
-        return remove_sub_roles(sub_role_state);
+        return remove_sub_roles(state);
     }
     let assigned = assign(
-        sub_role_state,
+        state,
         counts,
-        &sub_role_state.ready_floor.clone().unwrap_or_default(),
+        &state.ready_floor.clone().unwrap_or_default(),
     );
-    let retained = sub_role_state.retained(counts);
+    let retained = state.retained(counts);
     let desired = |key: u64, group: &LabeledGroup| match assigned.get(&key) {
         Some(name) => Some(name.clone()),
-        None if sub_role_state.is_hash || key < retained => group.sub_role.clone(),
+        None if state.is_hash || key < retained => group.sub_role.clone(),
         None => None,
     };
 
     // Readiness may depend on the label, so missing and mixed labels never wait.
-    let mut repairs = relabel(sub_role_state, desired);
+    let mut repairs = relabel(state, desired);
     repairs.retain(|key, _| {
-        sub_role_state
+        state
             .groups
             .get(key)
             .is_some_and(|group| !group.has_consistent_labels || group.sub_role.is_none())
@@ -263,79 +237,71 @@ fn converge(sub_role_state: &SubRoleState, counts: &Counts) -> SyncResult {
     }
 
     // A child without groups may never get a leader workload, for example if it is invalid.
-    let is_observed = sub_role_state.is_observed || sub_role_state.groups.is_empty();
-    let is_pending = sub_role_state.current_counts.as_ref() != Some(counts);
-    let has_surplus = sub_role_state.candidates(counts).count() > assigned.len();
+    let is_observed = state.is_observed || state.groups.is_empty();
+    let is_pending = state.current_counts.as_ref() != Some(counts);
+    let has_surplus = state.candidates(counts).count() > assigned.len();
     if !is_observed || (has_surplus && !is_pending) {
         return SyncResult::InProgress(SyncStep::default());
     }
-    if is_pending && is_outdated(sub_role_state, counts) {
-        return unchanged(sub_role_state).without_plan().into();
+    if is_pending && is_outdated(state, counts) {
+        return unchanged(state).without_plan().into();
     }
 
     // Move one group at a time. Groups that leave keep their label until the last move.
-    let mut changes = relabel(sub_role_state, desired);
-    let moves: Vec<u64> = changes
-        .iter()
-        .filter(|(_, to)| to.is_some())
-        .map(|(key, _)| *key)
-        .collect();
-    if let [first, _, ..] = moves.as_slice() {
-        changes.retain(|key, _| key == first);
+    let mut changes = relabel(state, desired);
+    let mut moves = changes.iter().filter(|(_, to)| to.is_some());
+    if let (Some((&first, _)), Some(_)) = (moves.next(), moves.next()) {
+        changes.retain(|key, _| *key == first);
     }
     if !changes.is_empty() {
         return relabel_step(changes);
     }
 
-    let marks: BTreeMap<u64, bool> = sub_role_state
+    let marks: BTreeMap<u64, bool> = state
         .candidates(counts)
         .map(|(key, _)| (key, !assigned.contains_key(&key)))
-        .filter(|(key, is_surplus)| sub_role_state.marked.contains(key) != *is_surplus)
+        .filter(|(key, is_surplus)| state.marked.contains(key) != *is_surplus)
         .collect();
     if !marks.is_empty() {
         SyncResult::InProgress(SyncStep {
             marks,
             ..SyncStep::default()
         })
-    } else if sub_role_state.plan.is_none() {
+    } else if state.plan.is_none() {
         SyncResult::Converged
-    } else if sub_role_state.is_hash && is_pending {
+    } else if state.is_hash && is_pending {
         // The ReplicaSet may remove unmarked leaders. Keep the plan, whose floor guides the repair.
-        scale_to(sub_role_state, counts).into()
+        scale_to(state, counts).into()
     } else {
-        scale_to(sub_role_state, counts).without_plan().into()
+        scale_to(state, counts).without_plan().into()
     }
 }
 
 /// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
 /// again, because they may never recover.
-fn is_outdated(sub_role_state: &SubRoleState, counts: &Counts) -> bool {
-    let required = match &sub_role_state.ready_floor {
-        None => sub_role_state.retained(counts),
-        Some(floor) if sub_role_state.is_hash => floor.sum(),
+fn is_outdated(state: &SubRoleState, counts: &Counts) -> bool {
+    let required = match &state.ready_floor {
+        None => state.retained(counts),
+        Some(floor) if state.is_hash => floor.sum(),
         // An Ordinal plan has a floor only if it already accepted unhealthy groups.
         Some(_) => 0,
     };
-    sub_role_state.healthy_candidates(counts) < required
+    state.healthy_candidates(counts) < required
 }
 
 /// Removes the labels, and then the annotations.
-fn remove_sub_roles(sub_role_state: &SubRoleState) -> SyncResult {
-    let relabeled = relabel(sub_role_state, |_, _| None);
+fn remove_sub_roles(state: &SubRoleState) -> SyncResult {
+    let relabeled = relabel(state, |_, _| None);
     if !relabeled.is_empty() {
         return relabel_step(relabeled);
     }
     SyncResult::InProgress(SyncStep {
         relabeled,
-        marks: sub_role_state
-            .marked
-            .iter()
-            .map(|key| (*key, false))
-            .collect(),
-        write: sub_role_state.marked.is_empty().then(|| ChildPatch {
+        marks: state.marked.iter().map(|key| (*key, false)).collect(),
+        write: state.marked.is_empty().then(|| ChildPatch {
             current_counts: None,
             baseline: None,
-            ..unchanged(sub_role_state).without_plan()
+            ..unchanged(state).without_plan()
         }),
     })
 }
@@ -343,10 +309,10 @@ fn remove_sub_roles(sub_role_state: &SubRoleState) -> SyncResult {
 /// Lists the groups whose pods lack the `desired` label. A terminating group can only lose its
 /// label, so that it gets no new traffic.
 fn relabel(
-    sub_role_state: &SubRoleState,
+    state: &SubRoleState,
     desired: impl Fn(u64, &LabeledGroup) -> Option<Arc<str>>,
 ) -> BTreeMap<u64, Option<Arc<str>>> {
-    let changes = sub_role_state.groups.iter().filter_map(|(key, group)| {
+    let changes = state.groups.iter().filter_map(|(key, group)| {
         let to = desired(*key, group);
         let differs = !group.has_consistent_labels || group.sub_role != to;
         (differs && (!group.is_terminating || to.is_none())).then_some((*key, to))

@@ -7,20 +7,15 @@ fn ready(slice: &Slice, name: &str) -> u64 {
         .children
         .iter()
         .filter_map(Child::valid_sub_role_state)
-        .map(|sub_role_state| sub_role_state.ready(name).0)
+        .map(|state| state.ready(name).0)
         .sum()
 }
 
 fn count_groups(child: &mut Child) {
-    let Some(sub_role_state) = child.valid_sub_role_state() else {
+    let Some(state) = child.valid_sub_role_state() else {
         return;
     };
-    let ready = || {
-        sub_role_state
-            .groups
-            .iter()
-            .filter(|(_, group)| group.is_ready)
-    };
+    let ready = || state.groups.iter().filter(|(_, group)| group.is_ready);
     let count = u64::try_from(ready().count()).unwrap();
     child.readiness = Some(Readiness {
         ready: count,
@@ -65,8 +60,8 @@ fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
                 };
                 let mut slice = slice.with_sub_roles("a", &[("x", x), ("y", y)]);
                 converge_fully(&mut slice);
-                let sub_role_state = slice.children[0].sub_role_state.as_mut().unwrap();
-                for (ordinal, group) in &mut sub_role_state.as_mut().unwrap().groups {
+                let state = slice.children[0].sub_role_state.as_mut().unwrap();
+                for (ordinal, group) in &mut state.as_mut().unwrap().groups {
                     group.is_ready = broken & (1 << ordinal) == 0;
                 }
                 let floors = [("x", x), ("y", y)].map(|(name, size)| {

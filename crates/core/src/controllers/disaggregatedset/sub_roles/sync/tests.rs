@@ -135,13 +135,13 @@ fn child_without_sub_roles_is_unchanged() {
 
 #[test]
 fn initializes_the_counts_of_a_running_child() {
-    let sub_role_state = SubRoleState {
+    let state = SubRoleState {
         replicas: 2,
         initial: Some(4),
         groups: groups("- -"),
         ..SubRoleState::default()
     };
-    let write = written(sync(&sub_role_state, &sync_request(r#"{"a":1,"b":2}"#)).unwrap());
+    let write = written(sync(&state, &sync_request(r#"{"a":1,"b":2}"#)).unwrap());
     let expected = ChildPatch {
         replicas: 2,
         initial: Some(4),
@@ -155,184 +155,158 @@ fn initializes_the_counts_of_a_running_child() {
 
 #[test]
 fn new_sub_role_starts_at_zero_with_the_requested_baseline() {
-    let sub_role_state = with_sub_roles(r#"{"a":2}"#, "a a");
+    let state = with_sub_roles(r#"{"a":2}"#, "a a");
     let mut desired = sync_request(r#"{"a":1,"b":1}"#);
-    let write = written(sync(&sub_role_state, &desired).unwrap());
+    let write = written(sync(&state, &desired).unwrap());
     assert_eq!(write.current_counts, Some(counts(r#"{"a":2,"b":0}"#)));
     assert_eq!(write.baseline, Some(counts(r#"{"a":2,"b":0}"#)));
     desired.baseline = Some(counts(r#"{"a":1,"b":5}"#));
-    let write = written(sync(&sub_role_state, &desired).unwrap());
+    let write = written(sync(&state, &desired).unwrap());
     assert_eq!(write.baseline, Some(counts(r#"{"a":1,"b":5}"#)));
     assert_eq!(write.initial, Some(6));
 }
 
 #[test]
 fn relabels_before_scaling_down() {
-    let mut sub_role_state = with_sub_roles(r#"{"long":2,"short":2}"#, "short short long long");
+    let mut state = with_sub_roles(r#"{"long":2,"short":2}"#, "short short long long");
     let desired = sync_request(r#"{"long":2,"short":1}"#);
     let plan = Some(counts(r#"{"long":2,"short":1}"#));
-    let step = |sub_role_state: &mut SubRoleState| {
-        let synced = sync(sub_role_state, &desired).unwrap();
+    let step = |state: &mut SubRoleState| {
+        let synced = sync(state, &desired).unwrap();
         if let SyncResult::InProgress(step) = &synced {
-            sub_role_state.apply(step);
+            state.apply(step);
         }
         synced
     };
-    let planned = written(step(&mut sub_role_state));
+    let planned = written(step(&mut state));
     assert_eq!((planned.replicas, planned.plan), (4, plan.clone()));
-    assert_eq!(
-        step(&mut sub_role_state),
-        relabeled([(1, Some("long")), (3, None)])
-    );
-    assert_eq!(sub_role_state.labels(), "short long long -");
-    let shrunk = written(step(&mut sub_role_state));
+    assert_eq!(step(&mut state), relabeled([(1, Some("long")), (3, None)]));
+    assert_eq!(state.labels(), "short long long -");
+    let shrunk = written(step(&mut state));
     assert_eq!(
         (shrunk.replicas, shrunk.current_counts, shrunk.plan),
         (3, plan, None)
     );
-    assert_eq!(step(&mut sub_role_state), SyncResult::Converged);
-    assert_eq!(sub_role_state.labels(), "short long long");
+    assert_eq!(step(&mut state), SyncResult::Converged);
+    assert_eq!(state.labels(), "short long long");
 }
 
 #[test]
 fn scales_up_before_labeling() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
     let desired = sync_request(r#"{"a":2,"b":1}"#);
-    let grown = written(sync(&sub_role_state, &desired).unwrap());
+    let grown = written(sync(&state, &desired).unwrap());
     assert_eq!((grown.replicas, grown.plan), (3, None));
-    sub_role_state.converge_fully(&desired);
-    assert_eq!(sub_role_state.labels(), "a b a");
+    state.converge_fully(&desired);
+    assert_eq!(state.labels(), "a b a");
 }
 
 #[test]
 fn groups_of_a_removed_sub_role_are_reassigned() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
-    sub_role_state.converge_fully(&sync_request(r#"{"b":2,"c":1}"#));
-    assert_eq!(sub_role_state.labels(), "b c b");
-    assert_eq!(
-        sub_role_state.current_counts,
-        Some(counts(r#"{"a":0,"b":2,"c":1}"#))
-    );
+    let mut state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
+    state.converge_fully(&sync_request(r#"{"b":2,"c":1}"#));
+    assert_eq!(state.labels(), "b c b");
+    assert_eq!(state.current_counts, Some(counts(r#"{"a":0,"b":2,"c":1}"#)));
 }
 
 #[test]
 fn plan_moves_single_groups_and_is_dropped_on_failure() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
-    sub_role_state.plan = Some(counts(r#"{"a":0,"b":4}"#));
+    let mut state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
+    state.plan = Some(counts(r#"{"a":0,"b":4}"#));
     let request = SyncRequest::default();
+    assert_eq!(sync(&state, &request), Ok(relabeled([(0, Some("b"))])));
+    state.groups.get_mut(&3).unwrap().is_retained = false;
     assert_eq!(
-        sync(&sub_role_state, &request),
-        Ok(relabeled([(0, Some("b"))]))
+        sync(&state, &request),
+        Ok(unchanged(&state).without_plan().into())
     );
-    sub_role_state.groups.get_mut(&3).unwrap().is_retained = false;
+    state.groups.remove(&3);
     assert_eq!(
-        sync(&sub_role_state, &request),
-        Ok(unchanged(&sub_role_state).without_plan().into())
-    );
-    sub_role_state.groups.remove(&3);
-    assert_eq!(
-        sync(&sub_role_state, &request),
-        Ok(unchanged(&sub_role_state).without_plan().into())
+        sync(&state, &request),
+        Ok(unchanged(&state).without_plan().into())
     );
 }
 
 #[test]
 fn missing_and_mixed_labels_are_repaired_first() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a - b");
-    sub_role_state
-        .groups
-        .get_mut(&0)
-        .unwrap()
-        .has_consistent_labels = false;
-    sub_role_state.groups.get_mut(&1).unwrap().is_ready = false;
+    let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a - b");
+    state.groups.get_mut(&0).unwrap().has_consistent_labels = false;
+    state.groups.get_mut(&1).unwrap().is_ready = false;
     let request = SyncRequest::default();
     let repair = relabeled([(0, Some("a")), (1, Some("b"))]);
-    assert_eq!(sync(&sub_role_state, &request), Ok(repair));
-    sub_role_state.groups = groups("a b b");
-    assert_eq!(sync(&sub_role_state, &request), Ok(relabeled([(2, None)])));
+    assert_eq!(sync(&state, &request), Ok(repair));
+    state.groups = groups("a b b");
+    assert_eq!(sync(&state, &request), Ok(relabeled([(2, None)])));
 }
 
 #[test]
 fn recreated_group_gets_the_vacant_sub_role() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":2}"#, "- b b");
-    sub_role_state.groups.remove(&0);
+    let mut state = with_sub_roles(r#"{"a":1,"b":2}"#, "- b b");
+    state.groups.remove(&0);
     assert_eq!(
-        sync(&sub_role_state, &SyncRequest::default()),
+        sync(&state, &SyncRequest::default()),
         Ok(SyncResult::Converged)
     );
-    sub_role_state.groups = groups("- b b");
+    state.groups = groups("- b b");
     let label = relabeled([(0, Some("a"))]);
-    assert_eq!(sync(&sub_role_state, &SyncRequest::default()), Ok(label));
+    assert_eq!(sync(&state, &SyncRequest::default()), Ok(label));
 }
 
 #[test]
 fn waits_until_the_workload_observes_its_replicas() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1}"#, "a");
-    sub_role_state.is_observed = false;
+    let mut state = with_sub_roles(r#"{"a":1}"#, "a");
+    state.is_observed = false;
     assert_eq!(
-        sync(&sub_role_state, &SyncRequest::default()),
+        sync(&state, &SyncRequest::default()),
         Ok(relabel_step(BTreeMap::new()))
     );
 }
 
 #[test]
 fn removing_sub_roles_clears_labels_and_annotations() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
-    sub_role_state.groups.get_mut(&1).unwrap().is_ready = false;
+    let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    state.groups.get_mut(&1).unwrap().is_ready = false;
     let removed = SyncRequest {
         spec_counts: Some(Counts::default()),
         ..SyncRequest::default()
     };
-    let planned = written(sync(&sub_role_state, &removed).unwrap());
+    let planned = written(sync(&state, &removed).unwrap());
     assert_eq!(
         (planned.replicas, planned.plan),
         (2, Some(Counts::removal_plan(2)))
     );
-    sub_role_state.converge_fully(&removed);
-    assert_eq!(sub_role_state.labels(), "- -");
+    state.converge_fully(&removed);
+    assert_eq!(state.labels(), "- -");
+    assert_eq!((state.replicas, state.initial), (2, Some(2)));
     assert_eq!(
-        (sub_role_state.replicas, sub_role_state.initial),
-        (2, Some(2))
-    );
-    assert_eq!(
-        (
-            sub_role_state.current_counts,
-            sub_role_state.baseline,
-            sub_role_state.plan
-        ),
+        (state.current_counts, state.baseline, state.plan),
         (None, None, None)
     );
 }
 
 #[test]
 fn recorded_plan_finishes_before_a_new_request() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
-    sub_role_state.plan = Some(counts(r#"{"a":1,"b":2}"#));
+    let mut state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
+    state.plan = Some(counts(r#"{"a":1,"b":2}"#));
     let desired = sync_request(r#"{"a":2,"b":5}"#);
     assert_eq!(
-        sync(&sub_role_state, &desired),
+        sync(&state, &desired),
         Ok(relabeled([(1, Some("b")), (3, None)]))
     );
-    sub_role_state.converge_fully(&desired);
-    assert_eq!(
-        sub_role_state.current_counts,
-        Some(counts(r#"{"a":2,"b":5}"#))
-    );
-    assert_eq!(sub_role_state.labels(), "a b b a b b b");
+    state.converge_fully(&desired);
+    assert_eq!(state.current_counts, Some(counts(r#"{"a":2,"b":5}"#)));
+    assert_eq!(state.labels(), "a b b a b b b");
 }
 
 #[test]
 fn old_child_drains_by_its_recorded_counts() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
     let drain = SyncRequest {
         target: Some(counts(r#"{"a":0,"b":0}"#)),
         ..SyncRequest::default()
     };
-    sub_role_state.converge_fully(&drain);
-    assert_eq!(
-        (sub_role_state.replicas, sub_role_state.labels()),
-        (0, String::new())
-    );
+    state.converge_fully(&drain);
+    assert_eq!((state.replicas, state.labels()), (0, String::new()));
 }
 
 #[test]
@@ -345,20 +319,20 @@ fn unready_groups_do_not_block_a_change_of_counts() {
         ("A a b b", r#"{"a":1,"b":2}"#, "b a b"),
         ("A a b b", r#"{"a":2,"b":2}"#, "a a b b"),
     ] {
-        let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, before);
-        sub_role_state.converge_fully(&sync_request(desired));
-        assert_eq!(sub_role_state.labels(), after, "{before} to {desired}");
+        let mut state = with_sub_roles(r#"{"a":2,"b":2}"#, before);
+        state.converge_fully(&sync_request(desired));
+        assert_eq!(state.labels(), after, "{before} to {desired}");
     }
 }
 
 #[test]
 fn child_without_a_leader_workload_can_be_drained() {
-    let mut sub_role_state = with_sub_roles(r#"{"a":1}"#, "");
-    sub_role_state.is_observed = false;
-    let plan = written(sync(&sub_role_state, &sync_request(r#"{"a":0}"#)).unwrap()).plan;
-    sub_role_state.plan = plan;
+    let mut state = with_sub_roles(r#"{"a":1}"#, "");
+    state.is_observed = false;
+    let plan = written(sync(&state, &sync_request(r#"{"a":0}"#)).unwrap()).plan;
+    state.plan = plan;
     assert_eq!(
-        written(sync(&sub_role_state, &SyncRequest::default()).unwrap()).replicas,
+        written(sync(&state, &SyncRequest::default()).unwrap()).replicas,
         0
     );
 }
@@ -370,14 +344,14 @@ fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
         (sync_request(desired), "a a b"),
         (SyncRequest::default(), ""),
     ] {
-        let mut sub_role_state = SubRoleState {
+        let mut state = SubRoleState {
             baseline: Some(counts(desired)),
             is_observed: true,
             ..SubRoleState::default()
         };
-        sub_role_state.converge_fully(&request);
-        assert_eq!(sub_role_state.labels(), labels);
-        assert_eq!(sub_role_state.baseline, Some(counts(desired)));
+        state.converge_fully(&request);
+        assert_eq!(state.labels(), labels);
+        assert_eq!(state.baseline, Some(counts(desired)));
     }
 }
 
@@ -385,30 +359,26 @@ fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
 fn hash_shrink_marks_a_leader_and_repairs_the_replica_sets_choice() {
     let desired = r#"{"a":1,"b":1}"#;
     for removed in [1, 2] {
-        let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
-        sub_role_state.is_hash = true;
+        let mut state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
+        state.is_hash = true;
         // Plan, mark, scale, and wait for the ReplicaSet.
         for (replicas, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
-            let Ok(SyncResult::InProgress(step)) = sync(&sub_role_state, &sync_request(desired))
-            else {
-                panic!("{sub_role_state:?}")
+            let Ok(SyncResult::InProgress(step)) = sync(&state, &sync_request(desired)) else {
+                panic!("{state:?}")
             };
-            sub_role_state.apply(&step);
+            state.apply(&step);
             assert_eq!(
-                (
-                    sub_role_state.replicas,
-                    Vec::from_iter(sub_role_state.marked.clone())
-                ),
+                (state.replicas, Vec::from_iter(state.marked.clone())),
                 (replicas, marked)
             );
-            assert_eq!(sub_role_state.ready_floor, Some(counts(desired)));
-            assert_eq!(sub_role_state.labels(), "a a b");
+            assert_eq!(state.ready_floor, Some(counts(desired)));
+            assert_eq!(state.labels(), "a a b");
         }
-        sub_role_state.groups.remove(&removed);
-        sub_role_state.marked.remove(&removed);
-        sub_role_state.converge_fully(&sync_request(desired));
-        assert_eq!(sub_role_state.labels(), "a b");
-        assert!(sub_role_state.marked.is_empty() && sub_role_state.plan.is_none());
+        state.groups.remove(&removed);
+        state.marked.remove(&removed);
+        state.converge_fully(&sync_request(desired));
+        assert_eq!(state.labels(), "a b");
+        assert!(state.marked.is_empty() && state.plan.is_none());
     }
 }
 
