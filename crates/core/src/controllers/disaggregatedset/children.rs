@@ -204,7 +204,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{child, lws};
+    use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, lws};
 
     #[test]
     fn slice_label_must_be_a_canonical_number() {
@@ -239,34 +239,20 @@ mod tests {
             ("x", None),
             ("2147483648", None),
         ] {
-            let object = child(
-                "pd",
-                0,
-                "r",
-                "a",
-                json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: value}}}),
-            );
+            let patch = annotated(ds_annotation::INITIAL_REPLICAS, value);
+            let object = child("pd", 0, "r", "a", patch);
             assert_eq!(object.initial_replicas(), number, "{value}");
         }
     }
 
     #[test]
     fn only_controlled_objects_are_children() {
-        let owned = child("pd", 0, "r", "a", json!({}));
-        let foreign = child(
-            "pd",
-            0,
-            "r",
-            "b",
-            json!({"metadata": {"ownerReferences": null}}),
-        );
-        let without_slice = child(
-            "pd",
-            0,
-            "r",
-            "c",
-            json!({"metadata": {"labels": {ds_label::SLICE: null}}}),
-        );
+        let [owned, foreign, without_slice] = [
+            ("a", json!({})),
+            ("b", json!({"ownerReferences": null})),
+            ("c", json!({"labels": {ds_label::SLICE: null}})),
+        ]
+        .map(|(role, metadata)| child("pd", 0, "r", role, json!({"metadata": metadata})));
         let children = Children::owned_by(
             &"pd-uid".into(),
             [&owned.lws, &foreign.lws, &without_slice.lws].into_iter(),
@@ -278,13 +264,8 @@ mod tests {
     #[test]
     fn revisions_are_sorted_newest_first() {
         let created_at = |revision: &str, role: &str, at: &str| {
-            child(
-                "pd",
-                0,
-                revision,
-                role,
-                json!({"metadata": {"creationTimestamp": at}}),
-            )
+            let patch = json!({"metadata": {"creationTimestamp": at}});
+            child("pd", 0, revision, role, patch)
         };
         let children = [
             created_at("a", "x", "2026-01-01T00:00:00Z"),

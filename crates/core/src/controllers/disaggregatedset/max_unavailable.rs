@@ -71,32 +71,22 @@ fn keys(child: &Child) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
-    use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with};
+    use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, ds_with, owned};
 
     #[test]
     fn entry_stays_while_a_child_has_the_role() {
-        let counts = json!({ds_annotation::SUBROLE_REPLICAS: r#"{"x":1}"#});
-        let children = Children {
-            list: vec![
-                child("pd", 0, "old", "a", json!({})),
-                child(
-                    "pd",
-                    0,
-                    "old",
-                    "b",
-                    json!({"metadata": {"annotations": counts}}),
-                ),
-            ],
-            ..Children::default()
-        };
+        let counts = annotated(ds_annotation::SUBROLE_REPLICAS, r#"{"x":1}"#);
+        let children = owned(vec![
+            child("pd", 0, "old", "a", json!({})),
+            child("pd", 0, "old", "b", counts),
+        ]);
         for (stored, expected) in [
             (r#"{"a":0,"b/x":2,"c":1}"#, None),
             (r#"{"a":3,"b/y":2,"c":5,"d":1}"#, Some(r#"{"a":3,"c":1}"#)),
             (r#"{"a":-1,"b/x":2}"#, Some(r#"{"b/x":2,"c":1}"#)),
             ("[", Some(r#"{"c":1}"#)),
         ] {
-            let patch =
-                json!({"metadata": {"annotations": {ds_annotation::MAX_UNAVAILABLE: stored}}});
+            let patch = annotated(ds_annotation::MAX_UNAVAILABLE, stored);
             let ds = ds_with("pd", json!({"roles": [{"name": "c"}]}), patch);
             let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| None)).unwrap();
             let next = MaxUnavailable::update(&ds, &roles, &children);

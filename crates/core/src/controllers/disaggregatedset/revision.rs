@@ -129,21 +129,19 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        built_child, ds, nginx, patched, upstream_child,
+        annotated, built_child, ds, nginx, owned, patched, upstream_child, with_template,
     };
 
     const HASH: &str = "907fa611";
 
-    fn owned(children: Vec<Child>) -> Children {
-        Children {
-            list: children,
-            without_slice: Vec::new(),
-        }
-    }
-
     fn target(ds: &Ds, children: Vec<Child>) -> (String, bool) {
         let target = Target::resolve(ds, &owned(children));
         (target.revision, target.needs_adoption)
+    }
+
+    /// Checks whether `ds` adopts the children that upstream created for `running`.
+    fn adopts(ds: &Ds, running: &Ds) -> bool {
+        target(ds, upstream_children(running, "69150551")).1
     }
 
     fn default_ds() -> Ds {
@@ -203,7 +201,7 @@ mod tests {
     }
 
     fn mark(child: &mut Child, hash: &str) {
-        let patch = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: hash}}});
+        let patch = annotated(ds_annotation::CONTENT_HASH, hash);
         *child = patched(child, patch);
     }
 
@@ -237,10 +235,7 @@ mod tests {
             .collect();
         assert_eq!(target(&set, children), ("69150551".to_owned(), true));
         let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&set)}));
-        assert!(
-            !Target::resolve(&labeled, &owned(upstream_children(&set, "69150551"))).needs_adoption,
-            "a label that the child lacks"
-        );
+        assert!(!adopts(&labeled, &set), "a label that the child lacks");
     }
 
     #[test]
@@ -254,17 +249,14 @@ mod tests {
         let ds = reference(json!({"resource": "limits.memory"}));
         let taken_over = |divisor: &str| {
             let stored = reference(json!({"resource": "limits.memory", "divisor": divisor}));
-            Target::resolve(&ds, &owned(upstream_children(&stored, "69150551"))).needs_adoption
+            adopts(&ds, &stored)
         };
         assert!(taken_over("0"));
         assert!(!taken_over("1Mi"));
     }
 
     fn with_pods(template: &Value) -> Ds {
-        nginx(
-            json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
-            json!({}),
-        )
+        with_template(json!({"workerTemplate": template}))
     }
 
     #[test]
@@ -282,16 +274,8 @@ mod tests {
             ),
         ] {
             let (plain, explicit) = (default_ds(), with_pods(&json!({"spec": spec})));
-            assert_eq!(
-                target(&explicit, upstream_children(&plain, "a")).1,
-                is_same,
-                "{spec}"
-            );
-            assert_eq!(
-                target(&plain, upstream_children(&explicit, "a")).1,
-                is_same,
-                "{spec}"
-            );
+            assert_eq!(adopts(&explicit, &plain), is_same, "{spec}");
+            assert_eq!(adopts(&plain, &explicit), is_same, "{spec}");
         }
     }
 
@@ -303,10 +287,7 @@ mod tests {
             with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),
             with_pods(&json!({"metadata": {"labels": {"flag": ""}}})),
             ds("nginx-disagg", json!({"roles": labeled_roles(&set)})),
-            nginx(
-                json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}),
-                json!({}),
-            ),
+            with_template(json!({"maxGroupRestarts": 1})),
         ] {
             for (exact, other) in [("a", "b"), ("b", "a")] {
                 let mut children = upstream_children(&withdrawn, other);
@@ -330,24 +311,14 @@ mod tests {
             let mut ds = default_ds();
             ds.meta.generation = 2;
             ds.status.observed_generation = observed;
-            let running = with_pods(&json!({"metadata": {"annotations": {key: "x"}}}));
-            assert_eq!(
-                target(&ds, upstream_children(&running, "a")).1,
-                needs_adoption,
-                "{key}"
-            );
+            let running = with_pods(&annotated(key, "x"));
+            assert_eq!(adopts(&ds, &running), needs_adoption, "{key}");
         }
     }
 
     #[test]
     fn changing_the_users_app_label_starts_a_rollout() {
-        let with = |app: &str| {
-            let template = json!({"metadata": {"labels": {"app": app}}});
-            nginx(
-                json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
-                json!({}),
-            )
-        };
+        let with = |app: &str| with_pods(&json!({"metadata": {"labels": {"app": app}}}));
         let children =
             ["prefill", "decode"].map(|role| built_child(&with("a"), 0, "cccccccc", role));
         assert_ne!(target(&with("b"), children.to_vec()).0, "cccccccc");
@@ -373,7 +344,7 @@ mod tests {
             ds("nginx-disagg", json!({"roles": roles}))
         };
         let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
-        let annotation = |topology: &str| json!({"metadata": {"annotations": {key: topology}}});
+        let annotation = |topology: &str| annotated(key, topology);
         let field = |topology: &str| {
             let policy = json!({"type": "ExclusiveTopology", "topology": topology});
             json!({"spec": {"placementPolicy": policy}})
@@ -417,10 +388,9 @@ mod tests {
     #[test]
     fn legacy_adoption_compares_only_the_template() {
         let mut ds = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
-        let children = || upstream_children(&nginx(json!({}), json!({})), "69150551");
-        assert!(!Target::resolve(&ds, &owned(children())).needs_adoption);
+        assert!(!adopts(&ds, &default_ds()));
         ds.meta.annotations = Default::default();
-        assert!(Target::resolve(&ds, &owned(children())).needs_adoption);
+        assert!(adopts(&ds, &default_ds()));
     }
 
     #[test]

@@ -170,10 +170,12 @@ fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
 #[cfg(test)]
 mod tests {
     use lws_api::names::ds_annotation;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{child, ds, patched_scaler, scaler};
+    use crate::controllers::disaggregatedset::tests::fixture::{
+        annotated, child, ds, owned, patched_scaler, scaler, terminating,
+    };
 
     fn sample_ds() -> Ds {
         ds(
@@ -193,14 +195,9 @@ mod tests {
     #[test]
     fn foreign_and_terminating_scalers_count_as_missing() {
         let ds = sample_ds();
-        let foreign = patched_scaler(
-            &scaler("pd", "a", "", 5),
-            json!({"metadata": {"ownerReferences": null}}),
-        );
-        let leaving = patched_scaler(
-            &scaler("pd", "c", "x", 5),
-            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
-        );
+        let no_owner = json!({"metadata": {"ownerReferences": null}});
+        let foreign = patched_scaler("pd", "a", "", no_owner);
+        let leaving = patched_scaler("pd", "c", "x", terminating());
         let good = scaler("pd", "c", "y", 5);
         let scalers = Scalers::new(&ds, &[foreign, leaving, good]);
         let missing = scalers.missing(&ds);
@@ -223,53 +220,31 @@ mod tests {
     }
 
     fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {
-        let annotations: Value = json!({ds_annotation::INITIAL_REPLICAS: initial});
-        child(
-            "pd",
-            0,
-            revision,
-            role,
-            json!({"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}}),
-        )
+        let mut patch = annotated(ds_annotation::INITIAL_REPLICAS, initial);
+        patch["spec"] = json!({"replicas": replicas});
+        child("pd", 0, revision, role, patch)
     }
 
     fn initial(children: Vec<Child>, role: &str, sub_role: Option<&str>) -> u32 {
-        let children = Children {
-            list: children,
-            without_slice: Vec::new(),
-        };
-        initial_replicas(
-            &sample_ds(),
-            &children,
-            "new",
-            &LeafKey::new(role, sub_role),
-        )
+        let leaf = LeafKey::new(role, sub_role);
+        initial_replicas(&sample_ds(), &owned(children), "new", &leaf)
     }
 
     #[test]
     fn new_scaler_preserves_the_size_of_its_role() {
-        assert_eq!(initial(vec![], "a", None), 1);
-        assert_eq!(
-            initial(vec![sized("new", "b", "9", 9)], "a", None),
-            1,
-            "only another role has children"
-        );
-        assert_eq!(initial(vec![sized("new", "a", "5", 5)], "a", None), 5);
-        let rolling = vec![sized("old", "a", "5", 4), sized("new", "a", "5", 2)];
-        assert_eq!(
-            initial(rolling, "a", None),
-            5,
-            "the intended size in a rollout"
-        );
-        let invalid = vec![sized("old", "a", "5", 4), sized("new", "a", "", 2)];
-        assert_eq!(initial(invalid, "a", None), 6);
-        assert_eq!(initial(vec![sized("new", "a", "0", 0)], "a", None), 0);
-        let drained = vec![sized("old", "a", "10", 0)];
-        assert_eq!(
-            initial(drained, "a", None),
-            10,
-            "the role was removed and added again"
-        );
+        let old = |initial, replicas| sized("old", "a", initial, replicas);
+        let new = |initial, replicas| sized("new", "a", initial, replicas);
+        for (case, children, expected) in [
+            ("no children", vec![], 1),
+            ("only another role", vec![sized("new", "b", "9", 9)], 1),
+            ("steady state", vec![new("5", 5)], 5),
+            ("rollout", vec![old("5", 4), new("5", 2)], 5),
+            ("invalid annotation", vec![old("5", 4), new("", 2)], 6),
+            ("scaled to zero", vec![new("0", 0)], 0),
+            ("removed and added again", vec![old("10", 0)], 10),
+        ] {
+            assert_eq!(initial(children, "a", None), expected, "{case}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cache::Change;
+use crate::controllers::disaggregatedset::tests::fixture::{annotated, terminating};
 use crate::model::wire;
 
 /// A child named `c` and a cache with its workloads and pods.
@@ -66,20 +67,32 @@ impl Fixture {
         self.cache.apply_pods(Change::Applied(pod.into()));
     }
 
-    /// Adds one leader per letter: `R` ready, `r` unready, `T` ready and terminating.
-    fn leaders(mut self, states: &str) -> Self {
+    /// Adds one leader per letter: `R` ready, `r` unready, `T` ready and terminating, `F` failed.
+    fn leaders_of(mut self, owner: &str, states: &str) -> Self {
+        let prefix = if owner == "leaders" { "c" } else { owner };
         for (index, state) in states.chars().enumerate() {
             let patch = match state {
-                'T' => json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+                'T' => terminating(),
+                'F' => json!({"status": {"phase": "Failed"}}),
                 _ => json!({}),
             };
-            self.add_pod(&format!("c-{index}"), "leaders", state != 'r', patch);
+            let is_ready = matches!(state, 'R' | 'T');
+            self.add_pod(&format!("{prefix}-{index}"), owner, is_ready, patch);
         }
         self
     }
 
+    /// Adds leaders to the leader StatefulSet.
+    fn leaders(self, states: &str) -> Self {
+        self.leaders_of("leaders", states)
+    }
+
+    fn observed(&self) -> Observation {
+        observe(&self.child, &self.cache).unwrap()
+    }
+
     fn counts(&self) -> (u32, u32) {
-        let observation = observe(&self.child, &self.cache).unwrap();
+        let observation = self.observed();
         (observation.ready(), observation.committed())
     }
 }
@@ -90,32 +103,15 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
         ("steady state", 4, 4, "RRRR", (4, 4)),
         ("raised, not acknowledged", 5, 4, "RRRR", (4, 0)),
         ("lowered, with a surge group", 3, 4, "RRRR", (4, 3)),
-        (
-            "lowered, a broken group keeps the surge",
-            3,
-            4,
-            "rRRR",
-            (3, 2),
-        ),
+        ("lowered, surge for a broken group", 3, 4, "rRRR", (3, 2)),
         ("lowered, the last one terminates", 3, 3, "RRRT", (4, 3)),
-        (
-            "lowered, two too many, one not Ready",
-            3,
-            3,
-            "RRRRr",
-            (4, 3),
-        ),
+        ("lowered by two, one not Ready", 3, 3, "RRRRr", (4, 3)),
         ("lowered, a lower one not Ready", 3, 3, "RrRRR", (4, 2)),
         ("growing", 5, 5, "RRr", (2, 2)),
         ("scaled to zero", 0, 0, "TT", (2, 0)),
     ] {
-        assert_eq!(
-            Fixture::new(desired, sts_replicas)
-                .leaders(leaders)
-                .counts(),
-            counts,
-            "{case}"
-        );
+        let fixture = Fixture::new(desired, sts_replicas).leaders(leaders);
+        assert_eq!(fixture.counts(), counts, "{case}");
     }
 }
 
@@ -123,7 +119,7 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
 fn unready_tail_follows_the_scale_down_order_of_the_identity() {
     for (leaders, ordinal, hash) in [("RRR", 0, 0), ("RRr", 1, 1), ("rRR", 0, 1), ("rR", 1, 2)] {
         let fixture = Fixture::new(3, 3).leaders(leaders);
-        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let observation = fixture.observed();
         let tails = [GroupIdentity::Ordinal, GroupIdentity::Hash]
             .map(|identity| observation.unready_tail(identity));
         assert_eq!(tails, [ordinal, hash], "{leaders}");
@@ -146,7 +142,7 @@ fn exceeded_quota_counts_as_lack_of_capacity() {
             json!({"status": {"conditions": [failure]}}),
             json!({}),
         );
-        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let observation = fixture.observed();
         assert_eq!(
             observation.unschedulable_since.is_some(),
             expected,
@@ -162,20 +158,12 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
         (3, json!({}), false),
         (2, json!({"spec": {"nodeName": "n"}}), false),
         (2, json!({"status": {"phase": "Failed"}}), false),
-        (
-            2,
-            json!({"metadata": {"annotations": {annotation::SIZE: "2"}}}),
-            false,
-        ),
-        (
-            2,
-            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
-            false,
-        ),
+        (2, annotated(annotation::SIZE, "2"), false),
+        (2, terminating(), false),
     ] {
         let mut fixture = Fixture::new(replicas, replicas).leaders("r");
         fixture.add_pod("c-1", "leaders", false, last_pod.clone());
-        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let observation = fixture.observed();
         assert_eq!(
             observation.is_unscheduled(),
             expected,
@@ -186,12 +174,11 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
 
 #[test]
 fn terminating_or_unobserved_workload_commits_no_groups() {
-    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
     for (child, leader_sts) in [
-        (terminating.clone(), json!({})),
+        (terminating(), json!({})),
         (behind.clone(), json!({})),
-        (json!({}), terminating),
+        (json!({}), terminating()),
         (json!({}), behind),
     ] {
         let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("RR");
@@ -213,7 +200,7 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
     ] {
         let status = json!({"status": {"replicas": replicas, "readyReplicas": ready}});
         let fixture = Fixture::with(desired, desired, status, json!({})).leaders(leaders);
-        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let observation = fixture.observed();
         assert_eq!(observation.is_stale, is_stale, "{case}");
     }
 }
@@ -232,12 +219,8 @@ fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
 #[test]
 fn foreign_objects_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    assert_eq!(
-        Fixture::with(2, 2, json!({}), foreign.clone())
-            .leaders("RR")
-            .counts(),
-        (0, 0)
-    );
+    let fixture = Fixture::with(2, 2, json!({}), foreign.clone()).leaders("RR");
+    assert_eq!(fixture.counts(), (0, 0));
     let mut fixture = Fixture::new(2, 2).leaders("R");
     fixture.add_pod("c-1", "leaders", true, foreign);
     assert_eq!(fixture.counts(), (1, 1));
@@ -247,12 +230,8 @@ fn foreign_objects_do_not_count() {
 fn leader_without_a_valid_size_is_an_error() {
     for size in [json!(null), json!("0"), json!("x")] {
         let mut fixture = Fixture::new(1, 1);
-        fixture.add_pod(
-            "c-0",
-            "leaders",
-            true,
-            json!({"metadata": {"annotations": {annotation::SIZE: size}}}),
-        );
+        let patch = json!({"metadata": {"annotations": {annotation::SIZE: size}}});
+        fixture.add_pod("c-0", "leaders", true, patch);
         let error = observe(&fixture.child, &fixture.cache).unwrap_err();
         assert_eq!(error, "leader pod ns/c-0 has no valid size annotation");
     }
@@ -261,20 +240,11 @@ fn leader_without_a_valid_size_is_an_error() {
 /// Builds a group of 3 pods, with a merge patch for its worker StatefulSet.
 fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
     let mut fixture = Fixture::new(1, 1);
-    fixture.add_pod(
-        "c-0",
-        "leaders",
-        true,
-        json!({"metadata": {"annotations": {annotation::SIZE: "3"}}}),
-    );
+    fixture.add_pod("c-0", "leaders", true, annotated(annotation::SIZE, "3"));
     fixture.add_sts("c-0", "c-0", 2, 2, worker_sts);
     for (name, is_ready) in [("c-0-1", true), ("c-0-2", is_last_ready)] {
-        fixture.add_pod(
-            name,
-            "c-0-set",
-            is_ready,
-            json!({"metadata": {"labels": {label::WORKER_INDEX: "1"}}}),
-        );
+        let patch = json!({"metadata": {"labels": {label::WORKER_INDEX: "1"}}});
+        fixture.add_pod(name, "c-0-set", is_ready, patch);
     }
     fixture
 }
@@ -291,10 +261,7 @@ fn group_is_ready_only_with_all_workers() {
             json!({"status": {"currentRevision": "a", "updateRevision": "b"}}),
             (0, 0),
         ),
-        (
-            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
-            (1, 0),
-        ),
+        (terminating(), (1, 0)),
         (json!({"status": {"observedGeneration": 2}}), (1, 0)),
     ] {
         assert_eq!(
@@ -308,8 +275,7 @@ fn group_is_ready_only_with_all_workers() {
 #[test]
 fn group_with_exhausted_restart_budget_is_not_committed() {
     let mut fixture = Fixture::new(1, 1);
-    let exhausted =
-        json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
+    let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.add_pod("c-0", "leaders", true, exhausted);
     assert_eq!(fixture.counts(), (1, 0));
 }
@@ -322,19 +288,12 @@ fn only_pending_pods_rejected_by_the_scheduler_are_unschedulable() {
         json_patch::merge(&mut pod, &patch);
         let mut fixture = Fixture::new(1, 1);
         fixture.add_pod("c-0", "leaders", false, pod);
-        observe(&fixture.child, &fixture.cache)
-            .unwrap()
-            .unschedulable_since
-            .is_some()
+        fixture.observed().unschedulable_since.is_some()
     };
     assert!(waiting("Unschedulable", "Pending", json!({})));
     assert!(!waiting("SchedulingGated", "Pending", json!({})));
     assert!(!waiting("Unschedulable", "Running", json!({})));
-    assert!(!waiting(
-        "Unschedulable",
-        "Pending",
-        json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}})
-    ));
+    assert!(!waiting("Unschedulable", "Pending", terminating()));
 }
 
 #[test]
@@ -353,7 +312,7 @@ fn sub_role_requires_the_same_label_on_all_pods() {
             }});
             fixture.add_pod(name, owner, true, patch);
         }
-        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let observation = fixture.observed();
         observation.groups[0].sub_role().map(str::to_owned)
     };
     assert_eq!(fixture("a", ["a", "a"]).as_deref(), Some("a"));
@@ -386,25 +345,6 @@ impl Fixture {
         let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
         self.cache
             .apply_replica_sets(Change::Applied(replica_set.into()));
-    }
-
-    /// Adds leaders to a ReplicaSet as in [`Fixture::leaders`]; `F` is a failed pod.
-    fn leaders_of(mut self, replica_set: &str, states: &str) -> Self {
-        for (index, state) in states.chars().enumerate() {
-            let patch = match state {
-                'T' => json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
-                'F' => json!({"status": {"phase": "Failed"}}),
-                _ => json!({}),
-            };
-            let is_ready = !matches!(state, 'r' | 'F');
-            self.add_pod(
-                &format!("{replica_set}-{index}"),
-                replica_set,
-                is_ready,
-                patch,
-            );
-        }
-        self
     }
 }
 
@@ -444,10 +384,9 @@ fn hash_surplus_is_counted_per_replica_set() {
 
 #[test]
 fn terminating_or_unobserved_deployment_commits_no_groups() {
-    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
-    for deployment in [terminating, behind.clone(), fewer] {
+    for deployment in [terminating(), behind.clone(), fewer] {
         let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "RR");
         assert_eq!(fixture.counts(), (2, 0), "{deployment}");
     }

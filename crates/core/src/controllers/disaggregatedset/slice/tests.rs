@@ -7,15 +7,11 @@ use crate::controllers::disaggregatedset::sub_roles::{Counts, LabeledGroup};
 use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RolloutLimits};
 
 fn role(name: &str, replicas: u64) -> RoleTarget {
-    let role: Arc<str> = name.into();
     RoleTarget {
-        role: role.clone(),
+        role: name.into(),
         replicas,
         leaves: vec![LeafTarget {
-            key: LeafKey {
-                role,
-                sub_role: None,
-            },
+            key: LeafKey::new(name, None),
             replicas,
             is_external: false,
             limits: RolloutLimits {
@@ -26,34 +22,40 @@ fn role(name: &str, replicas: u64) -> RoleTarget {
     }
 }
 
+fn ready_groups(count: u64) -> Readiness {
+    Readiness {
+        ready: count,
+        committed: count,
+        ..Readiness::default()
+    }
+}
+
 /// Builds a ready child. The revision name is also its creation time: `1` is older than `2`.
-fn child(revision: &str, role: &str, initial: u64, spec: u64) -> Child {
+fn child(revision: &str, role: &str, initial: u64, replicas: u64) -> Child {
     Child {
         name: format!("{revision}-{role}").into(),
         role: role.into(),
         revision: revision.into(),
         created: Some(Timestamp::from_second(revision.parse().unwrap()).unwrap()),
         is_terminating: false,
-        replicas: spec,
+        replicas,
         initial: Some(initial),
-        readiness: Some(Readiness {
-            ready: spec,
-            committed: spec,
-            ..Readiness::default()
-        }),
+        readiness: Some(ready_groups(replicas)),
         has_unschedulable_pod: false,
         sub_role_state: None,
     }
 }
 
 /// Builds the sub-role state of a new child, whose groups have no labels yet.
-fn unlabeled(spec: u64, initial: u64) -> SubRoleState {
+fn unlabeled(replicas: u64, initial: u64) -> SubRoleState {
     let group = LabeledGroup::healthy(None);
     SubRoleState {
-        replicas: spec,
+        replicas,
         initial: Some(initial),
         is_observed: true,
-        groups: (0..spec).map(|ordinal| (ordinal, group.clone())).collect(),
+        groups: (0..replicas)
+            .map(|ordinal| (ordinal, group.clone()))
+            .collect(),
         ..SubRoleState::default()
     }
 }
@@ -93,9 +95,13 @@ fn baseline(child: &str, initial: u64) -> SliceAction {
 }
 
 fn scale(child: &str, from: u64, to: u64) -> SliceAction {
+    scale_with_baseline(child, from, to, None)
+}
+
+fn scale_with_baseline(child: &str, from: u64, to: u64, initial: Option<u64>) -> SliceAction {
     SliceAction::Update {
         child: child.into(),
-        initial: None,
+        initial,
         replicas: Some(Scale {
             from,
             to,
@@ -112,10 +118,10 @@ fn blocked(reason: &str) -> SliceEvent {
 impl Child {
     /// Applies a sub-role step to the child.
     fn sync_sub_roles(&mut self, step: &SyncStep) {
-        let sub_role_state = self.sub_role_state.as_mut().unwrap().as_mut().unwrap();
-        sub_role_state.apply(step);
-        self.replicas = sub_role_state.replicas;
-        self.initial = sub_role_state.initial;
+        let state = self.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+        state.apply(step);
+        self.replicas = state.replicas;
+        self.initial = state.initial;
     }
 }
 
@@ -127,11 +133,8 @@ impl Slice {
         let whole = role.leaves.remove(0);
         role.leaves = sub_role_sizes
             .iter()
-            .map(|(share, replicas)| LeafTarget {
-                key: LeafKey {
-                    role: whole.key.role.clone(),
-                    sub_role: Some((*share).into()),
-                },
+            .map(|(sub_role, replicas)| LeafTarget {
+                key: LeafKey::new(name, Some(*sub_role)),
                 replicas: *replicas,
                 ..whole.clone()
             })
@@ -144,19 +147,30 @@ impl Slice {
         children.find(|child| &*child.name == name).unwrap()
     }
 
+    /// Reconciles until no requeue is needed, and returns the plans.
+    fn run(&mut self) -> Vec<SlicePlan> {
+        let mut plans: Vec<SlicePlan> = Vec::new();
+        while plans.last().is_none_or(|last| last.needs_requeue) {
+            let next = plan(self);
+            self.apply(&next);
+            plans.push(next);
+        }
+        plans
+    }
+
     /// Applies the actions. New groups are ready immediately.
     fn apply(&mut self, slice_plan: &SlicePlan) {
         for action in &slice_plan.actions {
             match action {
                 SliceAction::Create {
                     role,
-                    replicas: starting,
+                    replicas,
                     initial_replicas,
                 } => {
-                    let mut created = child(&self.revision, role, *initial_replicas, *starting);
+                    let mut created = child(&self.revision, role, *initial_replicas, *replicas);
                     let mut roles = self.roles.iter().filter(|target| target.role == *role);
                     if roles.any(|target| !target.counts().is_empty()) {
-                        created.sub_role_state = Some(Ok(unlabeled(*starting, *initial_replicas)));
+                        created.sub_role_state = Some(Ok(unlabeled(*replicas, *initial_replicas)));
                     }
                     self.children.push(created);
                 }
@@ -170,11 +184,7 @@ impl Slice {
                     if let Some(scale) = replicas {
                         assert_eq!(child.replicas, scale.from);
                         child.replicas = scale.to;
-                        child.readiness = Some(Readiness {
-                            ready: scale.to,
-                            committed: scale.to,
-                            ..Readiness::default()
-                        });
+                        child.readiness = Some(ready_groups(scale.to));
                     }
                 }
                 SliceAction::SyncSubRoles { child, step, .. } => {
@@ -206,7 +216,7 @@ fn baseline_and_replicas_change_in_one_write() {
             emits_event: false,
         }),
     };
-    for (initial, spec, expected) in [
+    for (initial, replicas, expected) in [
         (Some(4), 4, vec![]),
         (None, 4, vec![update(Some(4), None)]),
         (Some(3), 4, vec![update(Some(4), None)]),
@@ -215,10 +225,10 @@ fn baseline_and_replicas_change_in_one_write() {
     ] {
         let found = Child {
             initial,
-            ..child("1", "a", 0, spec)
+            ..child("1", "a", 0, replicas)
         };
         let slice_plan = plan(&slice("1", &[("a", 4)], vec![found]));
-        assert_eq!(slice_plan.actions, expected, "{initial:?} {spec}");
+        assert_eq!(slice_plan.actions, expected, "{initial:?} {replicas}");
     }
 }
 
@@ -230,10 +240,8 @@ fn terminating_child_is_recreated_after_its_deletion() {
     };
     let mut slice = slice("1", &[("a", 4)], vec![terminating]);
     let slice_plan = plan(&slice);
-    assert_eq!(
-        (slice_plan.actions, slice_plan.needs_requeue),
-        (vec![], true)
-    );
+    assert_eq!(slice_plan.actions, []);
+    assert!(slice_plan.needs_requeue);
     slice.children.clear();
     assert_eq!(plan(&slice).actions, [create("a", 4, 4)]);
 }
@@ -258,9 +266,7 @@ fn newest_duplicate_child_is_used() {
 fn updated(action: &SliceAction) -> Option<&str> {
     match action {
         SliceAction::Update { child, .. } => Some(child),
-        SliceAction::Create { .. }
-        | SliceAction::Delete { .. }
-        | SliceAction::SyncSubRoles { .. } => None,
+        _ => None,
     }
 }
 
@@ -268,15 +274,8 @@ fn updated(action: &SliceAction) -> Option<&str> {
 fn rollout_creates_scales_and_deletes_children() {
     let old = vec![child("1", "a", 1, 1), child("1", "b", 2, 2)];
     let mut slice = slice("2", &[("a", 1), ("b", 2)], old);
-    let mut rows = Vec::new();
-    loop {
-        let slice_plan = plan(&slice);
-        slice.apply(&slice_plan);
-        rows.push((slice_plan.actions, slice_plan.events));
-        if !slice_plan.needs_requeue {
-            break;
-        }
-    }
+    let plans = slice.run().into_iter();
+    let rows: Vec<_> = plans.map(|plan| (plan.actions, plan.events)).collect();
     let expected = [
         (
             vec![create("a", 0, 1), create("b", 0, 2)],
@@ -303,15 +302,7 @@ fn missing_baseline_is_repaired_with_an_event() {
     };
     let target = child("2", "a", 3, 1);
     let slice_plan = plan(&slice("2", &[("a", 3)], vec![unset, target]));
-    let repaired = SliceAction::Update {
-        child: "1-a".into(),
-        initial: Some(3),
-        replicas: Some(Scale {
-            from: 3,
-            to: 2,
-            emits_event: true,
-        }),
-    };
+    let repaired = scale_with_baseline("1-a", 3, 2, Some(3));
     assert_eq!(slice_plan.actions, [repaired]);
     let missing = SliceEvent::InitialReplicasMissing {
         child: "1-a".into(),
@@ -338,15 +329,7 @@ fn nothing_is_scaled_until_all_target_children_exist() {
 fn target_baseline_follows_the_desired_replicas() {
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
     let slice_plan = plan(&slice("2", &[("a", 5)], children));
-    let grown = SliceAction::Update {
-        child: "2-a".into(),
-        initial: Some(5),
-        replicas: Some(Scale {
-            from: 1,
-            to: 2,
-            emits_event: true,
-        }),
-    };
+    let grown = scale_with_baseline("2-a", 1, 2, Some(5));
     assert_eq!(slice_plan.actions, [grown]);
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
     let slice_plan = plan(&slice("2", &[("a", 3)], children));
@@ -369,10 +352,7 @@ fn external_role_does_not_shrink_while_old_groups_exist() {
         let slice_plan = plan(&slice);
         let written = slice_plan.actions.iter().find_map(|action| match action {
             SliceAction::Update { child, initial, .. } if &**child == "2-a" => *initial,
-            SliceAction::Update { .. }
-            | SliceAction::Create { .. }
-            | SliceAction::Delete { .. }
-            | SliceAction::SyncSubRoles { .. } => None,
+            _ => None,
         });
         assert_eq!(written, expected, "old {old}, external {is_external}");
     }
@@ -408,16 +388,13 @@ fn smaller_revision_name_drains_first_on_equal_times() {
 
 #[test]
 fn blocked_rollout_names_the_unready_roles() {
-    let mut slice = slice(
-        "2",
-        &[("a", 8), ("b", 4)],
-        vec![
-            child("1", "a", 8, 8),
-            child("1", "b", 4, 4),
-            child("2", "a", 8, 1),
-            child("2", "b", 4, 1),
-        ],
-    );
+    let children = vec![
+        child("1", "a", 8, 8),
+        child("1", "b", 4, 4),
+        child("2", "a", 8, 1),
+        child("2", "b", 4, 1),
+    ];
+    let mut slice = slice("2", &[("a", 8), ("b", 4)], children);
     for name in ["2-a", "2-b"] {
         slice.child(name).readiness = Some(Readiness::default());
     }
@@ -438,16 +415,11 @@ fn exceeding_a_limit_emits_an_event() {
     ];
     let mut bootstrap = slice("2", &roles, children);
     for role in &mut bootstrap.roles {
-        role.leaves[0].limits = RolloutLimits {
-            max_surge: 0,
-            max_unavailable: 1,
-        };
+        role.leaves[0].limits = RolloutLimits::DEFAULT;
     }
     bootstrap.child("1-a").readiness = Some(Readiness {
-        ready: 1,
-        committed: 1,
         unready: 1,
-        ..Readiness::default()
+        ..ready_groups(1)
     });
     let slice_plan = plan(&bootstrap);
     let roles = vec!["a".to_owned()];
@@ -461,16 +433,9 @@ fn exceeding_a_limit_emits_an_event() {
         child("2", "b", 5, 3),
     ];
     let mut fallback = slice("2", &[("a", 3), ("b", 5)], children);
-    fallback.roles[1].leaves[0].limits = RolloutLimits {
-        max_surge: 0,
-        max_unavailable: 1,
-    };
+    fallback.roles[1].leaves[0].limits = RolloutLimits::DEFAULT;
     fallback.child("2-a").readiness = Some(Readiness::default());
-    fallback.child("2-b").readiness = Some(Readiness {
-        ready: 2,
-        committed: 2,
-        ..Readiness::default()
-    });
+    fallback.child("2-b").readiness = Some(ready_groups(2));
     assert_eq!(plan(&fallback).actions, []);
     fallback.child("2-a").has_unschedulable_pod = true;
     let slice_plan = plan(&fallback);
@@ -491,11 +456,8 @@ fn rollback_reuses_existing_children() {
 
 #[test]
 fn rollout_waits_for_a_terminating_target_child() {
-    let mut slice = slice(
-        "2",
-        &[("a", 2)],
-        vec![child("1", "a", 2, 2), child("2", "a", 2, 1)],
-    );
+    let children = vec![child("1", "a", 2, 2), child("2", "a", 2, 1)];
+    let mut slice = slice("2", &[("a", 2)], children);
     slice.child("2-a").is_terminating = true;
     let slice_plan = plan(&slice);
     assert_eq!((slice_plan.actions, slice_plan.events), (vec![], vec![]));
@@ -507,17 +469,12 @@ fn rollout_waits_for_a_terminating_target_child() {
 
 #[test]
 fn terminating_old_children_are_ignored() {
-    let mut slice = slice(
-        "2",
-        &[("a", 2)],
-        vec![child("1", "a", 2, 0), child("2", "a", 2, 2)],
-    );
+    let children = vec![child("1", "a", 2, 0), child("2", "a", 2, 2)];
+    let mut slice = slice("2", &[("a", 2)], children);
     slice.child("1-a").is_terminating = true;
     let slice_plan = plan(&slice);
-    assert_eq!(
-        (slice_plan.actions, slice_plan.needs_requeue),
-        (vec![], false)
-    );
+    assert_eq!(slice_plan.actions, []);
+    assert!(!slice_plan.needs_requeue);
 }
 
 #[test]
@@ -545,9 +502,7 @@ fn newest_drained_revision_remains_until_completion() {
             .into_iter()
             .filter_map(|action| match action {
                 SliceAction::Delete { child } => Some(child.to_string()),
-                SliceAction::Create { .. }
-                | SliceAction::Update { .. }
-                | SliceAction::SyncSubRoles { .. } => None,
+                _ => None,
             });
         assert_eq!(
             removed.collect::<Vec<_>>(),
@@ -559,25 +514,14 @@ fn newest_drained_revision_remains_until_completion() {
 
 #[test]
 fn second_update_drains_and_deletes_revisions_in_order() {
-    let mut slice = slice(
-        "3",
-        &[("a", 4), ("b", 4)],
-        vec![
-            child("1", "a", 4, 3),
-            child("1", "b", 4, 3),
-            child("2", "a", 4, 2),
-            child("2", "b", 4, 2),
-        ],
-    );
-    let mut reconciles = Vec::new();
-    loop {
-        let slice_plan = plan(&slice);
-        slice.apply(&slice_plan);
-        reconciles.push(slice_plan.actions);
-        if !slice_plan.needs_requeue {
-            break;
-        }
-    }
+    let children = vec![
+        child("1", "a", 4, 3),
+        child("1", "b", 4, 3),
+        child("2", "a", 4, 2),
+        child("2", "b", 4, 2),
+    ];
+    let mut slice = slice("3", &[("a", 4), ("b", 4)], children);
+    let reconciles: Vec<_> = slice.run().into_iter().map(|plan| plan.actions).collect();
     let pair = |revision: &str, from, to| {
         ["a", "b"].map(|role| scale(&format!("{revision}-{role}"), from, to))
     };
@@ -677,28 +621,14 @@ fn sub_roles_are_removed_before_scaling() {
 
 #[test]
 fn old_child_without_sub_roles_drains_as_one_role() {
-    for is_current in [true, false] {
-        let roles: &[(&str, u64)] = if is_current {
-            &[("a", 3), ("b", 2)]
-        } else {
-            &[("b", 2)]
-        };
-        let hash = child("1", "a", 3, 3);
-        let mut slice = slice("2", roles, vec![hash, child("1", "b", 2, 2)]);
-        if is_current {
-            slice = slice.with_sub_roles("a", &[("x", 2), ("y", 1)]);
-        }
-        assert_eq!(
-            converge_fully(&mut slice),
-            [SliceEvent::Started, SliceEvent::Completed]
-        );
+    let old = || vec![child("1", "a", 3, 3), child("1", "b", 2, 2)];
+    let split = slice("2", &[("a", 3), ("b", 2)], old()).with_sub_roles("a", &[("x", 2), ("y", 1)]);
+    let removed = slice("2", &[("b", 2)], old());
+    for (mut slice, expected) in [(split, vec!["2-a", "2-b"]), (removed, vec!["2-b"])] {
+        let events = converge_fully(&mut slice);
+        assert_eq!(events, [SliceEvent::Started, SliceEvent::Completed]);
         let mut names: Vec<&str> = slice.children.iter().map(|child| &*child.name).collect();
         names.sort();
-        let expected: &[&str] = if is_current {
-            &["2-a", "2-b"]
-        } else {
-            &["2-b"]
-        };
         assert_eq!(names, expected);
     }
 }
@@ -710,10 +640,8 @@ fn unknown_readiness_blocks_sub_role_changes() {
     slice.child("1-a").readiness = None;
     slice.roles[0].leaves[0].replicas = 5;
     let slice_plan = plan(&slice);
-    assert_eq!(
-        (slice_plan.actions, slice_plan.needs_requeue),
-        (vec![], true)
-    );
+    assert_eq!(slice_plan.actions, []);
+    assert!(slice_plan.needs_requeue);
 }
 
 #[test]

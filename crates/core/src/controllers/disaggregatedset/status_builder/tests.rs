@@ -4,10 +4,9 @@ use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::disaggregatedset::scalers::Scalers;
 use crate::controllers::disaggregatedset::targets::desired_roles;
 use crate::controllers::disaggregatedset::tests::fixture::{
-    child, ds_with, lws, patched, scaler, snapshot,
+    annotated, child, ds_with, lws, patched, scaler, snapshot,
 };
 use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::Intent;
@@ -21,18 +20,15 @@ const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
     let (replicas, ready, updated) = numbers;
     let status = json!({"replicas": replicas, "readyReplicas": ready, "updatedReplicas": updated});
-    let hash = if revision == "new" {
-        json!("H")
-    } else {
-        json!("other")
-    };
-    child(
-        "pd",
-        slice,
-        revision,
-        role,
-        json!({"status": status, "metadata": {"annotations": {ds_annotation::CONTENT_HASH: hash}}}),
-    )
+    let hash = if revision == "new" { "H" } else { "other" };
+    let mut patch = annotated(ds_annotation::CONTENT_HASH, hash);
+    patch["status"] = status;
+    child("pd", slice, revision, role, patch)
+}
+
+/// Builds a child in slice 0 whose groups are all ready and updated.
+fn ready(revision: &str, role: &str, count: i32) -> Child {
+    sized(0, revision, role, (count, count, count))
 }
 
 fn role(name: &str, patch: Value) -> Value {
@@ -50,18 +46,8 @@ fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetS
     );
     let mut observed = snapshot(ds, children);
     observed.target.revision = "new".to_owned();
-    computed(&observed)
-}
-
-fn computed(observed: &Snapshot) -> DisaggregatedSetStatus {
-    let scalers = Scalers::new(&observed.ds, &observed.scalers);
-    ds_status(
-        observed,
-        &desired_roles(&observed.ds.spec, |leaf| scalers.replicas(leaf)),
-        None,
-        None,
-        NOW,
-    )
+    let desired = desired_roles(&observed.ds.spec, |_| None);
+    ds_status(&observed, &desired, None, None, NOW)
 }
 
 fn numbers(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
@@ -100,51 +86,19 @@ fn condition_summaries(status: &DisaggregatedSetStatus) -> Vec<String> {
 
 #[test]
 fn available_only_when_all_counts_match_the_spec() {
-    let two = || json!({"roles": [role("a", json!({}))]});
-    let none = json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]});
-    for (case, spec, children, entry, condition) in [
-        (
-            "steady state",
-            two(),
-            vec![sized(0, "new", "a", (2, 2, 2))],
-            [2, 2, 2, 2],
-            "Available=True AllRolesReady",
-        ),
-        (
-            "scaling up",
-            two(),
-            vec![sized(0, "new", "a", (1, 1, 1))],
-            [2, 1, 1, 1],
-            "Progressing=True RolloutInProgress",
-        ),
-        (
-            "paused",
-            none,
-            vec![sized(0, "new", "a", (0, 0, 0))],
-            [0, 0, 0, 0],
-            "Available=True AllRolesReady",
-        ),
-        (
-            "rolling",
-            two(),
-            vec![
-                sized(0, "old", "a", (1, 1, 1)),
-                sized(0, "new", "a", (1, 1, 1)),
-            ],
-            [2, 2, 2, 1],
-            "Progressing=True RolloutInProgress",
-        ),
-        (
-            "a removed role drains",
-            two(),
-            vec![
-                sized(0, "new", "a", (2, 2, 2)),
-                sized(0, "old", "b", (1, 1, 1)),
-            ],
-            [2, 2, 2, 2],
-            "Available=True AllRolesReady",
-        ),
+    let available = "Available=True AllRolesReady";
+    let progressing = "Progressing=True RolloutInProgress";
+    let new = |count| ready("new", "a", count);
+    let rolling = vec![ready("old", "a", 1), new(1)];
+    let draining = vec![new(2), ready("old", "b", 1)];
+    for (case, replicas, children, entry, condition) in [
+        ("steady state", 2, vec![new(2)], [2, 2, 2, 2], available),
+        ("scaling up", 2, vec![new(1)], [2, 1, 1, 1], progressing),
+        ("paused", 0, vec![new(0)], [0, 0, 0, 0], available),
+        ("rolling", 2, rolling, [2, 2, 2, 1], progressing),
+        ("removed role", 2, draining, [2, 2, 2, 2], available),
     ] {
+        let spec = json!({"roles": [role("a", json!({"spec": {"replicas": replicas}}))]});
         let status = status(spec, json!({}), children);
         assert_eq!(numbers(&status), [("a".to_owned(), entry)], "{case}");
         assert_eq!(condition_summaries(&status), [condition], "{case}");
@@ -166,14 +120,8 @@ fn counts_are_summed_over_slices() {
 #[test]
 fn external_role_without_a_scaler_is_unresolved() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}})), role("b", json!({}))]});
-    let status = status(
-        spec,
-        json!({}),
-        vec![
-            sized(0, "new", "a", (3, 3, 3)),
-            sized(0, "new", "b", (2, 2, 2)),
-        ],
-    );
+    let children = vec![ready("new", "a", 3), ready("new", "b", 2)];
+    let status = status(spec, json!({}), children);
     assert_eq!(numbers(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
     assert_eq!(
         condition_summaries(&status),
@@ -220,22 +168,17 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
 
 #[test]
 fn transition_time_changes_only_with_the_condition_status() {
+    let progressing = || json!([condition("Progressing", "True", "RolloutInProgress", 6)]);
     assert_eq!(
         after(json!([]), false),
         ["Progressing True RolloutInProgress 7 changed"]
     );
     assert_eq!(
-        after(
-            json!([condition("Progressing", "True", "RolloutInProgress", 6)]),
-            false
-        ),
+        after(progressing(), false),
         ["Progressing True RolloutInProgress 7 kept"]
     );
     assert_eq!(
-        after(
-            json!([condition("Progressing", "True", "RolloutInProgress", 6)]),
-            true
-        ),
+        after(progressing(), true),
         [
             "Progressing False AllRolesReady 7 changed",
             "Available True AllRolesReady 7 changed"
@@ -268,37 +211,20 @@ fn assignment_condition_is_removed_with_the_sub_roles() {
 #[test]
 fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
-    let mut observed = snapshot(
-        ds_with("pd", spec, json!({})),
-        vec![
-            sized(0, "old", "a", (1, 1, 1)),
-            sized(0, "new", "a", (2, 2, 2)),
-        ],
-    );
+    let children = vec![ready("old", "a", 1), ready("new", "a", 2)];
+    let mut observed = snapshot(ds_with("pd", spec, json!({})), children);
     observed.scalers = vec![scaler("pd", "a", "", 2)];
-    let leaf = LeafKey {
-        role: "a".into(),
-        sub_role: None,
-    };
+    let leaf = LeafKey::new("a", None);
     let status = scaler_status(&observed, &leaf, &observed.scalers[0], NOW);
     assert_eq!(status.replicas, 3);
     assert_eq!(
         status.selector,
         "disaggregatedset.x-k8s.io/name=pd,disaggregatedset.x-k8s.io/role=a,leaderworkerset.sigs.k8s.io/worker-index=0"
     );
-    let ready = &status.conditions[0];
-    assert_eq!(
-        (
-            ready.type_.as_str(),
-            ready.status.as_str(),
-            ready.reason.as_str()
-        ),
-        ("Ready", "True", "Bound")
-    );
-    let sub_role = LeafKey {
-        role: "a".into(),
-        sub_role: Some("x".into()),
-    };
+    let found = &status.conditions[0];
+    let summary = [&*found.type_, &*found.status, &*found.reason];
+    assert_eq!(summary, ["Ready", "True", "Bound"]);
+    let sub_role = LeafKey::new("a", Some("x"));
     assert!(selector("pd", &sub_role).ends_with(
         ",leaderworkerset.sigs.k8s.io/worker-index=0,disaggregatedset.x-k8s.io/subrole=x"
     ));
@@ -325,39 +251,19 @@ fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condit
 
 #[test]
 fn groups_are_available_only_with_every_required_role() {
-    let ready = |slice, revision, role, count| sized(slice, revision, role, (count, count, count));
-    for (children, available, expected) in [
-        (
-            vec![ready(0, "old", "a", 1), ready(0, "old", "b", 2)],
-            2,
-            "True",
-        ),
-        (
-            vec![ready(0, "old", "a", 0), ready(0, "old", "b", 1)],
-            0,
-            "False",
-        ),
-        (
-            vec![ready(0, "old", "a", 1), ready(0, "new", "b", 2)],
-            0,
-            "False",
-        ),
-        (
-            vec![ready(0, "new", "a", 1), ready(1, "new", "b", 2)],
-            0,
-            "False",
-        ),
-        (
-            vec![ready(0, "new", "a", 1), ready(0, "new", "b", 1)],
-            1,
-            "False",
-        ),
+    let in_other_slice = sized(1, "new", "b", (2, 2, 2));
+    for (a, b, available, expected) in [
+        (ready("old", "a", 1), ready("old", "b", 2), 2, "True"),
+        (ready("old", "a", 0), ready("old", "b", 1), 0, "False"),
+        (ready("old", "a", 1), ready("new", "b", 2), 0, "False"),
+        (ready("new", "a", 1), in_other_slice, 0, "False"),
+        (ready("new", "a", 1), ready("new", "b", 1), 1, "False"),
     ] {
         let roles = [
             role("a", json!({"spec": {"replicas": 1}})),
             role("b", json!({})),
         ];
-        let status = status(json!({"slices": 2, "roles": roles}), json!({}), children);
+        let status = status(json!({"slices": 2, "roles": roles}), json!({}), vec![a, b]);
         let b = &status.role_statuses[1].total;
         assert_eq!(
             (b.available_replicas, b.min_available_replicas),

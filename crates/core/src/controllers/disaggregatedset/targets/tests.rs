@@ -8,6 +8,10 @@ fn spec(roles: Value) -> DisaggregatedSetSpec {
     serde_json::from_value(json!({ "roles": roles })).unwrap()
 }
 
+fn pair(limits: RolloutLimits) -> (u64, u64) {
+    (limits.max_surge, limits.max_unavailable)
+}
+
 /// Resolves the desired replicas of a role and its leaves with these scaler values.
 fn first(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
     let scalers: BTreeMap<&str, i32> = scalers.iter().copied().collect();
@@ -110,17 +114,11 @@ fn limits_are_rounded_and_never_both_zero() {
     ] {
         let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}});
         let spec: LeaderWorkerSetSpec = serde_json::from_value(spec).unwrap();
-        let RolloutLimits {
-            max_surge: surge,
-            max_unavailable: unavailable,
-        } = RolloutLimits::resolve(Some(&spec), desired);
-        assert_eq!((surge, unavailable), expected, "{limits} of {desired}");
+        let actual = RolloutLimits::resolve(Some(&spec), desired);
+        assert_eq!(pair(actual), expected, "{limits} of {desired}");
     }
-    let RolloutLimits {
-        max_surge: surge,
-        max_unavailable: unavailable,
-    } = RolloutLimits::resolve(None, 4);
-    assert_eq!((surge, unavailable), (0, 1));
+    let actual = RolloutLimits::resolve(None, 4);
+    assert_eq!(pair(actual), (0, 1));
 }
 
 #[test]
@@ -133,7 +131,7 @@ fn inherited_percentages_refer_to_the_sub_role_size() {
     let limits: Vec<(u64, u64)> = targets[0]
         .leaves
         .iter()
-        .map(|leaf| (leaf.limits.max_surge, leaf.limits.max_unavailable))
+        .map(|leaf| pair(leaf.limits))
         .collect();
     assert_eq!(limits, [(3, 2), (1, 0)]);
 }
@@ -157,11 +155,7 @@ fn sub_role_inherits_each_limit_separately() {
             "subRoles": [{"name": "other"}, sub_role],
             "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": limits}},
         }]));
-        let budget = targets(&spec, &desired_roles(&spec, |_| None)).unwrap()[0].leaves[1].limits;
-        assert_eq!(
-            (budget.max_surge, budget.max_unavailable),
-            expected,
-            "{sub_role}"
-        );
+        let actual = targets(&spec, &desired_roles(&spec, |_| None)).unwrap()[0].leaves[1].limits;
+        assert_eq!(pair(actual), expected, "{sub_role}");
     }
 }

@@ -17,7 +17,7 @@ use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 pub(crate) use crate::model::fixture::{ds, ds_with};
-use crate::model::{Ds, Lws, Pod, Revision, RoleScaler, wire};
+use crate::model::{CompactMap, Ds, Lws, Pod, Revision, RoleScaler, wire};
 use crate::resources::child_lws::{ChildLws, child_lws};
 use crate::resources::ds_revision::DsRevision;
 
@@ -34,6 +34,29 @@ pub(crate) fn nginx(prefill: Value, decode: Value) -> Ds {
     };
     let roles = [role("prefill", 1, &prefill), role("decode", 2, &decode)];
     ds("nginx-disagg", json!({"roles": roles}))
+}
+
+/// Builds [`nginx`] with a merge patch for the `leaderWorkerTemplate` of prefill.
+pub(crate) fn with_template(patch: Value) -> Ds {
+    nginx(json!({"leaderWorkerTemplate": patch}), json!({}))
+}
+
+/// Returns the merge patch that sets an annotation.
+pub(crate) fn annotated(key: &str, value: &str) -> Value {
+    json!({"metadata": {"annotations": {key: value}}})
+}
+
+/// Returns the merge patch that sets a deletion timestamp.
+pub(crate) fn terminating() -> Value {
+    json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}})
+}
+
+/// Wraps children that all have a slice.
+pub(crate) fn owned(list: Vec<Child>) -> Children {
+    Children {
+        list,
+        without_slice: Vec::new(),
+    }
 }
 
 /// Builds a LeaderWorkerSet with a merge patch.
@@ -54,12 +77,10 @@ pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
 
 /// Builds a minimal child with a merge patch.
 pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
-    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
-        "uid": format!("{ds}-uid"), "controller": true});
     let labels = json!({
         ds_label::NAME: ds, ds_label::SLICE: slice.to_string(), ds_label::REVISION: revision, ds_label::ROLE: role,
     });
-    let mut object = json!({"metadata": {"labels": labels, "ownerReferences": [owner]}});
+    let mut object = json!({"metadata": {"labels": labels, "ownerReferences": [owner(ds)]}});
     json_patch::merge(&mut object, &patch);
     let lws = lws(&format!("{ds}-{slice}-{revision}-{role}"), object);
     Child { lws, slice }
@@ -107,13 +128,7 @@ pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) ->
 /// Applies a merge patch to a child.
 pub(crate) fn patched(child: &Child, patch: Value) -> Child {
     let meta = &child.lws.meta;
-    let pairs = |pairs: &crate::model::CompactMap| -> Value {
-        pairs
-            .iter()
-            .map(|(key, value)| (key.to_owned(), json!(value)))
-            .collect::<serde_json::Map<_, _>>()
-            .into()
-    };
+    let pairs = |map: &CompactMap| Value::from_iter(map.iter());
     let owner = meta.controller_ref.as_ref().map(|owner| {
         json!([{"apiVersion": owner.api_version, "kind": owner.kind, "name": &*owner.name, "uid": owner.uid.as_str(), "controller": true}])
     });
@@ -131,45 +146,38 @@ pub(crate) fn patched(child: &Child, patch: Value) -> Child {
 
 /// Builds the scaler of a role, or of a sub-role if `sub_role` is not empty.
 pub(crate) fn scaler(ds: &str, role: &str, sub_role: &str, replicas: i32) -> Arc<RoleScaler> {
-    let name = if sub_role.is_empty() {
-        format!("{ds}-{role}")
-    } else {
-        format!("{ds}-{role}-{sub_role}")
-    };
-    scaler_object(&name, scaler_json(ds, role, sub_role, replicas))
+    patched_scaler(ds, role, sub_role, json!({"spec": {"replicas": replicas}}))
 }
 
-fn scaler_json(ds: &str, role: &str, sub_role: &str, replicas: i32) -> Value {
+/// Builds a [`scaler`] of 5 replicas with a merge patch.
+pub(crate) fn patched_scaler(
+    ds: &str,
+    role: &str,
+    sub_role: &str,
+    patch: Value,
+) -> Arc<RoleScaler> {
+    let mut name = format!("{ds}-{role}");
     let mut labels = json!({ds_label::NAME: ds, ds_label::ROLE: role});
     if !sub_role.is_empty() {
+        name = format!("{name}-{sub_role}");
         labels[ds_label::SUBROLE] = json!(sub_role);
     }
-    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
-        "uid": format!("{ds}-uid"), "controller": true});
-    json!({"metadata": {"labels": labels, "ownerReferences": [owner]}, "spec": {"replicas": replicas}})
-}
-
-fn scaler_object(name: &str, patch: Value) -> Arc<RoleScaler> {
     let mut object = json!({
         "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSetRoleScaler",
-        "metadata": {"namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 1},
+        "metadata": {
+            "namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1",
+            "generation": 1, "labels": labels, "ownerReferences": [owner(ds)],
+        },
+        "spec": {"replicas": 5},
     });
     json_patch::merge(&mut object, &patch);
-    Arc::new(
-        serde_json::from_value::<DisaggregatedSetRoleScaler>(object)
-            .expect("a scaler")
-            .into(),
-    )
+    let scaler: DisaggregatedSetRoleScaler = serde_json::from_value(object).expect("a scaler");
+    Arc::new(scaler.into())
 }
 
-/// Applies a merge patch to a scaler.
-pub(crate) fn patched_scaler(scaler: &RoleScaler, patch: Value) -> Arc<RoleScaler> {
-    let (role, sub_role) = scaler.target();
-    let ds = scaler.meta.ds_key().expect("a set");
-    let mut object = scaler_json(&ds.name, role, sub_role, scaler.replicas);
-    object["status"] = json!(scaler.status);
-    json_patch::merge(&mut object, &patch);
-    scaler_object(&scaler.key().name, object)
+fn owner(ds: &str) -> Value {
+    json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
+        "uid": format!("{ds}-uid"), "controller": true})
 }
 
 /// Adds the annotation that the first reconcile writes.
@@ -203,10 +211,7 @@ pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
 
 /// Builds a snapshot with an up-to-date history, and without scalers or pods.
 pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
-    let children = Children {
-        list: children,
-        without_slice: Vec::new(),
-    };
+    let children = owned(children);
     let target = Target::resolve(&ds, &children);
     let ds = with_recorded_budgets(ds, &children);
     let entries = history::list(&ds, &children, &[]);

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use lws_api::names::{annotation, ds_annotation};
 use serde_json::{Value, json};
 
-use super::fixture::{built_child, nginx, patched, snapshot, stored_revision, upstream_child};
+use super::fixture::{
+    built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
+};
 use super::reconcile::{body, planned, verbs};
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::Child;
@@ -16,7 +18,7 @@ use crate::plan::{Reason, Step};
 use crate::revision::ds_hash::hash;
 
 fn version(size: i32) -> Ds {
-    nginx(json!({"leaderWorkerTemplate": {"size": size}}), json!({}))
+    with_template(json!({"size": size}))
 }
 
 fn children(ds: &Ds) -> Vec<Child> {
@@ -177,10 +179,7 @@ fn undo_keeps_the_fields_that_need_no_rollout() {
 
 #[test]
 fn undo_drops_policies_that_the_old_template_cannot_have() {
-    let old = [nginx(
-        json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}),
-        json!({}),
-    )];
+    let old = [with_template(json!({"restartPolicy": "None"}))];
     let fields = json!({
         "groupIdentity": "Hash", "groupReplacementPolicy": "Immediate",
         "leaderWorkerTemplate": {"maxGroupRestarts": 2},

@@ -2,18 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use serde_json::json;
 
 use super::fixture::{built_child, child, huge, lws, snapshot};
-use super::reconcile::body;
+use super::reconcile::{body, planned, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError};
-use crate::controllers::disaggregatedset::{plan, plan_status};
-use crate::plan::outcome::Outcome;
 use crate::plan::{Reason, Step};
-
-const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 fn created(steps: &[Step]) -> Vec<Child> {
     steps
@@ -28,11 +23,8 @@ fn created(steps: &[Step]) -> Vec<Child> {
 #[test]
 fn batch_is_limited_by_count_and_bytes() {
     for (slices, image_bytes, expected) in [(50, 1, 100), (i32::MAX, 1, 100), (100, 60_000, 20)] {
-        let plan = plan(
-            &snapshot(huge(slices, &"x".repeat(image_bytes)), vec![]),
-            NOW,
-        )
-        .plan;
+        let ds = huge(slices, &"x".repeat(image_bytes));
+        let plan = planned(&snapshot(ds, vec![])).plan;
         assert_eq!(created(&plan.steps).len(), expected, "{slices} slices");
         assert!(plan.requeue_after.is_some());
     }
@@ -42,7 +34,7 @@ fn batch_is_limited_by_count_and_bytes() {
 fn batches_create_every_child() {
     let mut children = Vec::new();
     for expected in [100, 200, 250, 250] {
-        let plan = plan(&snapshot(huge(25, "a"), children.clone()), NOW).plan;
+        let plan = planned(&snapshot(huge(25, "a"), children.clone())).plan;
         children.extend(created(&plan.steps));
         assert_eq!(children.len(), expected);
     }
@@ -52,7 +44,7 @@ fn batches_create_every_child() {
 fn full_batch_does_not_delay_other_changes_in_later_slices() {
     let ds = huge(50, "a");
     let old = child("pd", 49, "old", "r0", json!({}));
-    let steps = plan(&snapshot(ds, vec![old.clone()]), NOW).plan.steps;
+    let steps = planned(&snapshot(ds, vec![old.clone()])).plan.steps;
     assert!(
         steps
             .iter()
@@ -72,7 +64,7 @@ fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
     let forged = (0..200).map(|index| format!("f{index}"));
     let forged = forged.map(|name| child("pd", 0, &name, &name, json!({})));
     let snapshot = snapshot(ds.clone(), current.chain(forged).collect());
-    let status = plan_status(&snapshot, &plan(&snapshot, NOW), &Outcome::default(), NOW);
+    let status = status_steps(&snapshot);
     let status = body(&status[0]).to_string();
     assert!(
         status.contains("InvalidChildren") && status.contains("200 old revisions"),

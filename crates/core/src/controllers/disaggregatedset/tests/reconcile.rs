@@ -7,11 +7,12 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    acknowledged, built_child, child, ds, ds_with, labeled_group, lws, nginx, patched,
-    patched_scaler, scaler, snapshot, upstream_child,
+    acknowledged, annotated, built_child, child, ds, ds_with, labeled_group, lws, nginx, patched,
+    patched_scaler, scaler, snapshot, terminating, upstream_child, with_template,
 };
+use crate::cache::{Cache, Change};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{DsPlan, Snapshot, plan, plan_status};
+use crate::controllers::disaggregatedset::{DsPlan, Snapshot, observe, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
 use crate::plan::fixture::format_step;
@@ -23,6 +24,11 @@ pub(super) const HASH: &str = "907fa611";
 
 pub(super) fn planned(observed: &Snapshot) -> DsPlan {
     plan(observed, NOW)
+}
+
+/// Plans the status writes of a reconcile in which no request fails.
+pub(super) fn status_steps(observed: &Snapshot) -> Vec<Step> {
+    plan_status(observed, &planned(observed), &Outcome::default(), NOW)
 }
 
 /// Formats each step as `verb kind name`.
@@ -108,14 +114,11 @@ fn hash_version_is_recorded_before_the_first_child() {
 
 #[test]
 fn terminating_ds_causes_no_writes() {
-    let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    let observed = snapshot(
-        ds_with("pd", json!({"roles": [{"name": "a", "spec": {}}]}), gone),
-        vec![],
-    );
+    let spec = json!({"roles": [{"name": "a", "spec": {}}]});
+    let observed = snapshot(ds_with("pd", spec, terminating()), vec![]);
     let plan = planned(&observed);
     assert_eq!(plan, DsPlan::default());
-    assert!(plan_status(&observed, &plan, &Outcome::default(), NOW).is_empty());
+    assert!(status_steps(&observed).is_empty());
 }
 
 #[test]
@@ -148,7 +151,7 @@ fn steady_state_causes_no_requests() {
     let observed = snapshot(ds, children.clone());
     let first = planned(&observed);
     assert!(first.plan.steps.is_empty() && first.plan.requeue_after.is_none());
-    let written = plan_status(&observed, &first, &Outcome::default(), NOW);
+    let written = status_steps(&observed);
     let status = body(&written[0])["status"].clone();
     let settled = ds_with(
         "nginx-disagg",
@@ -156,7 +159,7 @@ fn steady_state_causes_no_requests() {
         json!({"status": status}),
     );
     let observed = snapshot(settled, children);
-    assert!(plan_status(&observed, &planned(&observed), &Outcome::default(), NOW).is_empty());
+    assert!(status_steps(&observed).is_empty());
 }
 
 #[test]
@@ -176,7 +179,7 @@ fn adoption_precedes_all_other_writes() {
     );
     assert_eq!(
         *body(&plan.plan.steps[0]),
-        json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: HASH}}})
+        annotated(ds_annotation::CONTENT_HASH, HASH)
     );
     assert_eq!(plan.status_input, None);
 }
@@ -185,7 +188,7 @@ fn adoption_precedes_all_other_writes() {
 fn interrupted_adoption_resumes() {
     let ds = nginx(json!({}), json!({}));
     let children = ["prefill", "decode"].map(|role| upstream_child(&ds, 0, "69150551", role));
-    let marked = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: HASH}}});
+    let marked = annotated(ds_annotation::CONTENT_HASH, HASH);
     let half = vec![patched(&children[0], marked.clone()), children[1].clone()];
     let plan = planned(&snapshot(ds.clone(), half));
     assert_eq!(
@@ -204,13 +207,7 @@ fn removed_slices_are_deleted_in_all_revisions() {
     let mut children = children_at(&ds, HASH);
     children.push(built_child(&ds, 1, HASH, "decode"));
     children.push(child("nginx-disagg", 2, "old", "x", json!({})));
-    children.push(child(
-        "nginx-disagg",
-        3,
-        "old",
-        "y",
-        json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
-    ));
+    children.push(child("nginx-disagg", 3, "old", "y", terminating()));
     let plan = planned(&snapshot(ds, children));
     assert_eq!(
         verbs(&plan.plan.steps),
@@ -234,46 +231,25 @@ fn template_and_placement_of_existing_children_are_not_patched() {
 }
 
 #[test]
-fn children_without_a_slice_are_ignored_with_a_warning() {
-    let ds = nginx(json!({}), json!({}));
-    let mut observed = snapshot(ds, vec![]);
-    observed.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
-    let plan = planned(&observed);
-    assert_eq!(reasons(&plan), ["LegacyChildIgnored"]);
-    assert!(
-        plan.plan.events[0]
-            .note
-            .contains("nginx-disagg-69150551-decode")
-    );
-    assert_eq!(plan.plan.steps.len(), 2, "slice 0 is still created");
-}
-
-#[test]
-fn ignored_children_are_reported_only_when_they_change() {
-    let name: Arc<str> = "nginx-disagg-69150551-decode".into();
-    for (reported, found, expected, remembered) in [
-        (vec![], vec![], vec![], None),
-        (
-            vec![],
-            vec![name.clone()],
-            vec!["LegacyChildIgnored"],
-            Some(vec![name.clone()]),
-        ),
-        (vec![name.clone()], vec![name.clone()], vec![], None),
-        (
-            vec!["other".into()],
-            vec![name.clone()],
-            vec!["LegacyChildIgnored"],
-            Some(vec![name.clone()]),
-        ),
-        (vec![name.clone()], vec![], vec![], Some(vec![])),
+fn children_without_a_slice_are_ignored_and_reported_once() {
+    let name = "nginx-disagg-69150551-decode";
+    let list = |name: Option<&str>| Vec::from_iter(name.map(Arc::<str>::from));
+    for (reported, found, event, is_recorded) in [
+        (None, None, None, false),
+        (None, Some(name), Some("LegacyChildIgnored"), true),
+        (Some(name), Some(name), None, false),
+        (Some("other"), Some(name), Some("LegacyChildIgnored"), true),
+        (Some(name), None, None, true),
     ] {
         let mut observed = snapshot(nginx(json!({}), json!({})), vec![]);
-        observed.reported_children = reported;
-        observed.children.without_slice = found;
+        observed.reported_children = list(reported);
+        observed.children.without_slice = list(found);
         let plan = planned(&observed);
-        assert_eq!(reasons(&plan), expected);
-        assert_eq!(plan.ignored_children, remembered);
+        assert_eq!(reasons(&plan), event.as_slice());
+        let mut events = plan.plan.events.iter();
+        assert!(events.all(|event| event.note.contains(name)));
+        assert_eq!(plan.ignored_children, is_recorded.then(|| list(found)));
+        assert_eq!(plan.plan.steps.len(), 2, "slice 0 is still created");
     }
 }
 
@@ -300,49 +276,33 @@ fn name_conflict_is_reported_and_other_roles_continue() {
 
 #[test]
 fn restart_and_replacement_settings_are_patched_in_place() {
-    let live = json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5}}});
-    let (with, without) = (nginx(live, json!({})), nginx(json!({}), json!({})));
-    let plan = planned(&snapshot(with.clone(), children_at(&without, HASH)));
-    let expected = json!({"spec": {"leaderWorkerTemplate": {
-        "maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5, "capSeconds": 300},
-    }}});
-    assert_eq!(*body(&plan.plan.steps[0]), expected);
-    assert_eq!(plan.plan.steps.len(), 1);
-    let plan = planned(&snapshot(without, children_at(&with, HASH)));
-    assert_eq!(
-        *body(&plan.plan.steps[0]),
-        json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": null, "restartBackoff": null}}})
-    );
-    assert!(
-        planned(&snapshot(with.clone(), children_at(&with, HASH)))
-            .plan
-            .steps
-            .is_empty()
-    );
-    let never_recreates = nginx(
-        json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}),
-        json!({}),
-    );
-    assert!(
-        planned(&snapshot(with.clone(), children_at(&never_recreates, HASH)))
-            .plan
-            .steps
-            .is_empty(),
-        "admission rejects restart settings with restartPolicy None"
-    );
-    let hash = nginx(
-        json!({"groupIdentity": "Hash", "groupReplacementPolicy": "Immediate"}),
-        json!({}),
-    );
-    let plain = nginx(json!({"groupIdentity": "Hash"}), json!({}));
-    let revision = snapshot(hash.clone(), vec![]).target.hash;
-    let plan = planned(&snapshot(hash, children_at(&plain, &revision)));
-    assert!(
-        plan.plan
-            .steps
-            .iter()
-            .any(|step| body(step)["spec"]["groupReplacementPolicy"] == "Immediate")
-    );
+    let patches = |ds: &Ds, running: &Ds| -> Vec<Value> {
+        let revision = snapshot(ds.clone(), vec![]).target.hash;
+        let plan = planned(&snapshot(ds.clone(), children_at(running, &revision))).plan;
+        plan.steps.iter().map(body).cloned().collect()
+    };
+    let with = with_template(json!({"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5}}));
+    let without = with_template(json!({}));
+    let never_recreates = with_template(json!({"restartPolicy": "None"}));
+    assert_eq!(snapshot(with.clone(), vec![]).target.hash, HASH);
+    let backoff = json!({"baseSeconds": 5, "capSeconds": 300});
+    let added = json!({"maxGroupRestarts": 3, "restartBackoff": backoff});
+    let removed = json!({"maxGroupRestarts": null, "restartBackoff": null});
+    for (ds, running, expected) in [
+        (&with, &without, Some(added)),
+        (&without, &with, Some(removed)),
+        (&with, &with, None),
+        // Admission rejects restart settings with restartPolicy None.
+        (&with, &never_recreates, None),
+    ] {
+        let expected = expected.map(|fields| json!({"spec": {"leaderWorkerTemplate": fields}}));
+        assert_eq!(patches(ds, running), expected.as_slice());
+    }
+    let immediate = json!({"groupIdentity": "Hash", "groupReplacementPolicy": "Immediate"});
+    let running = nginx(json!({"groupIdentity": "Hash"}), json!({}));
+    let sets_policy = |patch: &Value| patch["spec"]["groupReplacementPolicy"] == "Immediate";
+    let bodies = patches(&nginx(immediate, json!({})), &running);
+    assert!(bodies.iter().any(sets_policy));
 }
 
 /// Builds a rollout with `(old, new)` ready groups per role.
@@ -440,7 +400,7 @@ fn unreadable_groups_block_the_rollout() {
 }
 
 #[test]
-fn completion_deletes_all_old_children() {
+fn completion_deletes_all_old_children_if_unchanged() {
     let ds = nginx(json!({}), json!({}));
     let plan = planned(&rolling(&ds, [(0, 1), (0, 2)]));
     assert_eq!(reasons(&plan), ["RollingUpdateCompleted"]);
@@ -451,26 +411,14 @@ fn completion_deletes_all_old_children() {
             "delete LeaderWorkerSet nginx-disagg-0-old-decode"
         ]
     );
-}
-
-#[test]
-fn drained_child_is_deleted_only_if_unchanged() {
-    let ds = nginx(json!({}), json!({}));
-    let observed = rolling(&ds, [(0, 1), (0, 2)]);
-    for step in planned(&observed).plan.steps {
+    for step in plan.plan.steps {
         let Intent::Delete {
-            target,
-            resource_version,
-            ..
+            resource_version, ..
         } = step.intent
         else {
             panic!("{step:?}");
         };
-        let mut children = observed.children.list.iter();
-        let child = children.find(|child| *child.name() == target.key.name);
-        let version = child.map(|child| child.lws.meta.resource_version.clone());
-        assert_eq!(resource_version, version);
-        assert!(version.is_some());
+        assert_eq!(resource_version.as_deref(), Some("1"));
     }
 }
 
@@ -530,22 +478,15 @@ fn scaler_is_created_before_children_and_status() {
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
-    let status = plan_status(
-        &snapshot(external(), vec![]),
-        &plan,
-        &Outcome::default(),
-        NOW,
-    );
+    let status = status_steps(&snapshot(external(), vec![]));
     assert!(status.is_empty(), "no status before the scaler was seen");
 }
 
 #[test]
 fn foreign_scaler_blocks_all_children() {
     let mut observed = snapshot(external(), vec![]);
-    let foreign = patched_scaler(
-        &scaler("pd", "a", "", 4),
-        json!({"metadata": {"ownerReferences": null}}),
-    );
+    let no_owner = json!({"metadata": {"ownerReferences": null}});
+    let foreign = patched_scaler("pd", "a", "", no_owner);
     observed.scalers_by_name.insert("pd-a".into(), foreign);
     let plan = planned(&observed);
     assert!(plan.plan.steps.is_empty());
@@ -560,7 +501,7 @@ fn scaler_sets_the_replicas_and_receives_a_status() {
     observed.scalers = vec![scaler("pd", "a", "", 4)];
     let plan = planned(&observed);
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 4);
-    let written = plan_status(&observed, &plan, &Outcome::default(), NOW);
+    let written = status_steps(&observed);
     assert_eq!(
         verbs(&written),
         [
@@ -625,14 +566,10 @@ fn failed_write_skips_only_the_rest_of_its_slice() {
 
 #[test]
 fn snapshot_contains_children_scalers_and_name_conflicts() {
-    use crate::cache::{Cache, Change};
     let ds = external();
     let key = ds.key().clone();
     let mut cache = Cache::default();
-    assert_eq!(
-        crate::controllers::disaggregatedset::observe(&key, &cache),
-        None
-    );
+    assert_eq!(observe(&key, &cache), None);
     let hash = snapshot(ds.clone(), vec![]).target.hash;
     let larger = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
     let owned = child("pd", 0, "old", "a", larger);
@@ -647,7 +584,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
         "pd", "a", "", 1,
     ))));
     assert!(triggers.ds.contains(&key));
-    let observed = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
+    let observed = observe(&key, &cache).expect("a set");
     assert_eq!(observed.children.list, [owned]);
     assert_eq!(observed.name_conflicts.len(), 1);
     assert_eq!(
@@ -658,7 +595,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     let unlabeled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
     let unlabeled = child("pd", 0, &hash, "a", unlabeled).lws;
     cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(unlabeled)));
-    let observed = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
+    let observed = observe(&key, &cache).expect("a set");
     assert_eq!(observed.name_conflicts.len(), 1);
     let plan = planned(&observed);
     assert!(

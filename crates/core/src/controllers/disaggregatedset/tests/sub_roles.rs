@@ -7,11 +7,10 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{acknowledged, child, ds, labeled_group, patched, snapshot};
-use super::reconcile::{body, planned, reasons, verbs};
+use super::reconcile::{body, planned, reasons, status_steps, verbs};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{DsPlan, Snapshot, plan_status};
+use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
 use crate::model::Ds;
-use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, OnError, Reason};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
@@ -120,7 +119,7 @@ fn terminating_group_is_neither_labeled_nor_awaited() {
         let leader = Arc::make_mut(&mut group.leader);
         leader.meta.deletion_timestamp = is_terminating.then_some(NOW);
         let plan = planned(&observed);
-        let status = plan_status(&observed, &plan, &Outcome::default(), NOW);
+        let status = status_steps(&observed);
         let conditions = body(&status[0])["status"]["conditions"].clone();
         let conditions = conditions.as_array().cloned().unwrap_or_default();
         let assigned = conditions
@@ -212,12 +211,11 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
 fn removing_sub_roles_clears_labels_then_annotations() {
     let ds = sample_ds(json!(null), json!({"spec": {"replicas": 2}}));
     let counts = r#"{"x":1,"y":1}"#;
-    let child = |annotations: Value| current(&ds, 2, annotations);
-    let plan = planned(&with_groups(
-        ds.clone(),
-        child(count_annotations(counts)),
-        &["x", "y"],
-    ));
+    let reconcile = |annotations: Value, groups: &[&str]| {
+        let child = current(&ds, 2, annotations);
+        planned(&with_groups(ds.clone(), child, groups))
+    };
+    let plan = reconcile(count_annotations(counts), &["x", "y"]);
     let removal = json!({ds_annotation::SUBROLE_PLAN: r#"{"":2}"#});
     assert_eq!(
         *written(&plan),
@@ -225,36 +223,26 @@ fn removing_sub_roles_clears_labels_then_annotations() {
     );
     let mut annotations = count_annotations(counts);
     json_patch::merge(&mut annotations, &removal);
-    let plan = planned(&with_groups(
-        ds.clone(),
-        child(annotations.clone()),
-        &["x", "y"],
-    ));
+    let plan = reconcile(annotations.clone(), &["x", "y"]);
     assert_eq!(verbs(&plan.plan.steps), ["patch Pod c-0", "patch Pod c-1"]);
-    let plan = planned(&with_groups(ds.clone(), child(annotations), &["-", "-"]));
+    let plan = reconcile(annotations, &["-", "-"]);
     let gone = json!({ds_annotation::SUBROLE_REPLICAS: null,
         ds_annotation::INITIAL_SUBROLE_REPLICAS: null, ds_annotation::SUBROLE_PLAN: null});
     assert_eq!(*written(&plan), json!({"metadata": {"annotations": gone}}));
 }
 
 /// Builds a rollout of sub-roles `x` and `y`, with these annotations on the old child.
-fn rolling(old: Value) -> Snapshot {
+fn rolling(mut old: Value) -> Snapshot {
     let surge = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
     let ds = sample_ds(
         sub_role_specs(1, 1),
         json!({"spec": {"rolloutStrategy": surge}}),
     );
-    let old = child(
-        "pd",
-        0,
-        "old",
-        "a",
-        json!({"metadata": {"annotations": old}, "spec": {"replicas": 2, "startupPolicy": "LeaderReady"}}),
-    );
-    let old = patched(
-        &old,
-        json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: "old", ds_annotation::INITIAL_REPLICAS: "2"}}}),
-    );
+    old[ds_annotation::CONTENT_HASH] = json!("old");
+    old[ds_annotation::INITIAL_REPLICAS] = json!("2");
+    let spec = json!({"replicas": 2, "startupPolicy": "LeaderReady"});
+    let patch = json!({"metadata": {"annotations": old}, "spec": spec});
+    let old = child("pd", 0, "old", "a", patch);
     let mut annotations = count_annotations(r#"{"x":0,"y":0}"#);
     annotations[ds_annotation::INITIAL_SUBROLE_REPLICAS] = json!(r#"{"x":1,"y":1}"#);
     annotations[ds_annotation::INITIAL_REPLICAS] = json!("2");

@@ -39,7 +39,12 @@ fn format_counts(counts: &[u64]) -> String {
 
 /// Builds the start of a rollout that keeps the size of each role.
 pub fn template_change(sizes: &str, limits: (u64, u64)) -> Slice {
-    Slice::new(sizes, limits).old("A", sizes, sizes)
+    size_change(sizes, sizes, limits)
+}
+
+/// Builds the start of a rollout that also changes the sizes of the roles.
+pub fn size_change(from: &str, to: &str, limits: (u64, u64)) -> Slice {
+    Slice::new(to, limits).old("A", from, from)
 }
 
 impl Slice {
@@ -88,14 +93,10 @@ impl Slice {
     }
 
     /// Adds an older revision that never becomes ready.
-    pub fn broken(mut self, name: &'static str, initial: &str, replicas: &str) -> Self {
-        self.old.push(Some(Old {
-            name,
-            initial: counts(initial),
-            replicas: counts(replicas),
-            is_ready: false,
-        }));
-        self
+    pub fn broken(self, name: &'static str, initial: &str, replicas: &str) -> Self {
+        let mut slice = self.old(name, initial, replicas);
+        slice.old.last_mut().unwrap().as_mut().unwrap().is_ready = false;
+        slice
     }
 
     /// Builds the planner's input.
@@ -210,42 +211,26 @@ impl Slice {
     /// Asserts that the planner produces the rows of `table` and then completes. A note such as
     /// `desired becomes 3/6; …` changes the desired replicas before its row.
     pub fn assert_steps(mut self, table: &str) {
-        let mut rows = table.trim().lines().map(|row| {
-            let cells: Vec<&str> = row
-                .trim()
-                .trim_matches('|')
-                .split(" | ")
-                .map(str::trim)
-                .collect();
-            let (note, state) = cells[1..].split_last().unwrap();
-            (cells[0].to_owned(), state.join(" | "), (*note).to_owned())
-        });
-        let (_, start, note) = rows.next().unwrap();
-        assert_eq!((self.state(), note.as_str()), (start, "start"));
         let mut is_complete = false;
-        for (number, expected, note) in rows {
-            self.clean_up();
-            let note = match note.strip_prefix("desired becomes ") {
-                Some(changed) => {
-                    let (desired, note) = changed.split_once("; ").unwrap();
-                    self.desired = counts(desired);
-                    note.to_owned()
-                }
-                None => note,
-            };
-            let done = self.reconcile();
-            let kind = done.split(", active").next().unwrap();
-            let done = if note.contains("active") {
-                done.as_str()
-            } else {
-                kind
-            };
-            assert_eq!(
-                (self.state(), done),
-                (expected, note.as_str()),
-                "row {number}"
-            );
-            is_complete = done == "complete";
+        for (index, row) in table.trim().lines().enumerate() {
+            let (number, row) = row.trim().split_once(" | ").unwrap();
+            let (state, mut note) = row.rsplit_once(" | ").unwrap();
+            if let Some(change) = note.strip_prefix("desired becomes ") {
+                let (desired, rest) = change.split_once("; ").unwrap();
+                self.desired = counts(desired);
+                note = rest;
+            }
+            let mut actual = "start".to_owned();
+            if index > 0 {
+                self.clean_up();
+                actual = self.reconcile();
+            }
+            // A table may omit the active revision.
+            if !note.contains("active") {
+                actual.truncate(actual.find(", active").unwrap_or(actual.len()));
+            }
+            assert_eq!((&*self.state(), &*actual), (state, note), "row {number}");
+            is_complete = actual == "complete";
         }
         if !is_complete {
             assert_eq!(self.reconcile(), "complete", "after the last row");

@@ -1,22 +1,14 @@
 //! Safety and termination of rollouts with random sizes, limits and interruptions.
 
+use std::iter::zip;
+
+use fastrand::Rng;
+
 use super::super::bounds::Bounds;
 use super::super::*;
 
-/// A seeded xorshift generator.
-struct Rng(u64);
-
-impl Rng {
-    fn up_to(&mut self, max: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % (max + 1)
-    }
-
-    fn one_in(&mut self, count: u64) -> bool {
-        self.up_to(count - 1) == 0
-    }
+fn one_in(count: u64, rng: &mut Rng) -> bool {
+    rng.u64(..count) == 0
 }
 
 /// A revision and how many of its groups are Ready.
@@ -28,12 +20,16 @@ struct Revision {
 }
 
 impl Revision {
-    fn empty(roles: usize) -> Self {
+    fn all_ready(initial: &[u64], replicas: &[u64]) -> Self {
         Self {
-            initial: vec![0; roles],
-            replicas: vec![0; roles],
-            ready: vec![0; roles],
+            initial: initial.to_vec(),
+            replicas: replicas.to_vec(),
+            ready: replicas.to_vec(),
         }
+    }
+
+    fn empty(roles: usize) -> Self {
+        Self::all_ready(&vec![0; roles], &vec![0; roles])
     }
 
     fn groups(&self, role: usize) -> Groups {
@@ -82,46 +78,36 @@ struct Model {
 impl Model {
     /// Generates a template change, possibly after interrupted rollouts.
     fn random(rng: &mut Rng) -> Self {
-        let roles = usize::try_from(1 + rng.up_to(3)).unwrap();
-        let paused = rng.one_in(20);
+        let roles = rng.usize(1..=4);
+        let paused = one_in(20, rng);
         let size = |rng: &mut Rng| {
-            if paused || rng.one_in(6) {
+            if paused || one_in(6, rng) {
                 0
             } else {
-                1 + rng.up_to(11)
+                rng.u64(1..=12)
             }
         };
         let desired: Vec<u64> = (0..roles).map(|_| size(rng)).collect();
-        let role_limits = (0..roles).map(|_| match (rng.up_to(3), rng.up_to(3)) {
+        let role_limits = (0..roles).map(|_| match (rng.u64(..=3), rng.u64(..=3)) {
             (0, 0) => (1, 0),
             limits => limits,
         });
         let role_limits = role_limits.collect();
         let mut old = Vec::new();
-        for _ in 0..=rng.up_to(2) {
-            let initial: Vec<u64> = if rng.one_in(2) {
+        for _ in 0..=rng.u64(..=2) {
+            let initial: Vec<u64> = if one_in(2, rng) {
                 desired.clone()
             } else {
                 (0..roles)
-                    .map(|_| rng.up_to(12).saturating_sub(2))
+                    .map(|_| rng.u64(..=12).saturating_sub(2))
                     .collect()
             };
-            let part = |all: &u64| {
-                if *all == 0 {
-                    0
-                } else {
-                    1 + rng.up_to(*all - 1)
-                }
-            };
+            let part = |size: &u64| rng.u64(u64::from(*size > 0)..=*size);
             let replicas: Vec<u64> = initial.iter().map(part).collect();
-            old.push(Revision {
-                initial,
-                ready: replicas.clone(),
-                replicas,
-            });
+            old.push(Revision::all_ready(&initial, &replicas));
         }
         Self {
-            policy: if rng.one_in(3) {
+            policy: if one_in(3, rng) {
                 ScaleDownPolicy::Immediate
             } else {
                 ScaleDownPolicy::Deferred
@@ -164,6 +150,16 @@ impl Model {
         self.target.set(&step.target);
     }
 
+    /// Returns the planner's decision. If that is a step, checks its invariants and applies it.
+    fn advance(&mut self, seed: u64) -> Decision {
+        let decision = decide(&self.rollout());
+        if let Decision::Step(step) = &decision {
+            assert_invariants(self, step, seed);
+            self.apply(step);
+        }
+        decision
+    }
+
     /// Marks all groups ready.
     fn mark_all_ready(&mut self) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
@@ -175,7 +171,7 @@ impl Model {
     fn warm_up(&mut self, rng: &mut Rng) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
             for (ready, replicas) in revision.ready.iter_mut().zip(&revision.replicas) {
-                *ready += rng.up_to(*replicas - *ready);
+                *ready += rng.u64(..=*replicas - *ready);
             }
         }
     }
@@ -215,12 +211,8 @@ impl Model {
 
     fn change_sizes(&mut self, rng: &mut Rng) {
         for desired in &mut self.desired {
-            *desired = rng.up_to(12);
+            *desired = rng.u64(..=12);
         }
-    }
-
-    fn incomplete_revisions(&self) -> Vec<bool> {
-        self.old.iter().map(Revision::is_incomplete).collect()
     }
 }
 
@@ -228,7 +220,7 @@ impl Model {
 fn seeds() -> impl Iterator<Item = (u64, Rng)> {
     let is_full = std::env::var("LWS_TEST_LEVEL").is_ok_and(|level| level == "full");
     let count = if is_full { 6_000 } else { 400 };
-    (1..=count).map(|seed| (seed, Rng(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed))))
+    (1..=count).map(|seed| (seed, Rng::with_seed(seed)))
 }
 
 /// Asserts the invariants of one step.
@@ -237,39 +229,21 @@ fn assert_invariants(before: &Model, step: &Step, seed: u64) {
     assert_eq!(check(&rollout, step), Ok(()), "seed {seed}: {before:?}");
     let mut after = before.clone();
     after.apply(step);
-    for (role, count) in step.target.iter().enumerate() {
-        let has = before.target.replicas[role];
-        match before.policy {
-            ScaleDownPolicy::Deferred => {
-                let is_rename = Bounds::new(&rollout, None).rename.is_some();
-                let lowest = if is_rename {
-                    has.min(before.desired[role])
-                } else {
-                    has
-                };
-                assert!(*count >= lowest, "target shrinks, seed {seed}");
-            }
-            ScaleDownPolicy::Immediate => {}
+    if before.policy == ScaleDownPolicy::Deferred {
+        let is_rename = Bounds::new(&rollout, None).rename.is_some();
+        for (role, count) in step.target.iter().enumerate() {
+            let is_trimmed = is_rename && *count >= before.desired[role];
+            let is_kept = *count >= before.target.replicas[role];
+            assert!(is_kept || is_trimmed, "target shrinks, seed {seed}");
         }
     }
-    for (old, was) in after.old.iter().zip(&before.old) {
-        assert!(
-            old.replicas
-                .iter()
-                .zip(&was.replicas)
-                .all(|(now, was)| now <= was),
-            "an old revision grew, seed {seed}"
-        );
+    let mut changed = 0;
+    for (now, was) in zip(&after.old, &before.old) {
+        let grew = zip(&now.replicas, &was.replicas).any(|(now, was)| now > was);
+        assert!(!grew, "an old revision grew, seed {seed}");
+        changed += u32::from(now.replicas != was.replicas);
     }
-    let changed = after
-        .old
-        .iter()
-        .zip(&before.old)
-        .filter(|(now, was)| now.replicas != was.replicas);
-    assert!(
-        changed.count() <= 1,
-        "several old revisions changed, seed {seed}"
-    );
+    assert!(changed <= 1, "several old revisions changed, seed {seed}");
     assert_drain_order(&rollout, step, seed);
     for (role, desired) in before.desired.iter().enumerate() {
         let floor = desired.saturating_sub(before.limits[role].1);
@@ -281,13 +255,9 @@ fn assert_invariants(before: &Model, step: &Step, seed: u64) {
     if Bounds::new(&rollout, step.active).allows_outage {
         return;
     }
-    for (now, was) in after
-        .incomplete_revisions()
-        .into_iter()
-        .zip(before.incomplete_revisions())
-    {
+    for (now, was) in zip(&after.old, &before.old) {
         assert!(
-            !now || was,
+            !now.is_incomplete() || was.is_incomplete(),
             "a revision lost a role, seed {seed}: {before:?} {step:?}"
         );
     }
@@ -339,21 +309,18 @@ fn assert_available(before: &Model, after: &Model, step: &Step, seed: u64) {
     }
 }
 
-/// Runs the rollout and counts its steps. Returns `None` if it stalls or exceeds the limit.
-fn finish(model: &mut Model, max: u64, seed: u64) -> Option<u64> {
-    for steps in 0..=max {
+/// Runs the rollout, and asserts that it completes within [`max_steps`].
+fn finish(model: &mut Model, seed: u64) {
+    let start = model.clone();
+    for _ in 0..=max_steps(&start) {
         model.drop_drained();
-        match decide(&model.rollout()) {
-            Decision::Complete => return Some(steps),
-            Decision::Step(step) => {
-                assert_invariants(model, &step, seed);
-                model.apply(&step);
-                model.mark_all_ready();
-            }
-            Decision::Settling | Decision::Blocked => return None,
+        match model.advance(seed) {
+            Decision::Complete => return,
+            Decision::Step(_) => model.mark_all_ready(),
+            Decision::Settling | Decision::Blocked => break,
         }
     }
-    None
+    panic!("seed {seed}: {start:?} stops at {model:?}");
 }
 
 fn max_steps(model: &Model) -> u64 {
@@ -365,20 +332,10 @@ fn max_steps(model: &Model) -> u64 {
 fn every_rollout_completes_in_bounded_steps() {
     for (seed, mut rng) in seeds() {
         let mut model = Model::random(&mut rng);
-        let start = model.clone();
-        let steps = finish(&mut model, max_steps(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
+        finish(&mut model, seed);
         assert!(model.old.iter().all(Revision::is_drained), "seed {seed}");
-        let has_all = |(replicas, desired): (&u64, &u64)| replicas >= desired;
-        assert!(
-            model
-                .target
-                .replicas
-                .iter()
-                .zip(&model.desired)
-                .all(has_all),
-            "seed {seed}"
-        );
+        let mut sizes = zip(&model.target.replicas, &model.desired);
+        assert!(sizes.all(|(size, desired)| size >= desired), "seed {seed}");
     }
 }
 
@@ -387,16 +344,8 @@ fn every_rollout_completes_in_bounded_steps() {
 fn rollouts_complete_despite_broken_old_groups() {
     for (seed, mut rng) in seeds() {
         let mut model = Model::random(&mut rng);
-        let broken: Vec<Vec<u64>> = model
-            .old
-            .iter()
-            .map(|old| {
-                old.replicas
-                    .iter()
-                    .map(|replicas| rng.up_to(*replicas))
-                    .collect()
-            })
-            .collect();
+        let pick = |old: &Revision| old.replicas.iter().map(|max| rng.u64(..=*max)).collect();
+        let broken: Vec<Vec<u64>> = model.old.iter().map(pick).collect();
         let start = model.clone();
         let mut steps_left = 3 * max_steps(&start);
         loop {
@@ -438,12 +387,9 @@ fn limits_hold_while_groups_start_slowly() {
         let mut steps_left = 60 * max_steps(&start);
         loop {
             model.drop_drained();
-            match decide(&model.rollout()) {
+            match model.advance(seed) {
                 Decision::Complete => break,
-                Decision::Step(step) => {
-                    assert_invariants(&model, &step, seed);
-                    model.apply(&step);
-                }
+                Decision::Step(_) => {}
                 Decision::Settling | Decision::Blocked => {
                     assert!(
                         !model.is_ready(),
@@ -475,9 +421,7 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
         let before = serving(&model);
         let bounds = Bounds::new(&model.rollout(), Some(0));
         let mut steps_left = max_steps(&model);
-        while let Decision::Step(step) = decide(&model.rollout()) {
-            assert_invariants(&model, &step, seed);
-            model.apply(&step);
+        while let Decision::Step(_) = model.advance(seed) {
             steps_left -= 1;
             assert!(steps_left > 0, "seed {seed}: {model:?}");
         }
@@ -489,9 +433,7 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
         }
         model.change_template();
         model.drop_drained();
-        let start = model.clone();
-        let steps = finish(&mut model, max_steps(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
+        finish(&mut model, seed);
     }
 }
 
@@ -499,25 +441,20 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
 fn rollouts_complete_after_interruptions() {
     for (seed, mut rng) in seeds() {
         let mut model = Model::random(&mut rng);
-        for _ in 0..=rng.up_to(4) {
-            for _ in 0..=rng.up_to(6) {
-                if let Decision::Step(step) = decide(&model.rollout()) {
-                    assert_invariants(&model, &step, seed);
-                    model.apply(&step);
-                }
+        for _ in 0..=rng.u64(..=4) {
+            for _ in 0..=rng.u64(..=6) {
+                model.advance(seed);
                 model.warm_up(&mut rng);
                 model.drop_drained();
             }
-            match rng.up_to(3) {
+            match rng.u64(..=3) {
                 0 => model.change_template(),
                 1 if !model.old.is_empty() => model.roll_back(),
                 _ => model.change_sizes(&mut rng),
             }
         }
         model.mark_all_ready();
-        let start = model.clone();
-        let steps = finish(&mut model, max_steps(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
+        finish(&mut model, seed);
     }
 }
 
@@ -528,11 +465,7 @@ impl Model {
             desired: desired.to_vec(),
             limits: limits.to_vec(),
             target: Revision::empty(desired.len()),
-            old: vec![Revision {
-                initial: before.to_vec(),
-                replicas: before.to_vec(),
-                ready: before.to_vec(),
-            }],
+            old: vec![Revision::all_ready(before, before)],
         }
     }
 
@@ -560,53 +493,46 @@ impl Model {
 }
 
 fn random_limits(rng: &mut Rng) -> (u64, u64) {
-    let surge = rng.up_to(2);
-    (surge, rng.up_to(2).max((surge == 0).into()))
+    let surge = rng.u64(..=2);
+    (surge, rng.u64(..=2).max((surge == 0).into()))
 }
 
 #[test]
 fn template_change_and_scale_up_fit_into_replicas_plus_surge() {
     for (_, mut rng) in seeds() {
-        let before = [(); 3].map(|()| 1 + rng.up_to(7));
-        let desired = before.map(|size| size + rng.up_to(8).saturating_sub(4));
+        let before = [(); 3].map(|()| rng.u64(1..=8));
+        let desired = before.map(|size| size + rng.u64(..=8).saturating_sub(4));
         let limits = [(); 3].map(|()| random_limits(&mut rng));
         let capacity = desired
             .iter()
             .zip(limits)
             .map(|(size, (surge, _))| size + surge)
             .sum();
-        Model::from_steady_state(&before, &desired, &limits).finish_within(
-            capacity,
-            &mut rng,
-            |_| true,
-        );
+        let model = Model::from_steady_state(&before, &desired, &limits);
+        model.finish_within(capacity, &mut rng, |_| true);
     }
 }
 
 #[test]
 fn any_resize_with_default_budgets_needs_no_spare_capacity() {
     for (_, mut rng) in seeds() {
-        let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| 1 + rng.up_to(7)));
+        let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| rng.u64(1..=8)));
         let capacity = u64::max(before.iter().sum(), desired.iter().sum());
-        Model::from_steady_state(&before, &desired, &[(0, 1); 3]).finish_within(
-            capacity,
-            &mut rng,
-            |_| true,
-        );
+        let model = Model::from_steady_state(&before, &desired, &[(0, 1); 3]);
+        model.finish_within(capacity, &mut rng, |_| true);
     }
 }
 
 #[test]
 fn renamed_role_stays_within_both_budgets() {
     for (_, mut rng) in seeds() {
-        let (kept, renamed) = (1 + rng.up_to(7), 2 + rng.up_to(6));
+        let (kept, renamed) = (rng.u64(1..=8), rng.u64(2..=8));
         let (other, (surge, unavailable)) = (random_limits(&mut rng), random_limits(&mut rng));
         let limits = [other, (surge, unavailable), (0, unavailable)];
         let capacity = kept + other.0 + renamed + surge;
-        Model::from_steady_state(&[kept, 0, renamed], &[kept, renamed, 0], &limits).finish_within(
-            capacity,
-            &mut rng,
-            |model| model.ready(1) + model.ready(2) + unavailable >= renamed,
-        );
+        let model = Model::from_steady_state(&[kept, 0, renamed], &[kept, renamed, 0], &limits);
+        model.finish_within(capacity, &mut rng, |model| {
+            model.ready(1) + model.ready(2) + unavailable >= renamed
+        });
     }
 }

@@ -3,7 +3,7 @@
 //! Columns: step, old revision, target, kind. `2/4` is the replicas of two roles, and a pair such
 //! as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 
-use super::fixture::{Slice, template_change};
+use super::fixture::{size_change, template_change};
 
 #[test]
 fn single_groups_stop_before_their_replacements_start() {
@@ -242,10 +242,8 @@ fn each_role_uses_its_own_limits() {
 
 #[test]
 fn old_groups_stay_until_the_larger_floor_is_met() {
-    Slice::new("4/8", (1, 0))
-        .old("A", "2/4", "2/4")
-        .assert_steps(
-            "
+    size_change("2/4", "4/8", (1, 0)).assert_steps(
+        "
         0 | 2/4 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary
         2 | 2/4 | 2/2 | ordinary
@@ -260,12 +258,12 @@ fn old_groups_stay_until_the_larger_floor_is_met() {
         11 | 1/1 | 4/8 | ordinary
         12 | 0/0 | 4/8 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
-    Slice::new("2", (0, 1)).old("A", "1", "1").assert_steps(
+    size_change("1", "2", (0, 1)).assert_steps(
         "
         0 | 1 | 0 | start
         1 | 1 | 1 | ordinary
@@ -288,10 +286,8 @@ fn surge_does_not_prevent_an_allowed_outage() {
 
 #[test]
 fn scale_down_drains_surplus_groups_first() {
-    Slice::new("2/4", (1, 0))
-        .old("A", "4/8", "4/8")
-        .assert_steps(
-            "
+    size_change("4/8", "2/4", (1, 0)).assert_steps(
+        "
         0 | 4/8 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary
         2 | 1/3 | 2/2 | ordinary
@@ -299,86 +295,74 @@ fn scale_down_drains_surplus_groups_first() {
         4 | 1/1 | 2/4 | ordinary
         5 | 0/0 | 2/4 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn scale_to_zero_takes_one_step() {
-    Slice::new("0/0", (1, 0))
-        .old("A", "2/4", "2/4")
-        .assert_steps(
-            "
+    size_change("2/4", "0/0", (1, 0)).assert_steps(
+        "
         0 | 2/4 | 0/0 | start
         1 | 0/0 | 0/0 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn added_role_starts_at_full_size() {
-    Slice::new("2/2/2", (1, 0))
-        .old("A", "2/2/0", "2/2/0")
-        .assert_steps(
-            "
+    size_change("2/2/0", "2/2/2", (1, 0)).assert_steps(
+        "
         0 | 2/2/0 | 0/0/0 | start
         1 | 2/2/0 | 1/1/2 | ordinary
         2 | 1/1/0 | 1/1/2 | ordinary
         3 | 1/1/0 | 2/2/2 | ordinary
         4 | 0/0/0 | 2/2/2 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn removed_role_keeps_a_group_until_the_last_step() {
-    Slice::new("2/2/0", (1, 0))
-        .old("A", "2/2/2", "2/2/2")
-        .assert_steps(
-            "
+    size_change("2/2/2", "2/2/0", (1, 0)).assert_steps(
+        "
         0 | 2/2/2 | 0/0/0 | start
         1 | 2/2/1 | 1/1/0 | ordinary
         2 | 1/1/1 | 1/1/0 | ordinary
         3 | 1/1/1 | 2/2/0 | ordinary
         4 | 0/0/0 | 2/2/0 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn renamed_role_drains_as_its_successor_becomes_ready() {
-    Slice::new("2/2/0", (1, 0))
-        .old("A", "2/0/2", "2/0/2")
-        .assert_steps(
-            "
+    size_change("2/0/2", "2/2/0", (1, 0)).assert_steps(
+        "
         0 | 2/0/2 | 0/0/0 | start
         1 | 2/0/2 | 1/1/0 | ordinary
         2 | 1/0/1 | 1/1/0 | ordinary
         3 | 1/0/1 | 2/2/0 | ordinary
         4 | 0/0/0 | 2/2/0 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn renaming_all_roles_with_surge_grows_first() {
-    Slice::new("2/2/0/0", (1, 0))
-        .old("A", "0/0/2/2", "0/0/2/2")
-        .assert_steps(
-            "
+    size_change("0/0/2/2", "2/2/0/0", (1, 0)).assert_steps(
+        "
         0 | 0/0/2/2 | 0/0/0/0 | start
         1 | 0/0/2/2 | 1/1/0/0 | ordinary
         2 | 0/0/1/1 | 2/2/0/0 | ordinary
         3 | 0/0/0/0 | 2/2/0/0 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn renaming_all_roles_without_surge_drains_first() {
-    Slice::new("2/4/0/0", (0, 1))
-        .old("A", "0/0/2/4", "0/0/2/4")
-        .assert_steps(
-            "
+    size_change("0/0/2/4", "2/4/0/0", (0, 1)).assert_steps(
+        "
         0 | 0/0/2/4 | 0/0/0/0 | start
         1 | 0/0/1/3 | 0/0/0/0 | ordinary
         2 | 0/0/1/3 | 1/1/0/0 | ordinary
@@ -386,18 +370,16 @@ fn renaming_all_roles_without_surge_drains_first() {
         4 | 0/0/1/1 | 2/3/0/0 | ordinary
         5 | 0/0/0/0 | 2/4/0/0 | ordinary
         ",
-        );
+    );
 }
 
 #[test]
 fn renaming_all_roles_uses_surge_and_unavailability_together() {
-    Slice::new("2/2/0/0", (1, 1))
-        .old("A", "0/0/2/2", "0/0/2/2")
-        .assert_steps(
-            "
+    size_change("0/0/2/2", "2/2/0/0", (1, 1)).assert_steps(
+        "
         0 | 0/0/2/2 | 0/0/0/0 | start
         1 | 0/0/1/1 | 1/1/0/0 | ordinary
         2 | 0/0/0/0 | 2/2/0/0 | ordinary
         ",
-        );
+    );
 }

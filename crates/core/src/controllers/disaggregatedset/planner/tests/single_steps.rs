@@ -1,5 +1,6 @@
 //! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles.
 
+use super::super::StepKind::{Bootstrap, Fallback, Ordinary, Release};
 use super::super::*;
 use super::fixture::counts;
 
@@ -115,21 +116,18 @@ impl State {
 #[test]
 fn drain_waits_until_every_target_role_is_ready() {
     let at = |old, target| state("8/4", (2, 2), ready(old), target);
-    at("8/4", ready("0/0")).assert_step(StepKind::Ordinary, "6/2", "2/2");
-    at("6/2", some_ready("2/2", "0/0")).assert_step(StepKind::Ordinary, "6/2", "4/2");
+    at("8/4", ready("0/0")).assert_step(Ordinary, "6/2", "2/2");
+    at("6/2", some_ready("2/2", "0/0")).assert_step(Ordinary, "6/2", "4/2");
     at("6/2", some_ready("4/2", "0/0")).assert_blocked();
-    at("6/2", some_ready("4/2", "0/2")).assert_step(StepKind::Ordinary, "6/2", "4/3");
-    at("6/2", some_ready("4/2", "1/2")).assert_step(StepKind::Ordinary, "5/2", "4/3");
-    at("6/2", some_ready("4/2", "4/2")).assert_step(StepKind::Ordinary, "2/1", "4/3");
+    at("6/2", some_ready("4/2", "0/2")).assert_step(Ordinary, "6/2", "4/3");
+    at("6/2", some_ready("4/2", "1/2")).assert_step(Ordinary, "5/2", "4/3");
+    at("6/2", some_ready("4/2", "4/2")).assert_step(Ordinary, "2/1", "4/3");
 }
 
 #[test]
 fn starting_groups_may_use_both_limits() {
-    state("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0")).assert_step(
-        StepKind::Ordinary,
-        "18/18",
-        "4/4",
-    );
+    state("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0"))
+        .assert_step(Ordinary, "18/18", "4/4");
 }
 
 #[test]
@@ -142,47 +140,40 @@ fn slow_group_blocks_the_rollout() {
         ("1/1", "2/4", "2/3", "0/0", "2/4"),
     ] {
         at(old, some_ready(target, was)).assert_blocked();
-        at(old, ready(target)).assert_step(StepKind::Ordinary, next_old, next_target);
+        at(old, ready(target)).assert_step(Ordinary, next_old, next_target);
     }
-    at("2/4", ready("0/0")).assert_step(StepKind::Ordinary, "2/4", "1/1");
-    at("1/3", ready("1/1")).assert_step(StepKind::Ordinary, "1/3", "2/2");
-    at("1/2", ready("2/2")).assert_step(StepKind::Ordinary, "1/2", "2/3");
-    at("1/1", ready("2/3")).assert_step(StepKind::Ordinary, "1/1", "2/4");
+    at("2/4", ready("0/0")).assert_step(Ordinary, "2/4", "1/1");
+    at("1/3", ready("1/1")).assert_step(Ordinary, "1/3", "2/2");
+    at("1/2", ready("2/2")).assert_step(Ordinary, "1/2", "2/3");
+    at("1/1", ready("2/3")).assert_step(Ordinary, "1/1", "2/4");
 }
 
 #[test]
 fn terminating_groups_do_not_justify_a_drain() {
-    state("4/4", (1, 0), ("3/3", "4/4", "3/3"), ready("1/1")).assert_step(
-        StepKind::Ordinary,
-        "3/3",
-        "2/2",
-    );
+    state("4/4", (1, 0), ("3/3", "4/4", "3/3"), ready("1/1")).assert_step(Ordinary, "3/3", "2/2");
 }
 
 #[test]
 fn partially_written_step_is_completed() {
-    state("4/4", (1, 0), ready("3/4"), ready("1/1")).assert_step(StepKind::Ordinary, "3/3", "2/1");
+    state("4/4", (1, 0), ready("3/4"), ready("1/1")).assert_step(Ordinary, "3/3", "2/1");
 }
 
 #[test]
 fn ready_groups_of_an_incomplete_revision_count_for_their_role() {
-    state("4/4", (1, 0), ready("0/2"), ready("3/3")).assert_step(StepKind::Ordinary, "0/1", "4/3");
+    state("4/4", (1, 0), ready("0/2"), ready("3/3")).assert_step(Ordinary, "0/1", "4/3");
 }
 
 #[test]
 fn unready_groups_can_be_drained() {
-    state("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0")).assert_step(
-        StepKind::Ordinary,
-        "2/2",
-        "1/1",
-    );
+    state("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0"))
+        .assert_step(Ordinary, "2/2", "1/1");
 }
 
 #[test]
 fn window_holds_back_the_leading_role() {
     let at = |target| state("8/4", (2, 2), ready("2/1"), target);
-    at(some_ready("6/1", "6/0")).assert_step(StepKind::Ordinary, "2/1", "6/2");
-    at(ready("6/1")).assert_step(StepKind::Ordinary, "1/1", "8/3");
+    at(some_ready("6/1", "6/0")).assert_step(Ordinary, "2/1", "6/2");
+    at(ready("6/1")).assert_step(Ordinary, "1/1", "8/3");
 }
 
 #[test]
@@ -191,7 +182,7 @@ fn single_group_makes_room_for_its_unschedulable_replacement() {
         unschedulable: &[0],
         ..state("1/5", (0, 1), ready("1/4"), some_ready("1/1", "0/1"))
     }
-    .assert_step(StepKind::Ordinary, "0/3", "1/1");
+    .assert_step(Ordinary, "0/3", "1/1");
 }
 
 #[test]
@@ -201,7 +192,7 @@ fn unschedulable_extra_group_causes_a_fallback() {
         unschedulable: &[0],
         ..state("3/5", (1, 0), ready("3/4"), some_ready("2/3", "0/2"))
     }
-    .assert_step(StepKind::Fallback, "2/3", "2/3");
+    .assert_step(Fallback, "2/3", "2/3");
 }
 
 #[test]
@@ -210,36 +201,36 @@ fn immediate_policy_resizes_the_target_safely() {
         policy: ScaleDownPolicy::Immediate,
         ..state(sizes, (1, 0), ready(old), target)
     };
-    at("4/4", "4/4", ready("5/5")).assert_step(StepKind::Ordinary, "0/0", "5/5");
-    at("4/4", "4/4", some_ready("5/5", "0/0")).assert_step(StepKind::Ordinary, "4/4", "4/4");
+    at("4/4", "4/4", ready("5/5")).assert_step(Ordinary, "0/0", "5/5");
+    at("4/4", "4/4", some_ready("5/5", "0/0")).assert_step(Ordinary, "4/4", "4/4");
     State {
         is_unscheduled: true,
         ..at("4/4", "4/4", some_ready("5/5", "0/0"))
     }
-    .assert_step(StepKind::Ordinary, "4/4", "1/1");
-    at("4/2", "0/0", ready("5/3")).assert_step(StepKind::Ordinary, "0/0", "4/2");
-    at("0/0", "0/0", ready("2/3")).assert_step(StepKind::Ordinary, "0/0", "0/0");
+    .assert_step(Ordinary, "4/4", "1/1");
+    at("4/2", "0/0", ready("5/3")).assert_step(Ordinary, "0/0", "4/2");
+    at("0/0", "0/0", ready("2/3")).assert_step(Ordinary, "0/0", "0/0");
     at("1/4", "0/0", some_ready("1/5", "0/4")).assert_blocked();
-    at("1/4", "0/0", some_ready("1/5", "0/5")).assert_step(StepKind::Ordinary, "0/0", "1/4");
-    at("2/4", "0/0", some_ready("1/5", "0/4")).assert_step(StepKind::Ordinary, "0/0", "2/5");
-    at("8/4", "0/0", ready("4/8")).assert_step(StepKind::Ordinary, "0/0", "8/4");
+    at("1/4", "0/0", some_ready("1/5", "0/5")).assert_step(Ordinary, "0/0", "1/4");
+    at("2/4", "0/0", some_ready("1/5", "0/4")).assert_step(Ordinary, "0/0", "2/5");
+    at("8/4", "0/0", ready("4/8")).assert_step(Ordinary, "0/0", "8/4");
     let larger = State {
         baseline: "4/4",
         ..at("8/8", "4/4", ready("1/1"))
     };
-    larger.assert_step(StepKind::Ordinary, "4/4", "2/2");
+    larger.assert_step(Ordinary, "4/4", "2/2");
     let larger = State {
         baseline: "8/8",
         limits: vec![(2, 2); 2],
         ..at("12/12", "8/8", some_ready("2/2", "0/0"))
     };
-    larger.assert_step(StepKind::Ordinary, "8/8", "4/4");
+    larger.assert_step(Ordinary, "8/8", "4/4");
     let stuck = State {
         baseline: "2/3",
         limits: vec![(2, 0), (0, 2)],
         ..at("6/4", "2/2", ready("4/2"))
     };
-    stuck.assert_step(StepKind::Release, "2/1", "4/2");
+    stuck.assert_step(Release, "2/1", "4/2");
 }
 
 #[test]
@@ -250,7 +241,7 @@ fn only_the_immediate_policy_shrinks_the_target() {
         policy: ScaleDownPolicy::Immediate,
         ..deferred
     };
-    immediate.assert_step(StepKind::Ordinary, "0/0", "4/4");
+    immediate.assert_step(Ordinary, "0/0", "4/4");
 }
 
 #[test]
@@ -262,7 +253,7 @@ fn uncommitted_target_groups_do_not_justify_a_drain() {
         limits: vec![(2, 0), (0, 1)],
         ..state("1/2", (0, 1), ready("2/0"), ("1/1", "1/1", "0/0"))
     }
-    .assert_step(StepKind::Ordinary, "2/0", "1/2");
+    .assert_step(Ordinary, "2/0", "1/2");
 }
 
 #[test]
@@ -273,18 +264,18 @@ fn bootstrap_waits_for_uncommitted_target_groups() {
         ..state("2", (0, 1), ready("1"), ("1", "1", committed))
     };
     at("0").assert_blocked();
-    at("1").assert_step(StepKind::Ordinary, "0", "1");
+    at("1").assert_step(Ordinary, "0", "1");
 }
 
 #[test]
 fn broken_old_group_does_not_block_a_ready_target() {
     let at = |limits, old, target| state("4", limits, some_ready(old, "1"), target);
-    at((0, 1), "2", ready("2")).assert_step(StepKind::Bootstrap, "2", "3");
+    at((0, 1), "2", ready("2")).assert_step(Bootstrap, "2", "3");
     at((0, 1), "2", some_ready("2", "1")).assert_blocked();
-    state("4", (1, 0), some_ready("4", "3"), ready("1")).assert_step(StepKind::Bootstrap, "4", "2");
-    state("4", (1, 0), some_ready("4", "3"), ready("2")).assert_step(StepKind::Ordinary, "3", "2");
+    state("4", (1, 0), some_ready("4", "3"), ready("1")).assert_step(Bootstrap, "4", "2");
+    state("4", (1, 0), some_ready("4", "3"), ready("2")).assert_step(Ordinary, "3", "2");
     // One of the 3 ready groups is the child's own surge group, so it is not committed.
-    state("4", (1, 0), ("3", "3", "2"), ready("2")).assert_step(StepKind::Bootstrap, "3", "3");
+    state("4", (1, 0), ("3", "3", "2"), ready("2")).assert_step(Bootstrap, "3", "3");
 }
 
 #[test]
@@ -300,12 +291,12 @@ fn shrinking_target_keeps_each_role_and_its_floor() {
             some_ready("0/2", "0/0"),
         )
     }
-    .assert_step(StepKind::Ordinary, "0/2", "1/1");
+    .assert_step(Ordinary, "0/2", "1/1");
     State {
         policy: ScaleDownPolicy::Immediate,
         ..state("1", (1, 0), ready("0"), some_ready("3", "2"))
     }
-    .assert_step(StepKind::Ordinary, "0", "2");
+    .assert_step(Ordinary, "0", "2");
 }
 
 /// Adds an older revision.
@@ -351,11 +342,8 @@ fn draining_takes_precedence_over_shrinking_the_target() {
 
 #[test]
 fn bootstrap_protects_the_last_ready_group() {
-    state("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1")).assert_step(
-        StepKind::Bootstrap,
-        "2/4",
-        "1/1",
-    );
+    state("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1"))
+        .assert_step(Bootstrap, "2/4", "1/1");
 }
 
 #[test]
@@ -392,7 +380,7 @@ fn successor_can_override_the_limits_of_a_removed_role() {
             limits: vec![successor, (0, last)],
             ..state("6/0", successor, ready("0/6"), ready("0/0"))
         }
-        .assert_step(StepKind::Ordinary, old, target);
+        .assert_step(Ordinary, old, target);
     }
 }
 
@@ -408,7 +396,7 @@ fn rename_trims_only_unscheduled_successors() {
             some_ready("4/1/0/0", "0/0/0/0"),
         )
     };
-    at(true).assert_step(StepKind::Ordinary, "0/0/3/3", "1/1/0/0");
+    at(true).assert_step(Ordinary, "0/0/3/3", "1/1/0/0");
     at(false).assert_blocked();
 }
 
@@ -436,10 +424,7 @@ fn rename_falls_back_when_its_extra_group_is_unschedulable() {
         "0/0/1/1",
         some_ready("2/3/0/0", "2/2/0/0"),
     )
-    .assert_step(StepKind::Fallback, "0/0/0/0", "2/3/0/0");
-    at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0")).assert_step(
-        StepKind::Fallback,
-        "0/0/0",
-        "1/1/0",
-    );
+    .assert_step(Fallback, "0/0/0/0", "2/3/0/0");
+    at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0"))
+        .assert_step(Fallback, "0/0/0", "1/1/0");
 }
