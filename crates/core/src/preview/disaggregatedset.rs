@@ -361,6 +361,26 @@ mod tests {
             .collect()
     }
 
+    /// Returns an old revision with one ready `prefill` group and the given `decode` child.
+    fn old_children(decode: Value) -> Children {
+        let prefill = json!({"spec": {"replicas": 1}, "status": {"readyReplicas": 1}});
+        let old = |role: &str, patch: Value| child("nginx-disagg", 0, "0ld", role, patch);
+        Children {
+            list: vec![old("prefill", prefill), old("decode", decode)],
+            without_slice: Vec::new(),
+        }
+    }
+
+    /// Asserts that the only slice is rolled out, with `replicas` groups before and afterwards.
+    fn assert_rolled(previews: &[SlicePreview], replicas: &[u64]) {
+        assert_eq!(previews.len(), 1);
+        let SliceOutcome::Rolled { from, simulation } = &previews[0].outcome else {
+            panic!("{previews:?}");
+        };
+        assert_eq!(*from, replicas);
+        assert_eq!(simulation.steps.last().unwrap().target, replicas);
+    }
+
     #[test]
     fn distinguishes_no_change_scaling_and_rollout() {
         let old = nginx(json!({}), json!({}));
@@ -410,28 +430,9 @@ mod tests {
         let ds = nginx(json!({}), json!({}));
         let created = preview(&ds, &Children::default(), |_| None).unwrap();
         assert_eq!(created[0].outcome, SliceOutcome::Created(vec![1, 2]));
-        let running = |role: &str, replicas: i32, ready: i32| {
-            let patch = json!({"spec": {"replicas": replicas}, "status": {"readyReplicas": ready}});
-            child("nginx-disagg", 0, "0ld", role, patch)
-        };
-        let children = Children {
-            list: vec![running("prefill", 1, 1), running("decode", 2, 1)],
-            without_slice: Vec::new(),
-        };
-        let previews = preview(&ds, &children, |_| None).unwrap();
-        let [slice_preview] = previews.as_slice() else {
-            panic!("{previews:?}");
-        };
-        let SliceOutcome::Rolled { from, simulation } = &slice_preview.outcome else {
-            panic!("{slice_preview:?}");
-        };
-        assert_eq!(
-            (
-                from.as_slice(),
-                simulation.steps.last().unwrap().target.as_slice()
-            ),
-            ([1, 2].as_slice(), [1, 2].as_slice())
-        );
+        let decode = json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 1}});
+        let previews = preview(&ds, &old_children(decode), |_| None).unwrap();
+        assert_rolled(&previews, &[1, 2]);
     }
 
     #[test]
@@ -450,21 +451,9 @@ mod tests {
         let mut new = old.clone();
         new.spec.roles[1].scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
         assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
-        let running = |role: &str, replicas: i32| {
-            let patch =
-                json!({"spec": {"replicas": replicas}, "status": {"readyReplicas": replicas}});
-            child("nginx-disagg", 0, "0ld", role, patch)
-        };
-        let children = Children {
-            list: vec![running("prefill", 1), running("decode", 5)],
-            without_slice: Vec::new(),
-        };
-        let previews = preview(&new, &children, |_| None).unwrap();
-        let SliceOutcome::Rolled { from, simulation } = &previews[0].outcome else {
-            panic!("{previews:?}");
-        };
-        assert_eq!(*from, [1, 5]);
-        assert_eq!(simulation.steps.last().unwrap().target, [1, 5]);
+        let decode = json!({"spec": {"replicas": 5}, "status": {"readyReplicas": 5}});
+        let previews = preview(&new, &old_children(decode), |_| None).unwrap();
+        assert_rolled(&previews, &[1, 5]);
         new.spec.roles[1].sub_roles = serde_json::from_value(json!([
             {"name": "long", "replicas": 1}, {"name": "short", "scaling": {"mode": "External"}},
         ]))
@@ -493,21 +482,11 @@ mod tests {
         let previews = preview_from_steady_state(&old, &split(image())).unwrap();
         let roles: Vec<String> = previews[0].roles.iter().map(LeafKey::to_string).collect();
         assert_eq!(roles, ["prefill", "decode/long", "decode/short"]);
-        let SliceOutcome::Rolled { from, simulation } = &previews[0].outcome else {
-            panic!("{previews:?}");
-        };
-        assert_eq!(*from, [1, 1, 1]);
-        assert_eq!(simulation.steps.last().unwrap().target, [1, 1, 1]);
+        assert_rolled(&previews, &[1, 1, 1]);
         assert_eq!(outcomes(&old, &old), [SliceOutcome::Unchanged]);
         let whole = nginx(json!({}), json!({}));
-        let previews = preview_from_steady_state(&whole, &old).unwrap();
-        let SliceOutcome::Scaled { from, to } = &previews[0].outcome else {
-            panic!("{previews:?}");
-        };
-        assert_eq!(
-            (from.as_slice(), to.as_slice()),
-            ([1, 0, 0, 2].as_slice(), [1, 1, 1, 0].as_slice())
-        );
+        let (from, to) = (vec![1, 0, 0, 2], vec![1, 1, 1, 0]);
+        assert_eq!(outcomes(&whole, &old), [SliceOutcome::Scaled { from, to }]);
     }
 
     #[test]
@@ -517,14 +496,7 @@ mod tests {
             let counts =
                 json!({"disaggregatedset.x-k8s.io/subrole-replicas": r#"{"long":1,"short":1}"#});
             let patch = json!({"metadata": {"annotations": counts}, "spec": {"replicas": 2}, "status": {"readyReplicas": ready}});
-            let prefill = json!({"spec": {"replicas": 1}, "status": {"readyReplicas": 1}});
-            Children {
-                list: vec![
-                    child("nginx-disagg", 0, "0ld", "prefill", prefill),
-                    child("nginx-disagg", 0, "0ld", "decode", patch),
-                ],
-                without_slice: Vec::new(),
-            }
+            old_children(patch)
         };
         let previews = preview(&ds, &running(2), |_| None).unwrap();
         assert!(

@@ -334,8 +334,6 @@ fn ready(groups: &GroupStates) -> u32 {
 mod tests {
     use std::sync::Arc;
 
-    use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-    use lws_api::leaderworkerset::{RollingUpdateConfiguration, RolloutStrategy};
     use proptest::prelude::*;
     use serde_json::json;
 
@@ -349,18 +347,10 @@ mod tests {
         (surge, unavailable): (i32, i32),
         partition: i32,
     ) -> LeaderWorkerSetSpec {
-        LeaderWorkerSetSpec {
-            replicas: Some(replicas),
-            rollout_strategy: Some(RolloutStrategy {
-                type_: None,
-                rolling_update_configuration: Some(RollingUpdateConfiguration {
-                    partition: Some(partition),
-                    max_unavailable: Some(IntOrString::Int(unavailable)),
-                    max_surge: Some(IntOrString::Int(surge)),
-                }),
-            }),
-            ..LeaderWorkerSetSpec::default()
-        }
+        let limits =
+            json!({"partition": partition, "maxUnavailable": unavailable, "maxSurge": surge});
+        let strategy = json!({"rollingUpdateConfiguration": limits});
+        serde_json::from_value(json!({"replicas": replicas, "rolloutStrategy": strategy})).unwrap()
     }
 
     fn pairs(preview: &OrdinalPreview) -> Vec<(u32, u32)> {
@@ -368,6 +358,11 @@ mod tests {
         steps
             .map(|step| (step.parameters.replicas, step.parameters.partition))
             .collect()
+    }
+
+    fn change(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> OrdinalPreview {
+        let start = InitialState::from_steady_state(old, new).unwrap();
+        simulate(RolloutLimits::from_spec(new).unwrap(), start).unwrap()
     }
 
     fn update(spec: &LeaderWorkerSetSpec) -> OrdinalPreview {
@@ -439,11 +434,7 @@ mod tests {
     fn previews_scaling_with_and_without_a_new_template() {
         let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
         let limits = RolloutLimits::from_spec(&three).unwrap();
-        let grown = simulate(
-            limits,
-            InitialState::from_steady_state(&two, &three).unwrap(),
-        )
-        .unwrap();
+        let grown = change(&two, &three);
         assert_eq!(pairs(&grown), [(3, 0)]);
         assert_eq!((grown.replaced_groups().len(), grown.min_ready), (0, 2));
         let both = simulate(limits, InitialState::new_template(&two).unwrap()).unwrap();
@@ -458,34 +449,22 @@ mod tests {
         let added = simulate(limits, InitialState::for_new_lws()).unwrap();
         assert_eq!(pairs(&added), [(3, 0)]);
         assert_eq!(added.steps[0].created, [0, 1, 2]);
-        let shrunk = simulate(
-            RolloutLimits::from_spec(&two).unwrap(),
-            InitialState::from_steady_state(&three, &two).unwrap(),
-        )
-        .unwrap();
+        let shrunk = change(&three, &two);
         assert_eq!(shrunk.steps[0].removed, [2]);
     }
 
     #[test]
     fn only_revisioned_fields_change_the_template() {
         let old = demo_with(json!({})).spec;
-        assert!(
-            !InitialState::from_steady_state(&old, &old)
-                .unwrap()
-                .template_changed
-        );
-        let size = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 7}}})).spec;
-        assert!(
-            InitialState::from_steady_state(&old, &size)
-                .unwrap()
-                .template_changed
-        );
-        let limits = json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 7}}});
-        assert!(
-            !InitialState::from_steady_state(&old, &demo_with(limits).spec)
-                .unwrap()
-                .template_changed
-        );
+        for (patch, expected) in [
+            (json!({}), false),
+            (json!({"size": 7}), true),
+            (json!({"maxGroupRestarts": 7}), false),
+        ] {
+            let new = demo_with(json!({"spec": {"leaderWorkerTemplate": patch}})).spec;
+            let start = InitialState::from_steady_state(&old, &new).unwrap();
+            assert_eq!(start.template_changed, expected, "{patch}");
+        }
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Golden objects, and properties that hold across builders.
-
-use std::sync::Arc;
+//!
+//! Kueue follows the controller references in the golden objects from a pod to its LeaderWorkerSet.
 
 use k8s_openapi::api::core::v1 as core;
 use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::leader_sts::{LeaderSts, leader_sts};
@@ -77,6 +78,14 @@ fn build_worker_sts(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> 
     })
 }
 
+/// Builds the leader StatefulSet and a worker StatefulSet.
+fn build_both(lws: &Lws) -> [Value; 2] {
+    [
+        build_leader_sts(lws, false),
+        build_worker_sts(lws, &leader(), None),
+    ]
+}
+
 #[test]
 fn builds_leader_sts() {
     insta::assert_yaml_snapshot!(sorted(build_leader_sts(&lws(demo()), false)));
@@ -130,10 +139,7 @@ fn annotates_leader_pods() {
     }));
     let built = build_leader_sts(&object, true);
     insta::assert_yaml_snapshot!(sorted(built["spec"]["template"]["metadata"].clone()));
-    assert_eq!(
-        built["metadata"]["annotations"]["leaderworkerset.sigs.k8s.io/replicas"],
-        "2"
-    );
+    assert_eq!(built["metadata"]["annotations"][annotation::REPLICAS], "2");
     assert_eq!(
         built["spec"]["template"]["spec"]["containers"][0]["name"],
         "worker"
@@ -175,14 +181,11 @@ fn subgroup_topology_requires_a_subgroup_policy() {
     let object = demo_with(
         json!({"metadata": {"annotations": {"leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block"}}}),
     );
-    for built in [
-        build_leader_sts(&object, false),
-        build_worker_sts(&object, &leader(), None),
-    ] {
+    for built in build_both(&object) {
         let annotations = &built["spec"]["template"]["metadata"]["annotations"];
         assert!(
             annotations
-                .get("leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology")
+                .get(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY)
                 .is_none()
         );
     }
@@ -196,23 +199,11 @@ fn overrides_reserved_labels_and_omits_last_applied() {
         "leaderworkerset.sigs.k8s.io/template-revision-hash": "forged",
         "leaderworkerset.sigs.k8s.io/group-index": "forged",
     }}}));
-    for built in [
-        build_leader_sts(&object, false),
-        build_worker_sts(&object, &leader(), None),
-    ] {
+    for built in build_both(&object) {
         let metadata = &built["metadata"];
-        assert_eq!(
-            metadata["labels"]["leaderworkerset.sigs.k8s.io/name"],
-            "demo"
-        );
-        assert_ne!(
-            metadata["labels"]["leaderworkerset.sigs.k8s.io/role"],
-            "forged"
-        );
-        assert_ne!(
-            metadata["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
-            "forged"
-        );
+        assert_eq!(metadata["labels"][label::NAME], "demo");
+        assert_ne!(metadata["labels"][label::ROLE], "forged");
+        assert_ne!(metadata["labels"][label::REVISION], "forged");
         assert_eq!(metadata["annotations"]["note"], "a");
         assert!(
             metadata["annotations"]
@@ -221,7 +212,7 @@ fn overrides_reserved_labels_and_omits_last_applied() {
         );
     }
     assert_eq!(
-        build_worker_sts(&object, &leader(), None)["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/group-index"],
+        build_worker_sts(&object, &leader(), None)["metadata"]["labels"][label::GROUP_INDEX],
         "1"
     );
 }
@@ -239,27 +230,18 @@ fn workers_use_the_revision_of_their_leader() {
     });
     assert_eq!(built["spec"]["replicas"], 4);
     assert_eq!(
-        built["spec"]["template"]["metadata"]["annotations"]["leaderworkerset.sigs.k8s.io/size"],
+        built["spec"]["template"]["metadata"]["annotations"][annotation::SIZE],
         "5"
     );
 }
 
 #[test]
 fn worker_sts_name_is_the_hostname_or_pod_name() {
-    assert_eq!(
-        worker_sts_name(&Pod {
-            hostname: "demo-c6da7bcc".into(),
-            ..leader()
-        }),
-        "demo-c6da7bcc"
-    );
-    assert_eq!(
-        worker_sts_name(&Pod {
-            hostname: "".into(),
-            ..leader()
-        }),
-        "demo-1"
-    );
+    let mut leader = leader();
+    for (hostname, expected) in [("demo-c6da7bcc", "demo-c6da7bcc"), ("", "demo-1")] {
+        leader.hostname = hostname.into();
+        assert_eq!(worker_sts_name(&leader), expected);
+    }
 }
 
 #[test]
@@ -267,10 +249,7 @@ fn adds_claim_templates_to_both_statefulsets() {
     let object = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}}),
     );
-    for built in [
-        build_leader_sts(&object, false),
-        build_worker_sts(&object, &leader(), None),
-    ] {
+    for built in build_both(&object) {
         assert_eq!(
             built["spec"]["volumeClaimTemplates"][0]["metadata"],
             json!({"name": "data", "namespace": "ns"})
@@ -319,7 +298,7 @@ fn malformed_templates_do_not_panic() {
             let mut spec = object.spec.clone();
             spec.leader_worker_template.worker_template = template;
             spec.leader_worker_template.size = Some(size);
-            let object = Arc::new(Lws { spec, ..object });
+            let object = Lws { spec, ..object };
             assert_eq!(build_leader_sts(&object, true)["metadata"]["name"], "demo");
             let workers = build_worker_sts(&object, &leader(), Some(("rack", "r")));
             assert!(workers["spec"]["replicas"].as_u64().unwrap() <= 2_147_483_646);
@@ -333,9 +312,7 @@ fn malformed_templates_do_not_panic() {
 
 #[test]
 fn removes_nulls_from_templates() {
-    let object = demo_with(
-        json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"volumes": [{"name": "v"}]}}}}}),
-    );
+    let object = lws(demo());
     let mut spec = object.spec.clone();
     let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"volumes": [{"name": "v", "emptyDir": {}, "secret": null}]}});
     spec.leader_worker_template.leader_template = serde_json::from_value(template).unwrap();
@@ -349,38 +326,6 @@ fn removes_nulls_from_templates() {
             .get("creationTimestamp")
             .is_none()
     );
-}
-
-/// Kueue follows these references from a pod to its LeaderWorkerSet.
-#[test]
-fn every_object_has_one_blocking_controller_reference() {
-    let object = lws(demo());
-    let lws_owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "demo-uid",
-        "controller": true, "blockOwnerDeletion": true}]);
-    let leader_owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "leader-uid",
-        "controller": true, "blockOwnerDeletion": true}]);
-    for (built, owner) in [
-        (build_leader_sts(&object, false), &lws_owner),
-        (shared_service(&object), &lws_owner),
-        (
-            revision(
-                &object,
-                "demo-key-1",
-                "key",
-                1,
-                &revision_data(&object.spec),
-            ),
-            &lws_owner,
-        ),
-        (build_worker_sts(&object, &leader(), None), &leader_owner),
-        (replica_service(&object, &leader()), &leader_owner),
-    ] {
-        assert_eq!(
-            built["metadata"]["ownerReferences"], *owner,
-            "{}",
-            built["kind"]
-        );
-    }
 }
 
 /// Kueue mutates the pod templates and reads the result from the StatefulSets.
@@ -397,17 +342,12 @@ fn preserves_third_party_template_fields() {
         "fieldOfTheFuture": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
-    let object = demo_with(
-        json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "workerTemplate": null}}}),
-    );
+    let object = lws(demo());
     let mut spec = object.spec.clone();
     spec.leader_worker_template.leader_template = serde_json::from_value(template.clone()).unwrap();
     spec.leader_worker_template.worker_template = serde_json::from_value(template).unwrap();
     let object = Lws { spec, ..object };
-    for built in [
-        build_leader_sts(&object, false),
-        build_worker_sts(&object, &leader(), None),
-    ] {
+    for built in build_both(&object) {
         let template = &built["spec"]["template"];
         for kind in ["labels", "annotations"] {
             for (key, value) in metadata[kind].as_object().unwrap() {
@@ -415,10 +355,7 @@ fn preserves_third_party_template_fields() {
             }
         }
         assert_eq!(template["spec"], pod);
-        assert_eq!(
-            built["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/name"],
-            "demo"
-        );
+        assert_eq!(built["metadata"]["labels"][label::NAME], "demo");
     }
 }
 
@@ -428,16 +365,7 @@ fn subgroups_change_only_annotations() {
         json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}}),
     );
     let without = lws(demo());
-    for (mut one, mut other) in [
-        (
-            build_leader_sts(&with, false),
-            build_leader_sts(&without, false),
-        ),
-        (
-            build_worker_sts(&with, &leader(), None),
-            build_worker_sts(&without, &leader(), None),
-        ),
-    ] {
+    for (mut one, mut other) in build_both(&with).into_iter().zip(build_both(&without)) {
         assert_ne!(one, other);
         for built in [&mut one, &mut other] {
             built["spec"]["template"]["metadata"]["annotations"].take();
@@ -466,13 +394,8 @@ fn addresses_resolve_before_pods_are_ready() {
         ),
     ] {
         assert_eq!(service["metadata"]["name"], pods["spec"]["serviceName"]);
-        assert_eq!(
-            (
-                &service["spec"]["clusterIP"],
-                &service["spec"]["publishNotReadyAddresses"]
-            ),
-            (&json!("None"), &json!(true))
-        );
+        assert_eq!(service["spec"]["clusterIP"], "None");
+        assert_eq!(service["spec"]["publishNotReadyAddresses"], true);
         for (label, value) in service["spec"]["selector"].as_object().unwrap() {
             assert_eq!(
                 pods["spec"]["template"]["metadata"]["labels"][label],

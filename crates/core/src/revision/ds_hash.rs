@@ -223,61 +223,40 @@ mod tests {
         let pod =
             |patch: Value| json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": patch}}});
         let old = hash(&nginx(json!({}), json!({})));
-        for (patch, is_new) in [
-            (group(json!({"size": 2})), true),
-            (group(json!({"restartPolicy": "None"})), true),
-            (group(json!({"subGroupPolicy": {"subGroupSize": 1}})), true),
-            (json!({"name": "other"}), true),
-            (json!({"spec": {"groupIdentity": "Hash"}}), true),
-            (json!({"spec": {"startupPolicy": "LeaderReady"}}), true),
-            (
-                json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
-                true,
-            ),
-            (
-                json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}),
-                false,
-            ),
-            (json!({"spec": {"networkConfig": {}}}), false),
-            (group(json!({"size": null})), false),
-            (
-                group(json!({"restartPolicy": "RecreateGroupOnPodRestart"})),
-                false,
-            ),
-            (json!({"metadata": {"labels": {"queue": "q"}}}), true),
-            (json!({"metadata": {"annotations": {"a": "b"}}}), true),
-            (json!({"metadata": {"labels": {}}}), false),
-            (
-                json!({"spec": {"groupReplacementPolicy": "Immediate"}}),
-                false,
-            ),
-            (group(json!({"maxGroupRestarts": 3})), false),
-            (group(json!({"restartBackoff": {"baseSeconds": 1}})), false),
-            (json!({"spec": {"podTerminationPolicy": "Default"}}), false),
-            (
-                json!({"spec": {"podTerminationPolicy": "Sequential"}}),
-                false,
-            ),
-            (json!({"spec": {"podTerminationPolicy": "Parallel"}}), true),
-            (json!({"spec": {"scheduling": {"replica": {}}}}), true),
-            (json!({"spec": {"replicas": 7}}), false),
-            (json!({"scaling": {"mode": "External"}}), false),
-            (json!({"subRoles": [{"name": "a"}]}), false),
-            (
-                json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}}),
-                false,
-            ),
-            (
-                pod(json!({"metadata": {"creationTimestamp": null, "labels": {}}})),
-                false,
-            ),
-            (pod(json!({"spec": {"hostNetwork": false}})), true),
+        for patch in [
+            group(json!({"size": 2})),
+            group(json!({"restartPolicy": "None"})),
+            group(json!({"subGroupPolicy": {"subGroupSize": 1}})),
+            json!({"name": "other"}),
+            json!({"spec": {"groupIdentity": "Hash"}}),
+            json!({"spec": {"startupPolicy": "LeaderReady"}}),
+            json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
+            json!({"metadata": {"labels": {"queue": "q"}}}),
+            json!({"metadata": {"annotations": {"a": "b"}}}),
+            json!({"spec": {"podTerminationPolicy": "Parallel"}}),
+            json!({"spec": {"scheduling": {"replica": {}}}}),
+            pod(json!({"spec": {"hostNetwork": false}})),
         ] {
-            assert_eq!(
-                hash(&nginx(json!({}), patch.clone())) != old,
-                is_new,
-                "{patch}"
-            );
+            assert_ne!(hash(&nginx(json!({}), patch.clone())), old, "{patch}");
+        }
+        for patch in [
+            json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}),
+            json!({"spec": {"networkConfig": {}}}),
+            group(json!({"size": null})),
+            group(json!({"restartPolicy": "RecreateGroupOnPodRestart"})),
+            json!({"metadata": {"labels": {}}}),
+            json!({"spec": {"groupReplacementPolicy": "Immediate"}}),
+            group(json!({"maxGroupRestarts": 3})),
+            group(json!({"restartBackoff": {"baseSeconds": 1}})),
+            json!({"spec": {"podTerminationPolicy": "Default"}}),
+            json!({"spec": {"podTerminationPolicy": "Sequential"}}),
+            json!({"spec": {"replicas": 7}}),
+            json!({"scaling": {"mode": "External"}}),
+            json!({"subRoles": [{"name": "a"}]}),
+            json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}}),
+            pod(json!({"metadata": {"creationTimestamp": null, "labels": {}}})),
+        ] {
+            assert_eq!(hash(&nginx(json!({}), patch.clone())), old, "{patch}");
         }
     }
 

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use crate::model::{Pod, wire};
+use crate::model::{CompactMap, Pod, wire};
+use crate::resources::string_map;
 
 /// The default revision of the fixtures.
 const REVISION: &str = "r1";
@@ -22,8 +23,9 @@ fn time(second: i64) -> String {
         .to_string()
 }
 
-fn with(pod: &Arc<Pod>, patch: &Value) -> Arc<Pod> {
-    let mut object = object(&pod.key().name, "0", pod.meta.label(label::GROUP_INDEX), 0);
+/// Returns an ungated leader with a merge patch applied.
+fn leader_with(group: &str, patch: &Value) -> Arc<Pod> {
+    let mut object = object(group, "0", group, 0);
     json_patch::merge(&mut object, patch);
     parsed(object)
 }
@@ -62,16 +64,13 @@ fn gated(group: &str, second: i64) -> Arc<Pod> {
 }
 
 fn terminating(group: &str) -> Arc<Pod> {
-    with(
-        &admitted(group),
-        &json!({"metadata": {"deletionTimestamp": time(9)}}),
-    )
+    leader_with(group, &json!({"metadata": {"deletionTimestamp": time(9)}}))
 }
 
 /// Returns a terminating leader that has exhausted its restart budget.
 fn exhausted(group: &str, second: i64) -> Arc<Pod> {
-    with(
-        &admitted(group),
+    leader_with(
+        group,
         &json!({"metadata": {
             "creationTimestamp": time(second), "deletionTimestamp": time(99),
             "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"},
@@ -87,14 +86,38 @@ fn worker(group: &str, is_terminating: bool) -> Arc<Pod> {
     parsed(object)
 }
 
-/// Rebuilds a leader with one label changed, keeping its age and gate.
-fn labeled(pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
-    let is_gated = pod.is_gated();
-    let mut object = object(&pod.key().name, "0", pod.meta.label(label::GROUP_INDEX), 0);
-    object["metadata"]["creationTimestamp"] = json!(pod.meta.creation_timestamp);
-    object["metadata"]["labels"][key] = json!(value);
-    if is_gated {
-        object["spec"]["schedulingGates"] = json!([{"name": REPLACEMENT_GATE}]);
-    }
-    parsed(object)
+/// Sets one label of a pod.
+fn labeled(mut pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
+    let mut labels = string_map(pod.meta.labels.iter());
+    labels.insert(key.to_owned(), value.to_owned());
+    Arc::make_mut(&mut pod).meta.labels = CompactMap::all(Some(&labels));
+    pod
+}
+
+/// Returns an ungated, ready leader.
+fn ready(group: &str) -> Arc<Pod> {
+    let mut leader = admitted(group);
+    Arc::make_mut(&mut leader).ready = true;
+    leader
+}
+
+/// Returns one pod per letter, oldest first, in the groups `g0`, `g1` and so on.
+///
+/// Leaders: `R` ready, `T` terminating, `X` exhausted, `g` gated, `o` gated and outdated, `s` gated
+/// in a second ReplicaSet. `w` is a worker whose leader is gone.
+fn pods_from(codes: &str) -> Vec<Arc<Pod>> {
+    let pod = |(code, age): (char, i64)| {
+        let group = format!("g{age}");
+        match code {
+            'R' => ready(&group),
+            'T' => terminating(&group),
+            'X' => exhausted(&group, age),
+            'w' => worker(&group, true),
+            'g' => gated(&group, age),
+            'o' => labeled(gated(&group, age), label::REVISION, "r0"),
+            's' => labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
+            _ => panic!("unknown pod code {code}"),
+        }
+    };
+    codes.chars().zip(0..).map(pod).collect()
 }

@@ -138,13 +138,8 @@ fn restore_keeps_unrevisioned_fields_live() {
         (live.spec.replicas, live.spec.startup_policy)
     );
     assert_eq!(restored.network_config, old.spec.network_config);
-    assert_eq!(
-        (
-            restored.size(),
-            restored.leader_worker_template.max_group_restarts
-        ),
-        (2, Some(5))
-    );
+    assert_eq!(restored.size(), 2);
+    assert_eq!(restored.leader_worker_template.max_group_restarts, Some(5));
     assert_eq!(restored.leader_worker_template.leader_template, None);
 }
 
@@ -184,18 +179,11 @@ fn missing_revision_is_recreated_under_the_same_key() {
     let live = lws(demo());
     let current = current(&live, &[owned("other", 4, &live.spec)], Some("gone"));
     let created = current.created().unwrap().clone();
-    assert_eq!(
-        (current.key.as_str(), current.template_changed),
-        ("gone", false)
-    );
-    assert_eq!(
-        (created.name, created.number, created.reason),
-        (
-            format!("demo-{}-5", key_of(&live)),
-            5,
-            RevisionReason::Missing
-        )
-    );
+    assert_eq!(current.key, "gone");
+    assert!(!current.template_changed);
+    assert_eq!(created.name, format!("demo-{}-5", key_of(&live)));
+    assert_eq!(created.number, 5);
+    assert_eq!(created.reason, RevisionReason::Missing);
 }
 
 #[test]
@@ -228,16 +216,10 @@ fn lookup_returns_the_newest_eligible_revision() {
         stored("c", 1, None, &data),
     ];
     let lws_uid = Uid::from("demo-uid");
-    assert_eq!(
-        by_key(&list, &lws_uid, "a").map(|revision| revision.number),
-        Some(3)
-    );
-    assert_eq!(by_key(&list, &lws_uid, "b"), None);
-    assert_eq!(
-        by_key(&list, &lws_uid, "c").map(|revision| revision.number),
-        Some(1)
-    );
-    assert_eq!(by_key(&list, &lws_uid, ""), None);
+    for (key, number) in [("a", Some(3)), ("b", None), ("c", Some(1)), ("", None)] {
+        let found = by_key(&list, &lws_uid, key);
+        assert_eq!(found.map(|revision| revision.number), number, "{key}");
+    }
     let [first, second, third, ..] = &list;
     let names = [first, second, third].map(|revision| revision.meta.key.name.as_ref());
     let warning = format!("several revisions have key a: {}", names.join(", "));
@@ -268,14 +250,9 @@ fn rollback_reuses_the_earlier_revision() {
         owned("second", 2, &second.spec),
     ];
     let back = current(&first, &list, Some("second"));
-    assert_eq!(
-        (back.key, back.template_changed, back.object),
-        (
-            key_of(&first),
-            true,
-            RevisionObject::Existing(list[0].clone())
-        )
-    );
+    assert_eq!(back.key, key_of(&first));
+    assert!(back.template_changed);
+    assert_eq!(back.object, RevisionObject::Existing(list[0].clone()));
 }
 
 #[test]

@@ -8,14 +8,13 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, demo_with, reconcile, reconcile_with, running, without_children,
+    NOW, Reconciled, cached_map, demo_with, reconcile, reconcile_with, rejecting, running,
+    without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::native;
-use crate::model::{Capabilities, CompactMap, Lws, Pod, PodGroup, ServedKinds, Workload};
+use crate::model::{Capabilities, Lws, PodGroup, ServedKinds, Workload};
 use crate::plan::Intent;
-use crate::plan::executor::Request;
-use crate::plan::outcome::{ErrorKind, Failure};
 use crate::scheduling;
 use crate::scheduling::native::resources::{pod_group, workload};
 use crate::scheduling::native::templates;
@@ -78,21 +77,13 @@ fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
 /// Makes every leader reference the PodGroup `<pod>-group`.
 fn admit(snapshot: &mut Snapshot) {
     for leader in &mut snapshot.leaders {
-        let mut pod: Pod = (**leader).clone();
-        let mut annotations = std::collections::BTreeMap::from([
-            (
-                annotation::WORKLOAD_AWARE_SCHEDULING.to_owned(),
-                "replica".to_owned(),
-            ),
-            (annotation::SIZE.to_owned(), "3".to_owned()),
-        ]);
-        annotations.insert(
-            annotation::WORKLOAD_NAME.to_owned(),
-            workload_name(&snapshot.lws),
-        );
-        pod.meta.annotations = CompactMap::all(Some(&annotations));
+        let pod = Arc::make_mut(leader);
+        pod.meta.annotations = cached_map(json!({
+            annotation::WORKLOAD_AWARE_SCHEDULING: "replica",
+            annotation::SIZE: "3",
+            annotation::WORKLOAD_NAME: workload_name(&snapshot.lws),
+        }));
         pod.scheduling_group = format!("{}-group", pod.key().name).into();
-        *leader = Arc::new(pod);
     }
 }
 
@@ -109,21 +100,15 @@ fn two_groups() -> Snapshot {
     snapshot
 }
 
-fn condition(result: &Reconciled) -> (String, String, String) {
-    let conditions = result.status()["conditions"].clone();
-    let conditions = conditions.as_array().unwrap().iter();
-    let found = conditions
-        .filter(|item| item["type"] == "WorkloadSchedulingCreated")
-        .map(|item| {
-            let text = |field: &str| item[field].as_str().unwrap().to_owned();
-            (text("status"), text("reason"), text("message"))
-        })
-        .collect::<Vec<_>>();
-    found.into_iter().next().unwrap_or_default()
+/// Returns the status, reason and message of the scheduling condition.
+fn condition(result: &Reconciled) -> [String; 3] {
+    let mut conditions = result.conditions().into_iter();
+    let found = conditions.find(|c| c.type_ == "WorkloadSchedulingCreated");
+    found.map_or_else(Default::default, |c| [c.status, c.reason, c.message])
 }
 
 fn reason(result: &Reconciled) -> String {
-    condition(result).1
+    condition(result)[1].clone()
 }
 
 #[test]
@@ -140,11 +125,11 @@ fn workload_is_created_before_the_leaders() {
     );
     assert_eq!(
         condition(&result),
-        (
-            "True".into(),
-            "SchedulingPrerequisitesCreated".into(),
-            "Scheduling prerequisites created".into()
-        )
+        [
+            "True",
+            "SchedulingPrerequisitesCreated",
+            "Scheduling prerequisites created"
+        ]
     );
     assert_eq!(result.plan.plan.errors, []);
 }
@@ -152,19 +137,17 @@ fn workload_is_created_before_the_leaders() {
 #[test]
 fn leader_template_is_annotated_with_level_and_workload() {
     let result = reconcile(&new("{}"));
-    let annotations =
-        result.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
+    let annotations = result.leader_annotations();
     assert_eq!(
         annotations[annotation::WORKLOAD_AWARE_SCHEDULING],
         "replica"
     );
     let name = workload_name(&new("{}").lws);
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(name));
-    let without = self::reconcile(&without_children(demo_with(json!({}))));
-    let annotations =
-        without.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
+    let without = reconcile(&without_children(demo_with(json!({}))));
+    let annotations = without.leader_annotations();
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
-    assert_eq!(condition(&without), Default::default());
+    assert_eq!(condition(&without), [""; 3]);
 }
 
 #[test]
@@ -180,7 +163,7 @@ fn lws_level_pod_group_is_created_before_the_leaders() {
     );
     assert_eq!(
         condition(&first),
-        Default::default(),
+        [""; 3],
         "the condition is unset until the PodGroup is created"
     );
     add_workload(&mut snapshot, json!({}));
@@ -215,9 +198,7 @@ fn scale_up_raises_min_count_before_adding_leaders() {
     add_workload(&mut snapshot, json!({}));
     let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
     add_group(&mut snapshot, &name, json!({}));
-    let mut lws = (*snapshot.lws).clone();
-    lws.spec.replicas = Some(4);
-    snapshot.lws = Arc::new(lws);
+    Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(4);
     let scaled = reconcile(&snapshot);
     assert_eq!(
         scaled.writes()[1..4],
@@ -235,12 +216,9 @@ fn scale_up_raises_min_count_before_adding_leaders() {
 
 #[test]
 fn up_to_date_objects_cause_no_writes() {
-    let writes = reconcile(&two_groups()).writes();
-    let gang_writes: Vec<_> = writes
-        .iter()
-        .filter(|write| write.contains("Workload") || write.contains("PodGroup"))
-        .collect();
-    assert_eq!(gang_writes, [""; 0]);
+    let result = reconcile(&two_groups());
+    assert_eq!(result.writes_to("Workload"), [""; 0]);
+    assert_eq!(result.writes_to("PodGroup"), [""; 0]);
 }
 
 #[test]
@@ -267,9 +245,7 @@ fn scheduling_errors_block_the_leader_workload() {
         snapshot
     };
     let mut dropped = two_groups();
-    let mut pod = (*dropped.leaders[0]).clone();
-    pod.scheduling_group = "".into();
-    dropped.leaders[0] = Arc::new(pod);
+    Arc::make_mut(&mut dropped.leaders[0]).scheduling_group = "".into();
     for (name, snapshot, expected) in [
         (
             "no provider",
@@ -288,20 +264,9 @@ fn scheduling_errors_block_the_leader_workload() {
         ("drift", drifted, "InvalidSchedulingConfiguration"),
     ] {
         let result = reconcile(&snapshot);
-        assert!(
-            !result
-                .writes()
-                .iter()
-                .any(|write| write.contains("StatefulSet")),
-            "{name}: {:?}",
-            result.writes()
-        );
-        let (status, reason, message) = condition(&result);
-        assert_eq!(
-            (status.as_str(), reason.as_str()),
-            ("False", expected),
-            "{name}"
-        );
+        assert_eq!(result.writes_to("StatefulSet"), [""; 0], "{name}");
+        let [status, reason, message] = condition(&result);
+        assert_eq!([status, reason], ["False", expected], "{name}");
         assert_eq!(result.plan.plan.errors[0].message, message, "{name}");
         let events = result.status_plan.steps[0].on_success.iter();
         let events: Vec<_> = events.filter(|event| event.reason == expected).collect();
@@ -311,22 +276,8 @@ fn scheduling_errors_block_the_leader_workload() {
 
 #[test]
 fn failed_write_blocks_the_leaders_and_is_reported() {
-    let failure = Failure {
-        kind: ErrorKind::Rejected,
-        message: "no such class".to_owned(),
-        retry_after: None,
-    };
-    let fails =
-        |request: &Request| (request.target().kind.name() == "Workload").then(|| failure.clone());
-    let failed = reconcile_with(&new("{}"), fails);
-    assert_eq!(
-        condition(&failed),
-        (
-            "False".into(),
-            "WorkloadCreateFailed".into(),
-            "no such class".into()
-        )
-    );
+    let failed = reconcile_with(&new("{}"), rejecting("Workload"));
+    assert_eq!(condition(&failed), ["False", "WorkloadCreateFailed", "no"]);
     assert_eq!(
         failed.outcome.written.len(),
         1,
@@ -345,22 +296,17 @@ fn errors_of_single_groups_are_reported_without_blocking() {
     let result = reconcile(&snapshot);
     assert_eq!(
         condition(&result),
-        (
-            "False".into(),
-            "PodGroupCleanupBlocked".into(),
-            "PodGroup demo-0-group is being deleted; PodGroup demo-1-group exists and is not controlled by LeaderWorkerSet demo".into()
-        )
+        [
+            "False",
+            "PodGroupCleanupBlocked",
+            "PodGroup demo-0-group is being deleted; PodGroup demo-1-group exists and is not controlled by LeaderWorkerSet demo"
+        ]
     );
-    assert!(
-        result
-            .writes()
-            .iter()
-            .any(|write| write.contains("StatefulSet"))
-    );
+    assert!(!result.writes_to("StatefulSet").is_empty());
     let mut missing = two_groups();
     missing.gangs.pod_groups.clear();
     assert_eq!(
-        reason(&self::reconcile(&missing)),
+        reason(&reconcile(&missing)),
         "SchedulingPrerequisitesCreated"
     );
 }
@@ -420,9 +366,7 @@ fn lws_level_pod_group_is_kept_while_pods_exist() {
     let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
     add_group(&mut snapshot, &name, json!({}));
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
-    let mut lws = (*snapshot.lws).clone();
-    lws.spec.replicas = Some(0);
-    snapshot.lws = Arc::new(lws);
+    Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(0);
     assert_eq!(plan(&snapshot, NOW).unneeded.len(), 1);
     snapshot.gangs.referenced.insert(name.as_str().into());
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
@@ -430,11 +374,8 @@ fn lws_level_pod_group_is_kept_while_pods_exist() {
 
 #[test]
 fn terminating_lws_gets_no_scheduling_objects() {
-    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    let mut patch = with_scheduling("{}");
-    json_patch::merge(&mut patch, &terminating);
-    let mut snapshot = without_children(demo_with(patch));
-    snapshot.gangs.capabilities = native();
+    let mut snapshot = new("{}");
+    Arc::make_mut(&mut snapshot.lws).meta.deletion_timestamp = Some(NOW);
     assert!(reconcile(&snapshot).writes().is_empty());
 }
 
@@ -463,8 +404,7 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
         replica.writes()[1],
         "create+claim StatefulSet leader_workload_missing"
     );
-    let annotations =
-        replica.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
+    let annotations = replica.leader_annotations();
     let own = workload_name(&delegated("{}").lws);
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(own));
     assert_eq!(reason(&replica), "SchedulingPrerequisitesCreated");

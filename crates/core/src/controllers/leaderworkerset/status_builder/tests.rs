@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::format_conditions;
+use crate::controllers::leaderworkerset::tests::fixture::{describe_conditions, format_conditions};
 use crate::resources::status::lws_status_patch;
 use crate::resources::tests::{demo, lws};
 
@@ -101,12 +101,7 @@ fn counts_and_conditions_follow_the_groups() {
 fn conditions_have_the_expected_reasons_and_messages() {
     let describe = |codes: &str, exhausted: &[u32], before: &str| {
         let object = lws_with(stored(before));
-        let status = status_for(&object, codes, exhausted).status;
-        status
-            .conditions
-            .iter()
-            .map(|c| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message))
-            .collect::<Vec<_>>()
+        describe_conditions(&status_for(&object, codes, exhausted).status.conditions)
     };
     let not_degraded = "Degraded False AsExpected: No replica has exhausted its restart budget";
     assert_eq!(
@@ -142,36 +137,21 @@ fn conditions_have_the_expected_reasons_and_messages() {
 
 #[test]
 fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
-    for (before, new, after, changes) in [
-        ("", AVAILABLE, "Available=T", true),
-        (
-            "Progressing=T",
-            AVAILABLE,
-            "Available=T Progressing=F",
-            true,
-        ),
-        (
-            "Available=T",
-            UPDATING,
-            "Available=F UpdateInProgress=T",
-            true,
-        ),
+    for (before, new, after) in [
+        ("", AVAILABLE, "Available=T"),
+        ("Progressing=T", AVAILABLE, "Available=T Progressing=F"),
+        ("Available=T", UPDATING, "Available=F UpdateInProgress=T"),
         (
             "Progressing=T",
             UPDATING,
             "Progressing=T UpdateInProgress=T",
-            true,
         ),
-        ("Available=F", AVAILABLE, "Available=T", true),
-        ("", NOT_DEGRADED, "Degraded=F", true),
-        ("Available=T", DEGRADED, "Available=T Degraded=T", true),
+        ("Available=F", AVAILABLE, "Available=T"),
+        ("", NOT_DEGRADED, "Degraded=F"),
+        ("Available=T", DEGRADED, "Available=T Degraded=T"),
     ] {
         let mut conditions = stored(before);
-        assert_eq!(
-            set_condition(&mut conditions, new, 2, LATER),
-            changes,
-            "{before} {new:?}"
-        );
+        assert!(set_condition(&mut conditions, new, 2, LATER), "{new:?}");
         let current = match new {
             UPDATING => vec![UPDATING, PROGRESSING],
             _ => vec![AVAILABLE, new],
@@ -194,23 +174,13 @@ fn transition_time_changes_only_with_the_status() {
         set_condition(&mut conditions, AVAILABLE, 2, LATER),
         "a new generation is a change"
     );
-    assert_eq!(
-        (
-            conditions[0].last_transition_time.0,
-            conditions[0].observed_generation
-        ),
-        (created, Some(2))
-    );
+    assert_eq!(conditions[0].last_transition_time.0, created);
+    assert_eq!(conditions[0].observed_generation, Some(2));
     let mut lws = lws_with(conditions);
     lws.meta.generation = 3;
     let conditions = status_for(&lws, "", &[]).status.conditions;
-    assert_eq!(
-        (
-            conditions[0].last_transition_time.0,
-            conditions[0].observed_generation
-        ),
-        (LATER, Some(3))
-    );
+    assert_eq!(conditions[0].last_transition_time.0, LATER);
+    assert_eq!(conditions[0].observed_generation, Some(3));
     assert_eq!(conditions[0].reason, "AllGroupsReady");
 }
 
@@ -229,33 +199,17 @@ fn every_condition_gets_the_current_generation() {
 
 #[test]
 fn event_describes_the_main_condition() {
-    let event = |codes: &str, exhausted: &[u32]| status_for(&lws(demo()), codes, exhausted).event;
-    assert_eq!(
-        event("NN", &[]),
-        Some((
-            "AllGroupsReady",
-            "All replicas are ready, with 2 groups ready of total 2 groups".to_owned()
-        ))
-    );
-    assert_eq!(
-        event("ON", &[]),
-        Some((
-            "GroupsUpdating",
-            "Rolling Upgrade is in progress, with 2 groups ready of total 2 groups".to_owned()
-        ))
-    );
-    assert_eq!(
-        event("n", &[]),
-        Some((
-            "GroupsProgressing",
-            "Replicas are progressing, with 0 groups ready of total 2 groups".to_owned()
-        ))
-    );
-    let degraded = "Automatic recovery is stopped for one or more replicas, with 1 groups ready of total 2 groups";
-    assert_eq!(
-        event("nN", &[0]),
-        Some(("ReplicaRestartBudgetExceeded", degraded.to_owned()))
-    );
+    for (codes, exhausted, main, ready) in [
+        ("NN", None, AVAILABLE, 2),
+        ("ON", None, UPDATING, 2),
+        ("n", None, PROGRESSING, 0),
+        ("nN", Some(0), DEGRADED, 1),
+    ] {
+        let event = status_for(&lws(demo()), codes, exhausted.as_slice()).event;
+        let suffix = format!(", with {ready} groups ready of total 2 groups");
+        let message = format!("{}{suffix}", main.message);
+        assert_eq!(event, Some((main.reason, message)));
+    }
 }
 
 #[test]

@@ -1,28 +1,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::fixture::{as_stored, demo_with, reconcile, running, stateful_set, without_children};
+use super::fixture::{
+    as_stored, cached_map, demo_with, reconcile, running, stateful_set, without_children,
+};
 use crate::controllers::leaderworkerset::Snapshot;
-use crate::model::StatefulSet;
 use crate::plan::ownership::leader_selector;
 
-fn same_name_sts(metadata: Value, selector: Value) -> StatefulSet {
+/// Returns an LWS whose name is taken by a StatefulSet.
+fn with_sts(metadata: Value, selector: Value) -> Snapshot {
     let mut object = json!({
         "metadata": {"name": "demo", "namespace": "ns", "labels": {"leaderworkerset.sigs.k8s.io/name": "demo"}},
         "spec": {"replicas": 2, "selector": {"matchLabels": selector}},
         "status": {"replicas": 2},
     });
     json_patch::merge(&mut object, &json!({"metadata": metadata}));
-    stateful_set(as_stored(object))
-}
-
-fn with_leader_sts(object: StatefulSet) -> Snapshot {
-    let mut snapshot = without_children(demo_with(
-        json!({"metadata": {"generation": 2}, "status": {"observedGeneration": 1}}),
-    ));
-    snapshot.leader_sts = Some(Arc::new(object));
+    let edited = json!({"metadata": {"generation": 2}, "status": {"observedGeneration": 1}});
+    let mut snapshot = without_children(demo_with(edited));
+    snapshot.leader_sts = Some(Arc::new(stateful_set(as_stored(object))));
     snapshot
 }
 
@@ -44,10 +42,7 @@ fn waits_silently_for_a_leftover_stateful_set() {
         owned_terminating,
         controlled_by("LeaderWorkerSet", "demo", "predecessor"),
     ] {
-        let result = reconcile(&with_leader_sts(same_name_sts(
-            metadata,
-            matching_selector(),
-        )));
+        let result = reconcile(&with_sts(metadata, matching_selector()));
         assert_eq!(result.plan.plan.requeue_after, Some(Duration::from_secs(5)));
         assert!(
             result.writes().is_empty()
@@ -60,10 +55,7 @@ fn waits_silently_for_a_leftover_stateful_set() {
 
 #[test]
 fn orphaned_stateful_set_is_adopted() {
-    let result = reconcile(&with_leader_sts(same_name_sts(
-        json!({}),
-        matching_selector(),
-    )));
+    let result = reconcile(&with_sts(json!({}), matching_selector()));
     // The first patch fails if the LWS was just deleted with `--cascade=orphan`.
     assert_eq!(
         result.writes()[1..3],
@@ -73,14 +65,9 @@ fn orphaned_stateful_set_is_adopted() {
         ]
     );
     let owner = &result.body("StatefulSet")["metadata"]["ownerReferences"][0];
-    assert_eq!(
-        (
-            &owner["uid"],
-            &owner["controller"],
-            &owner["blockOwnerDeletion"]
-        ),
-        (&json!("demo-uid"), &json!(true), &json!(true))
-    );
+    assert_eq!(owner["uid"], "demo-uid");
+    assert_eq!(owner["controller"], true);
+    assert_eq!(owner["blockOwnerDeletion"], true);
     let crate::plan::Intent::Apply { uid, .. } = &result.plan.plan.steps[2].intent else {
         panic!("no apply")
     };
@@ -101,7 +88,7 @@ fn foreign_stateful_set_is_reported_and_left_unchanged() {
             matching_selector(),
         ),
     ] {
-        let result = reconcile(&with_leader_sts(same_name_sts(metadata, selector)));
+        let result = reconcile(&with_sts(metadata, selector));
         assert_eq!(
             result.writes(),
             [
@@ -121,10 +108,8 @@ fn foreign_stateful_set_is_reported_and_left_unchanged() {
             (reason, Some(Duration::from_secs(30)))
         );
         let status = result.status();
-        assert_eq!(
-            (&status["replicas"], &status["observedGeneration"]),
-            (&Value::Null, &json!(1))
-        );
+        assert_eq!(status["replicas"], Value::Null);
+        assert_eq!(status["observedGeneration"], 1);
     }
 }
 
@@ -149,11 +134,9 @@ fn terminating_lws_deletes_workers_only_with_parallel_policy() {
             "spec": {"podTerminationPolicy": policy},
         }));
         let mut snapshot = running(object, (2, 0), "NNN");
-        let label = json!({"labels": {"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/role": "worker"}});
+        let labels = cached_map(json!({label::NAME: "demo", label::ROLE: "worker"}));
         for object in snapshot.stateful_sets.values_mut() {
-            Arc::make_mut(object).meta.labels =
-                crate::model::Meta::filtered(&serde_json::from_value(label.clone()).unwrap())
-                    .labels;
+            Arc::make_mut(object).meta.labels = labels.clone();
         }
         let mut sets = snapshot.stateful_sets.values_mut();
         Arc::make_mut(sets.next().unwrap()).meta.deletion_timestamp = Some(super::fixture::NOW);

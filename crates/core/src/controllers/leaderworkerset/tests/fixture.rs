@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::{LwsPlan, Snapshot, StatusPlan, plan, plan_status};
 pub(crate) use crate::model::fixture::leader;
-use crate::model::{Lws, Revision, Service, StatefulSet, wire};
-use crate::plan::Step;
+use crate::model::{CompactMap, Lws, Revision, Service, StatefulSet, wire};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
+use crate::plan::{Intent, Reason, Step};
 use crate::resources;
 use crate::resources::leader_sts::LeaderSts;
 use crate::resources::leader_template::LeaderTemplate;
@@ -34,6 +34,17 @@ pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
         .collect();
     list.sort();
     list.join(" ")
+}
+
+/// Formats each condition as `Type Status Reason: message`.
+pub(crate) fn describe_conditions(conditions: &[Condition]) -> Vec<String> {
+    let describe = |c: &Condition| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message);
+    conditions.iter().map(describe).collect()
+}
+
+/// Converts the labels or annotations of a child to their cached form.
+pub(crate) fn cached_map(map: Value) -> CompactMap {
+    CompactMap::filtered(Some(&serde_json::from_value(map).unwrap()))
 }
 
 /// Returns a snapshot of an LWS without children.
@@ -92,12 +103,17 @@ pub(crate) fn converged(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot
     snapshot
 }
 
+/// Returns the default LWS, [`converged`] with two ready groups.
+pub(crate) fn steady_state() -> Snapshot {
+    converged(demo_with(json!({})), (2, 0), "NN")
+}
+
 /// Applies the status patch of a reconcile to the snapshot.
 pub(crate) fn store_status(snapshot: &mut Snapshot, result: &Reconciled) {
     let lws = Arc::make_mut(&mut snapshot.lws);
     let mut object = json!({"status": lws.status});
     for step in &result.status_plan.steps {
-        if let crate::plan::Intent::Patch { body, .. } = &step.intent {
+        if let Intent::Patch { body, .. } = &step.intent {
             json_patch::merge(&mut object, body);
         }
     }
@@ -193,9 +209,15 @@ impl Reconciled {
         self.real_steps().map(format_step).collect()
     }
 
+    /// Returns the writes to objects of `kind`.
+    pub fn writes_to(&self, kind: &str) -> Vec<String> {
+        let matches = |step: &&Step| step.intent.target().kind.name() == kind;
+        self.real_steps().filter(matches).map(format_step).collect()
+    }
+
     fn real_steps(&self) -> impl Iterator<Item = &Step> {
         let steps = self.plan.plan.steps.iter();
-        steps.filter(|step| step.reason != crate::plan::Reason::TemplateChanged)
+        steps.filter(|step| step.reason != Reason::TemplateChanged)
     }
 
     /// Returns `verb Kind reason` for each status and cleanup write.
@@ -234,6 +256,22 @@ impl Reconciled {
         )
     }
 
+    /// Returns the pod annotations written to the leader StatefulSet.
+    pub fn leader_annotations(&self) -> Value {
+        self.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].take()
+    }
+
+    /// Returns the conditions of the status patch.
+    pub fn conditions(&self) -> Vec<Condition> {
+        serde_json::from_value(self.status()["conditions"].take()).unwrap()
+    }
+
+    /// Returns one condition of the status patch as `Status Reason`.
+    pub fn condition(&self, kind: &str) -> Option<String> {
+        let found = self.conditions().into_iter().find(|c| c.type_ == kind)?;
+        Some(format!("{} {}", found.status, found.reason))
+    }
+
     /// Returns the `status` field of the status patch.
     pub fn status(&self) -> Value {
         body(&self.status_plan.steps[0].intent)["status"].clone()
@@ -247,18 +285,12 @@ fn format_step(step: &Step) -> String {
             upgrade_managed_fields: true,
             ..
         } => "create+claim",
-        Create {
-            upgrade_managed_fields: false,
-            ..
-        } => "create",
+        Create { .. } => "create",
         Apply {
             upgrade_managed_fields: true,
             ..
         } => "claim+apply",
-        Apply {
-            upgrade_managed_fields: false,
-            ..
-        } => "apply",
+        Apply { .. } => "apply",
         DryRun { .. } => "dry-run",
         Verify { .. } => "verify",
         Patch { .. } => "patch",
@@ -272,7 +304,7 @@ fn format_step(step: &Step) -> String {
     )
 }
 
-pub(crate) fn body(intent: &crate::plan::Intent) -> Value {
+pub(crate) fn body(intent: &Intent) -> Value {
     use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition, Verify};
     match intent {
         Create { body, .. } | DryRun { body, .. } | Apply { body, .. } => (**body).clone(),
@@ -312,14 +344,13 @@ pub(crate) fn reconcile_with(
 
 /// Echoes the request body with server-assigned metadata and the workload's cached status.
 fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
-    let body = match request {
+    let mut object = match request {
         Request::Create { body, .. } => (**body).clone(),
         Request::Apply { body, .. }
         | Request::Patch { body, .. }
         | Request::MergeStatus { body, .. } => body.clone(),
         Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
     };
-    let mut object = body;
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});
     json_patch::merge(&mut object, &identity);
     if object["metadata"].get("uid").is_none() {
@@ -339,20 +370,20 @@ fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
     object
 }
 
-pub(crate) fn change_leader_sts(
-    snapshot: &mut Snapshot,
-    change: impl FnOnce(&mut crate::model::StatefulSet),
-) {
+pub(crate) fn change_leader_sts(snapshot: &mut Snapshot, change: impl FnOnce(&mut StatefulSet)) {
     change(Arc::make_mut(snapshot.leader_sts.as_mut().unwrap()));
+}
+
+pub(crate) fn failure(kind: ErrorKind, message: &str) -> Failure {
+    Failure {
+        kind,
+        message: message.to_owned(),
+        retry_after: None,
+    }
 }
 
 pub(crate) fn rejecting(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
     move |request| {
-        let failure = Failure {
-            kind: ErrorKind::Rejected,
-            message: "no".to_owned(),
-            retry_after: None,
-        };
-        (request.target().kind.name() == kind).then_some(failure)
+        (request.target().kind.name() == kind).then(|| failure(ErrorKind::Rejected, "no"))
     }
 }

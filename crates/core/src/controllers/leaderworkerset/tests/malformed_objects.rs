@@ -5,8 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::fixture::{demo_with, leader, reconcile, running};
-use crate::model::Meta;
+use super::fixture::{cached_map, demo_with, leader, reconcile, running};
 
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
@@ -46,12 +45,10 @@ proptest! {
         let [replicas, partition, pods, available] = current;
         let leader_sts = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
         (leader_sts.replicas, leader_sts.partition, leader_sts.status.replicas) = (replicas, partition, pods);
-        let annotations = json!({"annotations": {"leaderworkerset.sigs.k8s.io/replicas": annotated}});
-        leader_sts.meta.annotations = Meta::filtered(&serde_json::from_value(annotations).unwrap()).annotations;
+        leader_sts.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/replicas": annotated}));
         let labels = json!({"leaderworkerset.sigs.k8s.io/group-index": index, "leaderworkerset.sigs.k8s.io/worker-index": "0"});
         let mut stray = leader("stray", labels, true);
-        let annotations = json!({"annotations": {"leaderworkerset.sigs.k8s.io/size": size}});
-        stray.meta.annotations = Meta::filtered(&serde_json::from_value(annotations).unwrap()).annotations;
+        stray.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/size": size}));
         snapshot.leaders.push(Arc::new(stray));
         for object in snapshot.stateful_sets.values_mut() {
             (Arc::make_mut(object).replicas, Arc::make_mut(object).status.available) = (available, available);

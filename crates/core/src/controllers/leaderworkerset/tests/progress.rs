@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::fixture::{NOW, converged, demo_with, reconcile, running, store_status};
 use crate::controllers::leaderworkerset::Snapshot;
@@ -14,16 +14,6 @@ fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot 
     let time = NOW + Duration::from_secs(seconds);
     snapshot.availability.0.insert(leader, Some(time));
     snapshot
-}
-
-fn condition(status: &Value, kind: &str) -> Option<String> {
-    let mut conditions = status["conditions"].as_array()?.iter();
-    let found = conditions.find(|condition| condition["type"] == kind)?;
-    Some(format!(
-        "{} {}",
-        found["status"].as_str()?,
-        found["reason"].as_str()?
-    ))
 }
 
 #[test]
@@ -45,9 +35,9 @@ fn rollout_is_incomplete_until_its_last_group_is_available() {
     let lws = demo_with(json!({"spec": {"minReadySeconds": 30}}));
     for (seconds, is_done) in [(1, false), (0, true)] {
         let snapshot = available_in(running(lws.clone(), (2, 0), "NN"), 0, seconds);
-        let status = reconcile(&snapshot).status();
-        assert_eq!(condition(&status, "Available").is_some(), is_done);
-        assert_eq!(condition(&status, "Reconciling").is_none(), is_done);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.condition("Available").is_some(), is_done);
+        assert_eq!(result.condition("Reconciling").is_none(), is_done);
     }
 }
 
@@ -64,16 +54,15 @@ fn missed_deadline_is_reported_once_and_cleared_by_progress() {
         .as_mut();
     progress.unwrap().last_progress_time.as_mut().unwrap().0 -= deadline;
     let stalled = reconcile(&snapshot);
-    let status = stalled.status();
     assert_eq!(
-        condition(&status, "Progressing").unwrap(),
+        stalled.condition("Progressing").unwrap(),
         "False ProgressDeadlineExceeded"
     );
     assert_eq!(
-        condition(&status, "Stalled").unwrap(),
+        stalled.condition("Stalled").unwrap(),
         "True ProgressDeadlineExceeded"
     );
-    assert_eq!(condition(&status, "Reconciling"), None);
+    assert_eq!(stalled.condition("Reconciling"), None);
     let events = stalled.status_plan.steps[0].on_success.iter();
     assert_eq!(
         Vec::from_iter(events.map(|event| event.reason)),

@@ -1,15 +1,17 @@
 use std::sync::Arc;
 
+use lws_api::names::annotation::POD_TERMINATION_POLICY;
+use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Reconciled, change_leader_sts, converged, demo_with, key_of, reconcile, reconcile_with,
-    rejecting, running, without_children,
+    NOW, Reconciled, cached_map, change_leader_sts, demo_with, failure, key_of, reconcile,
+    reconcile_with, rejecting, running, steady_state, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::plan::Intent;
 use crate::plan::executor::Request;
-use crate::plan::outcome::{ErrorKind, Failure};
+use crate::plan::outcome::ErrorKind;
 
 #[test]
 fn first_reconcile_creates_all_children_in_order() {
@@ -40,30 +42,17 @@ fn first_reconcile_creates_all_children_in_order() {
     );
     let status = result.status();
     assert_eq!(status["conditions"].as_array().unwrap().len(), 3);
-    assert_eq!(
-        (
-            &status["conditions"][0]["type"],
-            &status["conditions"][0]["status"]
-        ),
-        (&json!("Progressing"), &json!("True"))
-    );
-    assert_eq!(
-        (&status["observedGeneration"], &status["replicas"]),
-        (&json!(1), &Value::Null)
-    );
+    assert_eq!(status["conditions"][0]["type"], "Progressing");
+    assert_eq!(status["conditions"][0]["status"], "True");
+    assert_eq!(status["observedGeneration"], 1);
+    assert_eq!(status["replicas"], Value::Null);
 }
 
 #[test]
 fn steady_state_causes_no_writes() {
-    let result = reconcile(&converged(demo_with(json!({})), (2, 0), "NN"));
-    assert_eq!(
-        (
-            result.writes().len(),
-            result.status_writes().len(),
-            result.plan.plan.requeue_after
-        ),
-        (0, 0, None)
-    );
+    let result = reconcile(&steady_state());
+    assert!(result.writes().is_empty() && result.status_writes().is_empty());
+    assert_eq!(result.plan.plan.requeue_after, None);
     assert!(result.events().is_empty() && result.plan.plan.errors.is_empty());
 }
 
@@ -77,7 +66,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
         |object| object.replicas = 5,
     ];
     for (number, change) in changes.into_iter().enumerate() {
-        let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+        let mut snapshot = steady_state();
         change_leader_sts(&mut snapshot, change);
         if number == 4 {
             change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
@@ -102,7 +91,7 @@ fn first_apply_after_a_restart_is_conditional() {
             _ => None,
         })
     };
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
     assert_eq!(version(&snapshot), Some(false), "later applies");
     snapshot.applied = None;
@@ -116,53 +105,31 @@ fn first_apply_after_a_restart_is_conditional() {
 /// The apply may have succeeded, so the next step could be based on a stale partition.
 #[test]
 fn apply_without_a_response_clears_the_record() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     assert!(
         reconcile(&snapshot).status_plan.applied.is_some(),
         "no apply needed"
     );
     change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
     let lost = |request: &Request| {
-        matches!(request, Request::Apply { .. }).then(|| Failure {
-            kind: ErrorKind::Unknown,
-            message: "timed out".to_owned(),
-            retry_after: None,
-        })
+        matches!(request, Request::Apply { .. }).then(|| failure(ErrorKind::Unknown, "timed out"))
     };
     assert_eq!(reconcile_with(&snapshot, lost).status_plan.applied, None);
 }
 
 #[test]
 fn only_successful_writes_are_recorded() {
-    let created = reconcile(&without_children(demo_with(json!({}))))
-        .status_plan
-        .applied
-        .unwrap();
-    assert_eq!(
-        (created.uid.as_str(), created.generation),
-        ("demo-set-uid", 1)
-    );
-    let taken = |request: &Request| match request {
-        Request::Create { target, .. } if target.kind.name() == "StatefulSet" => Some(Failure {
-            kind: ErrorKind::AlreadyExists,
-            message: "exists".to_owned(),
-            retry_after: None,
-        }),
-        _ => None,
+    let new = without_children(demo_with(json!({})));
+    for snapshot in [&new, &running(demo_with(json!({})), (2, 0), "NN")] {
+        let applied = reconcile(snapshot).status_plan.applied.unwrap();
+        assert_eq!(applied.uid.as_str(), "demo-set-uid");
+        assert_eq!(applied.generation, 1);
+    }
+    let taken = |request: &Request| {
+        matches!(request, Request::Create { target, .. } if target.kind.name() == "StatefulSet")
+            .then(|| failure(ErrorKind::AlreadyExists, "exists"))
     };
-    assert_eq!(
-        reconcile_with(&without_children(demo_with(json!({}))), taken)
-            .status_plan
-            .applied,
-        None
-    );
-    assert_eq!(
-        reconcile(&running(demo_with(json!({})), (2, 0), "NN"))
-            .status_plan
-            .applied
-            .map(|a| a.generation),
-        Some(1)
-    );
+    assert_eq!(reconcile_with(&new, taken).status_plan.applied, None);
 }
 
 #[test]
@@ -203,57 +170,44 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     assert!(!revision.outcome.stopped && revision.outcome.responses.iter().all(Option::is_none));
 }
 
+fn termination_annotation(snapshot: &Snapshot) -> Value {
+    reconcile(snapshot).leader_annotations()[POD_TERMINATION_POLICY].clone()
+}
+
 #[test]
 fn termination_annotation_changes_only_with_a_new_revision() {
-    const HINT: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     let parallel = || demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
-    let hint = |snapshot: &Snapshot| {
-        reconcile(snapshot).body("StatefulSet")["spec"]["template"]["metadata"]["annotations"]
-            .get(HINT)
-            .cloned()
-    };
-    assert_eq!(hint(&without_children(parallel())), Some(json!("Parallel")));
-    assert_eq!(hint(&without_children(demo_with(json!({})))), None);
-    assert_eq!(
-        hint(&running(parallel(), (2, 0), "NN")),
-        None,
-        "stays absent"
-    );
-    let mut with_hint = running(demo_with(json!({})), (2, 0), "NN");
-    let meta = serde_json::from_value(json!({"annotations": {HINT: "Parallel"}})).unwrap();
-    change_leader_sts(&mut with_hint, |object| {
-        object.template_annotations = crate::model::Meta::filtered(&meta).annotations
-    });
-    assert_eq!(hint(&with_hint), Some(json!("Parallel")), "stays present");
-    let mut rolled = running(demo_with(json!({})), (2, 0), "NN");
-    rolled.lws = Arc::new(demo_with(
-        json!({"spec": {"podTerminationPolicy": "Parallel", "leaderWorkerTemplate": {"size": 4}}}),
-    ));
-    assert_eq!(hint(&rolled), Some(json!("Parallel")), "a new revision");
+    let mut annotated = running(demo_with(json!({})), (2, 0), "NN");
+    let mut rolled = annotated.clone();
+    let annotations = cached_map(json!({POD_TERMINATION_POLICY: "Parallel"}));
+    change_leader_sts(&mut annotated, |sts| sts.template_annotations = annotations);
+    let spec = json!({"podTerminationPolicy": "Parallel", "leaderWorkerTemplate": {"size": 4}});
+    rolled.lws = Arc::new(demo_with(json!({"spec": spec})));
+    for (name, snapshot, expected) in [
+        ("new LWS", without_children(parallel()), Some("Parallel")),
+        ("default", without_children(demo_with(json!({}))), None),
+        ("stays absent", running(parallel(), (2, 0), "NN"), None),
+        ("stays present", annotated, Some("Parallel")),
+        ("new revision", rolled, Some("Parallel")),
+    ] {
+        assert_eq!(termination_annotation(&snapshot), json!(expected), "{name}");
+    }
 }
 
 #[test]
 fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
-    const HINT: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     let parallel = demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
-    for (groups, hint) in [("NO", None), ("OO", Some(json!("Parallel")))] {
+    for (groups, expected) in [("NO", Value::Null), ("OO", json!("Parallel"))] {
         let mut snapshot = running(parallel.clone(), (2, 1), groups);
-        let other =
-            json!({"labels": {"leaderworkerset.sigs.k8s.io/template-revision-hash": "old"}});
-        let other = crate::model::Meta::filtered(&serde_json::from_value(other).unwrap());
-        change_leader_sts(&mut snapshot, |object| object.meta.labels = other.labels);
-        let template = reconcile(&snapshot).body("StatefulSet")["spec"]["template"].clone();
-        assert_eq!(
-            template["metadata"]["annotations"].get(HINT).cloned(),
-            hint,
-            "{groups}"
-        );
+        let labels = cached_map(json!({label::REVISION: "old"}));
+        change_leader_sts(&mut snapshot, |sts| sts.meta.labels = labels);
+        assert_eq!(termination_annotation(&snapshot), expected, "{groups}");
     }
 }
 
 /// Returns a converged LWS whose metadata was just edited.
 fn with_new_metadata(metadata: Value) -> Snapshot {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     let mut object = demo_with(json!({"metadata": metadata}));
     object.status = snapshot.lws.status.clone();
     snapshot.lws = Arc::new(object);
@@ -272,7 +226,7 @@ fn changed_topology_starts_a_rollout() {
     let template = result.body("StatefulSet")["spec"]["template"]["metadata"].clone();
     assert_eq!(template["annotations"][topology], "rack");
     assert_eq!(
-        template["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
+        template["labels"][label::REVISION],
         key_of(&snapshot.lws).as_str()
     );
     assert_eq!(result.partition_and_replicas(), (2, 2));
@@ -288,13 +242,8 @@ fn lws_metadata_reaches_the_stateful_set_but_not_its_pods() {
         ["apply StatefulSet leader_workload_differs"]
     );
     let body = result.body("StatefulSet");
-    assert_eq!(
-        (
-            &body["metadata"]["labels"]["team"],
-            &body["metadata"]["annotations"]["note"]
-        ),
-        (&json!("y"), &json!("b"))
-    );
+    assert_eq!(body["metadata"]["labels"]["team"], "y");
+    assert_eq!(body["metadata"]["annotations"]["note"], "b");
     let template = body["spec"]["template"]["metadata"].to_string();
     assert!(
         !template.contains("team") && !template.contains("note"),
@@ -304,7 +253,7 @@ fn lws_metadata_reaches_the_stateful_set_but_not_its_pods() {
 
 #[test]
 fn deleted_stateful_set_is_recreated_with_the_same_revision() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     snapshot.leader_sts = None;
     let result = reconcile(&snapshot);
     assert_eq!(
@@ -312,8 +261,5 @@ fn deleted_stateful_set_is_recreated_with_the_same_revision() {
         ["create+claim StatefulSet leader_workload_missing"]
     );
     let labels = &result.body("StatefulSet")["metadata"]["labels"];
-    assert_eq!(
-        labels["leaderworkerset.sigs.k8s.io/template-revision-hash"],
-        key_of(&snapshot.lws).as_str()
-    );
+    assert_eq!(labels[label::REVISION], key_of(&snapshot.lws).as_str());
 }

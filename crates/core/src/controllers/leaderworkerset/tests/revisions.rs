@@ -3,12 +3,12 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    body, change_leader_sts, converged, demo_with, key_of, reconcile, reconcile_with, rejecting,
-    revision, running,
+    body, change_leader_sts, converged, demo_with, failure, key_of, reconcile, reconcile_with,
+    rejecting, revision, running, steady_state,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
-use crate::plan::outcome::{ErrorKind, Failure};
+use crate::plan::outcome::ErrorKind;
 
 /// After a failover, a stale LWS in the cache looks like a rollback.
 #[test]
@@ -31,11 +31,9 @@ fn rollback_requires_an_up_to_date_lws() {
         ]
     );
     let outdated = |request: &Request| {
-        request.is_write().then(|| Failure {
-            kind: ErrorKind::Conflict,
-            message: "the object has been modified".to_owned(),
-            retry_after: None,
-        })
+        request
+            .is_write()
+            .then(|| failure(ErrorKind::Conflict, "the object has been modified"))
     };
     let outcome = reconcile_with(&snapshot, outdated).outcome;
     assert!(outcome.stopped && outcome.responses.last() == Some(&None));
@@ -62,7 +60,7 @@ fn deleted_revision_is_recreated_without_a_rollout() {
 
 #[test]
 fn duplicate_revision_keys_are_logged() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     let mut second = (*snapshot.revisions[0]).clone();
     second.meta.key.name = "second".into();
     let expected = format!(

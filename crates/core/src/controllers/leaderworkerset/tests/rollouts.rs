@@ -1,8 +1,9 @@
 use std::sync::Arc;
 
+use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{NOW, change_leader_sts, demo_with, key_of, reconcile, running};
+use super::fixture::{NOW, cached_map, change_leader_sts, demo_with, key_of, reconcile, running};
 use crate::controllers::leaderworkerset::Snapshot;
 
 #[test]
@@ -29,15 +30,10 @@ fn template_change_starts_a_rollout() {
     );
     assert_eq!(result.partition_and_replicas(), (2, 2));
     assert_eq!(
-        result.body("StatefulSet")["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
+        result.body("StatefulSet")["metadata"]["labels"][label::REVISION],
         key.as_str()
     );
-    let types: Vec<_> = result.status()["conditions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|c| c["type"].clone())
-        .collect();
+    let types: Vec<_> = result.conditions().into_iter().map(|c| c.type_).collect();
     assert_eq!(
         types,
         ["UpdateInProgress", "Progressing", "Degraded", "Reconciling"]
@@ -104,14 +100,8 @@ fn terminating_group_counts_as_unavailable() {
 
 /// Makes the leader StatefulSet own the leaders, and remembers it as applied.
 fn applied(mut snapshot: Snapshot) -> Snapshot {
-    let mut owner = snapshot
-        .leader_sts
-        .as_ref()
-        .unwrap()
-        .meta
-        .controller_ref
-        .clone()
-        .unwrap();
+    let sts = snapshot.leader_sts.as_ref().unwrap();
+    let mut owner = sts.meta.controller_ref.clone().unwrap();
     owner.uid = "demo-set-uid".into();
     for leader in &mut snapshot.leaders {
         Arc::make_mut(leader).meta.controller_ref = Some(owner.clone());
@@ -171,12 +161,8 @@ fn recreated_stateful_set_protects_existing_leaders() {
 fn invalid_replicas_annotation_is_not_treated_as_scaling() {
     for (text, partition) in [("2", 1), ("x", 1), ("", 1), ("7", 2)] {
         let mut snapshot = running(demo_with(json!({})), (2, 2), "OO");
-        let meta = json!({"labels": {"leaderworkerset.sigs.k8s.io/template-revision-hash": key_of(&snapshot.lws)},
-            "annotations": {"leaderworkerset.sigs.k8s.io/replicas": text}});
-        let meta = crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap());
-        change_leader_sts(&mut snapshot, |object| {
-            (object.meta.labels, object.meta.annotations) = (meta.labels, meta.annotations)
-        });
+        let annotations = cached_map(json!({annotation::REPLICAS: text}));
+        change_leader_sts(&mut snapshot, |sts| sts.meta.annotations = annotations);
         assert_eq!(
             reconcile(&snapshot).partition_and_replicas(),
             (partition, 2),

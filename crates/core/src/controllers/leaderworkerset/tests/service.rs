@@ -3,13 +3,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::fixture::{converged, demo_with, reconcile, service};
+use super::fixture::{converged, demo_with, reconcile, service, steady_state};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
 
 /// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> Snapshot {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     let mut object = shared_service(&snapshot.lws);
     json_patch::merge(&mut object, &patch);
     snapshot.service = Some(Arc::new(service(object)));
@@ -18,7 +18,7 @@ fn with_service(patch: Value) -> Snapshot {
 
 #[test]
 fn deleted_service_is_recreated() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     snapshot.service = None;
     let result = reconcile(&snapshot);
     assert_eq!(result.writes(), ["create Service service_missing"]);
@@ -47,26 +47,14 @@ fn changed_service_is_repaired_with_preconditions() {
             ("service-uid", Some("60"))
         );
     }
-    assert!(
-        reconcile(&with_service(
-            json!({"spec": {"ports": [{"port": 80}]}, "metadata": {"labels": {"a": "b"}}})
-        ))
-        .writes()
-        .is_empty()
-    );
+    let patch = json!({"spec": {"ports": [{"port": 80}]}, "metadata": {"labels": {"a": "b"}}});
+    assert!(reconcile(&with_service(patch)).writes().is_empty());
 }
 
 #[test]
 fn ownerless_service_is_used_only_if_equivalent() {
-    assert!(
-        reconcile(&with_service(
-            json!({"metadata": {"ownerReferences": null}})
-        ))
-        .plan
-        .plan
-        .errors
-        .is_empty()
-    );
+    let patch = json!({"metadata": {"ownerReferences": null}});
+    assert!(reconcile(&with_service(patch)).plan.plan.errors.is_empty());
     for patch in [
         json!({"spec": {"clusterIP": "10.0.0.1"}}),
         json!({"spec": {"selector": {"app": "x"}}}),
@@ -82,13 +70,9 @@ fn ownerless_service_is_used_only_if_equivalent() {
                 "Warning FailedCreate Failed to create headless service for error: {reason}"
             )]
         );
-        assert_eq!(
-            (
-                result.plan.plan.errors[0].message.as_str(),
-                result.plan.plan.errors[0].retry_after
-            ),
-            (reason, Some(Duration::from_secs(30)))
-        );
+        let error = &result.plan.plan.errors[0];
+        assert_eq!(error.message, reason);
+        assert_eq!(error.retry_after, Some(Duration::from_secs(30)));
     }
 }
 
@@ -129,12 +113,7 @@ fn subdomain_policy_change_creates_but_never_deletes_the_service() {
             (2, 2),
             "a rollout to {new}"
         );
-        let service_writes: Vec<_> = result
-            .writes()
-            .into_iter()
-            .filter(|write| write.contains("Service"))
-            .collect();
-        assert_eq!(service_writes, writes, "to {new}");
+        assert_eq!(result.writes_to("Service"), writes, "to {new}");
     }
 }
 

@@ -4,90 +4,62 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, add_group, body, converged, demo_with, key_of, leader, reconcile, reconcile_with,
-    rejecting, running,
+    NOW, add_group, body, cached_map, converged, demo_with, key_of, leader, reconcile,
+    reconcile_with, rejecting, running, steady_state,
 };
+use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{Snapshot, plan, plan_status};
+use crate::model::{Phase, Pod, StatefulSet};
 use crate::plan::outcome::Outcome;
+
+fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
+    groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default())
+}
+
+fn exhaust(leader: &mut Arc<Pod>) {
+    let annotations = json!({annotation::RESTART_BUDGET_EXHAUSTED: "true"});
+    Arc::make_mut(leader).meta.annotations = cached_map(annotations);
+}
 
 #[test]
 fn group_state_depends_on_leader_and_workers() {
-    type Change = fn(&mut Snapshot);
-    let with_pod = |snapshot: &mut Snapshot, change: fn(&mut crate::model::Pod)| {
-        change(Arc::make_mut(&mut snapshot.leaders[0]))
-    };
-    let cases: [(&str, Change, (bool, bool)); 7] = [
-        ("healthy", |_| {}, (true, true)),
-        ("no workers", |s| s.stateful_sets.clear(), (false, false)),
-        (
-            "workers of a previous leader",
-            |s| {
-                let object = s.stateful_sets.values_mut().next().unwrap();
-                Arc::make_mut(object)
-                    .meta
-                    .controller_ref
-                    .as_mut()
-                    .unwrap()
-                    .uid = "old".into();
-            },
-            (false, false),
-        ),
-        (
-            "workers not available",
-            |s| {
-                Arc::make_mut(s.stateful_sets.values_mut().next().unwrap())
-                    .status
-                    .available = 1
-            },
-            (false, true),
-        ),
-        (
-            "workers of two revisions",
-            |s| {
-                Arc::make_mut(s.stateful_sets.values_mut().next().unwrap())
-                    .status
-                    .update_revision = "x".into()
-            },
-            (false, true),
-        ),
-        (
-            "leader pending",
-            |s| Arc::make_mut(&mut s.leaders[0]).phase = crate::model::Phase::Pending,
-            (false, true),
-        ),
-        (
-            "leader not ready",
-            |s| Arc::make_mut(&mut s.leaders[0]).ready = false,
-            (false, true),
-        ),
-    ];
-    for (name, change, expected) in cases {
+    let ready_and_updated = |change: fn(&mut Pod, &mut StatefulSet)| {
         let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
-        change(&mut snapshot);
-        let key = key_of(&snapshot.lws);
-        let groups = super::super::groups::groups(&snapshot, &key, &Default::default());
-        assert_eq!(
-            (groups[0].is_ready, groups[0].is_updated),
-            expected,
-            "{name}"
-        );
+        let workers = Arc::make_mut(snapshot.stateful_sets.values_mut().next().unwrap());
+        change(Arc::make_mut(&mut snapshot.leaders[0]), workers);
+        let group = groups_of(&snapshot)[0];
+        (group.is_ready, group.is_updated)
+    };
+    assert_eq!(ready_and_updated(|_, _| {}), (true, true));
+    let recreated = ready_and_updated(|leader, _| leader.meta.uid = "recreated".into());
+    assert_eq!(recreated, (false, false), "workers of a previous leader");
+    let unready: [fn(&mut Pod, &mut StatefulSet); 4] = [
+        |_, workers| workers.status.available = 1,
+        |_, workers| workers.status.update_revision = "x".into(),
+        |leader, _| leader.phase = Phase::Pending,
+        |leader, _| leader.ready = false,
+    ];
+    for (row, change) in unready.into_iter().enumerate() {
+        assert_eq!(ready_and_updated(change), (false, true), "row {row}");
     }
-    // A leader created with size 1 needs no workers, regardless of the live size.
-    let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
-    snapshot.stateful_sets.clear();
-    with_pod(&mut snapshot, |pod| {
-        let meta = json!({"annotations": {"leaderworkerset.sigs.k8s.io/size": "1"}});
-        pod.meta.annotations =
-            crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
-    });
-    let groups =
-        super::super::groups::groups(&snapshot, &key_of(&snapshot.lws), &Default::default());
-    assert!(groups[0].is_ready && groups[0].is_updated && groups[0].is_complete);
+}
+
+#[test]
+fn only_a_leader_created_with_size_one_needs_no_workers() {
+    for (size, expected) in [("3", false), ("1", true)] {
+        let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
+        snapshot.stateful_sets.clear();
+        let annotations = cached_map(json!({annotation::SIZE: size}));
+        Arc::make_mut(&mut snapshot.leaders[0]).meta.annotations = annotations;
+        let group = groups_of(&snapshot)[0];
+        let state = [group.is_ready, group.is_updated, group.is_complete];
+        assert_eq!(state, [expected; 3], "size {size}");
+    }
 }
 
 #[test]
 fn mislabeled_leaders_are_ignored_and_logged() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     for (name, index) in [
         ("demo-7", "7"),
         ("demo-x", "x"),
@@ -97,14 +69,8 @@ fn mislabeled_leaders_are_ignored_and_logged() {
         let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/group-index": index});
         snapshot.leaders.push(Arc::new(leader(name, labels, false)));
     }
-    let groups =
-        super::super::groups::groups(&snapshot, &key_of(&snapshot.lws), &Default::default());
-    assert_eq!(
-        super::super::groups::states(&groups, 2)
-            .keys()
-            .collect::<Vec<_>>(),
-        [&0, &1]
-    );
+    let states = groups::states(&groups_of(&snapshot), 2);
+    assert_eq!(Vec::from_iter(states.into_keys()), [0, 1]);
     let result = reconcile(&snapshot);
     assert_eq!(
         result.plan.plan.warnings,
@@ -142,7 +108,7 @@ fn replicas_come_from_the_write_response() {
 
 #[test]
 fn changed_counts_are_written_immediately() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
     assert_eq!(reconcile(&snapshot).status()["readyReplicas"], 2);
 }
@@ -177,9 +143,7 @@ fn lws_is_reconciling_until_available_or_stalled() {
         let object = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
         let mut snapshot = running(object, (2, partition), groups);
         if let Some(index) = exhausted {
-            let meta = json!({"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}});
-            Arc::make_mut(&mut snapshot.leaders[index]).meta.annotations =
-                crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
+            exhaust(&mut snapshot.leaders[index]);
         }
         assert_eq!(
             health(&reconcile(&snapshot).status()),
@@ -206,7 +170,7 @@ fn rejected_children_are_a_replica_failure() {
 
 #[test]
 fn varying_error_messages_do_not_rewrite_the_status() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     snapshot.service = None;
     let status = reconcile_with(&snapshot, rejecting("Service")).status();
     Arc::make_mut(&mut snapshot.lws).status = serde_json::from_value(status).unwrap();
@@ -223,21 +187,9 @@ fn varying_error_messages_do_not_rewrite_the_status() {
 fn exhausted_group_sets_degraded() {
     let mut snapshot = converged(demo_with(json!({})), (2, 0), "N");
     add_group(&mut snapshot, 1, "old", false);
-    let meta = json!({"annotations": {"leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted": "true"}});
-    Arc::make_mut(&mut snapshot.leaders[1]).meta.annotations =
-        crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
-    let status = reconcile(&snapshot).status();
-    let degraded = status["conditions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|c| c["type"] == "Degraded")
-        .unwrap()
-        .clone();
-    assert_eq!(
-        (&degraded["status"], &degraded["reason"]),
-        (&json!("True"), &json!("ReplicaRestartBudgetExceeded"))
-    );
+    exhaust(&mut snapshot.leaders[1]);
+    let degraded = reconcile(&snapshot).condition("Degraded").unwrap();
+    assert_eq!(degraded, "True ReplicaRestartBudgetExceeded");
 }
 
 #[test]
@@ -250,8 +202,8 @@ fn groups_beyond_the_replica_count_are_ignored() {
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
-        let groups = super::super::groups::groups(&snapshot, "old", &Default::default());
-        let states = super::super::groups::states(&groups, 4);
+        let groups = groups::groups(&snapshot, "old", &Default::default());
+        let states = groups::states(&groups, 4);
         assert_eq!(states.into_keys().collect::<Vec<_>>(), placed);
     }
 }
@@ -268,7 +220,7 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
     ] {
         snapshot.leaders.clone_from(&ready);
         for leader in snapshot.leaders.iter_mut().take(count).map(Arc::make_mut) {
-            leader.phase = crate::model::Phase::Pending;
+            leader.phase = Phase::Pending;
             leader.scheduling_failed = true;
         }
         let done = reconcile(&snapshot);
@@ -285,7 +237,7 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
         );
         let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
         if !done.status_plan.steps.is_empty() {
-            *conditions = serde_json::from_value(done.status()["conditions"].clone()).unwrap();
+            *conditions = done.conditions();
         }
         let found = conditions
             .iter()

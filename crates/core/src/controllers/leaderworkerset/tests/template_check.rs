@@ -3,12 +3,12 @@ use std::sync::Arc;
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{Reconciled, demo_with, key_of, reconcile, reconcile_with, running};
+use super::fixture::{Reconciled, demo_with, failure, key_of, reconcile, reconcile_with, running};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
 use crate::plan::executor::Request;
-use crate::plan::outcome::{ErrorKind, Failure};
+use crate::plan::outcome::ErrorKind;
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
@@ -23,18 +23,14 @@ fn edited() -> Snapshot {
 
 fn denied(snapshot: &Snapshot, kind: ErrorKind, message: &str) -> Reconciled {
     reconcile_with(snapshot, |request| {
-        matches!(request, Request::DryRun { .. }).then(|| Failure {
-            kind,
-            message: message.to_owned(),
-            retry_after: None,
-        })
+        matches!(request, Request::DryRun { .. }).then(|| failure(kind, message))
     })
 }
 
 /// Stores the conditions that a reconcile wrote, and returns whether the LWS is stalled.
 fn record(snapshot: &mut Snapshot, result: &Reconciled) -> bool {
     let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-    *conditions = serde_json::from_value(result.status()["conditions"].clone()).unwrap();
+    *conditions = result.conditions();
     find_true(conditions, STALLED).is_some()
 }
 

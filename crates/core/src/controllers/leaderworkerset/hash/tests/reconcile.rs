@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting, revision,
-    service, without_children,
+    NOW, Reconciled, as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting,
+    revision, service, without_children,
 };
 use crate::model::{Deployment, Lws};
+use crate::plan::conditions::find_true;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
@@ -22,10 +23,8 @@ fn hash_lws(patch: Value) -> Lws {
     demo_with(object)
 }
 
-fn is_available(result: &crate::controllers::leaderworkerset::tests::fixture::Reconciled) -> bool {
-    let conditions = result.status()["conditions"].clone();
-    let mut conditions = conditions.as_array().into_iter().flatten();
-    conditions.any(|found| found["type"] == "Available" && found["status"] == "True")
+fn is_available(result: &Reconciled) -> bool {
+    find_true(&result.conditions(), "Available").is_some()
 }
 
 fn parsed_deployment(object: Value) -> Deployment {
@@ -51,7 +50,7 @@ fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
         .into_iter()
         .map(|pod| {
             if pod.meta.label(label::REVISION) == REVISION {
-                Arc::new(with_revision(&pod, &key))
+                labeled(pod, label::REVISION, &key)
             } else {
                 pod
             }
@@ -66,17 +65,13 @@ fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
     snapshot
 }
 
-fn with_revision(pod: &Pod, key: &str) -> Pod {
-    let mut labels: std::collections::BTreeMap<String, String> = pod
-        .meta
-        .labels
-        .iter()
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect();
-    labels.insert(label::REVISION.to_owned(), key.to_owned());
-    let mut pod = pod.clone();
-    pod.meta.labels = crate::model::CompactMap::all(Some(&labels));
-    pod
+/// Returns an LWS with a gated leader, and merges `patch` into the metadata of its Deployment.
+fn with_deployment_metadata(patch: Value) -> Snapshot {
+    let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
+    let mut deployment = stored_deployment(&snapshot.lws);
+    json_patch::merge(&mut deployment["metadata"], &patch);
+    snapshot.deployment = Some(Arc::new(parsed_deployment(deployment)));
+    snapshot
 }
 
 #[test]
@@ -106,12 +101,7 @@ fn new_lws_gets_revision_deployment_and_service() {
 fn unique_subdomains_need_no_shared_service() {
     let spec = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     let result = reconcile(&without_children(hash_lws(json!({"spec": spec}))));
-    assert!(
-        result
-            .writes()
-            .iter()
-            .all(|write| !write.contains("Service"))
-    );
+    assert!(result.writes_to("Service").is_empty());
 }
 
 #[test]
@@ -130,10 +120,7 @@ fn waits_for_a_leftover_deployment() {
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
         json!({"ownerReferences": [{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "old", "controller": true}]}),
     ] {
-        let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
-        let mut object = stored_deployment(&snapshot.lws);
-        json_patch::merge(&mut object["metadata"], &change);
-        snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
+        let snapshot = with_deployment_metadata(change);
         let result = reconcile(&snapshot);
         assert_eq!(result.writes(), Vec::<String>::new());
         assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 5);
@@ -142,11 +129,9 @@ fn waits_for_a_leftover_deployment() {
 
 #[test]
 fn foreign_deployment_is_reported_and_left_unchanged() {
-    let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
-    let mut object = stored_deployment(&snapshot.lws);
-    object["metadata"]["ownerReferences"] =
-        json!([{"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true}]);
-    snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
+    let owner =
+        json!({"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true});
+    let snapshot = with_deployment_metadata(json!({"ownerReferences": [owner]}));
     let result = reconcile(&snapshot);
     assert_eq!(result.writes(), Vec::<String>::new(), "no gate is removed");
     let message = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
@@ -155,10 +140,7 @@ fn foreign_deployment_is_reported_and_left_unchanged() {
 
 #[test]
 fn orphaned_deployment_is_adopted() {
-    let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
-    let mut object = stored_deployment(&snapshot.lws);
-    object["metadata"]["ownerReferences"] = json!([]);
-    snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
+    let snapshot = with_deployment_metadata(json!({"ownerReferences": []}));
     assert_eq!(
         reconcile(&snapshot).writes(),
         [
@@ -236,8 +218,8 @@ fn held_leader_requeues_without_an_event() {
 
 #[test]
 fn leader_stays_gated_without_its_service_or_replica_set() {
-    let unique = with(
-        &gated("g", 10),
+    let unique = leader_with(
+        "g",
         &json!({
             "metadata": {"annotations": {annotation::SUBDOMAIN_POLICY: "UniquePerReplica"}},
             "spec": {"schedulingGates": [{"name": lws_api::names::REPLACEMENT_GATE}]},
@@ -408,9 +390,8 @@ fn rejected_spec_does_not_widen_the_budget() {
         "leaderWorkerTemplate": {"size": 4},
         "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "100%"}},
     }})));
-    let status = reconcile_with(&snapshot, rejecting("Pod")).status();
-    Arc::make_mut(&mut snapshot.lws).status.conditions =
-        serde_json::from_value(status["conditions"].clone()).unwrap();
+    let conditions = reconcile_with(&snapshot, rejecting("Pod")).conditions();
+    Arc::make_mut(&mut snapshot.lws).status.conditions = conditions;
     for _ in 0..2 {
         let written = reconcile(&snapshot).body("Deployment");
         // One group of the previous budget, and the added one.
@@ -424,10 +405,8 @@ fn rejected_spec_does_not_widen_the_budget() {
 
 /// Returns a rollout with `minReadySeconds` whose new group is ready and available in `seconds`.
 fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapshot {
-    let mut new = admitted("new");
-    Arc::make_mut(&mut new).ready = true;
     let lws = hash_lws(json!({"spec": {"minReadySeconds": min_ready}}));
-    let mut snapshot = running(lws, [vec![new], others].concat());
+    let mut snapshot = running(lws, [vec![ready("new")], others].concat());
     let time = NOW + std::time::Duration::from_secs(seconds);
     snapshot.availability.0.insert("new".into(), Some(time));
     snapshot

@@ -53,38 +53,8 @@ fn g1() -> Arc<Pod> {
     gated("g1", 10)
 }
 
-/// Returns a ready leader for each group.
-fn ready_leaders(groups: &[&str]) -> Vec<Arc<Pod>> {
-    let serving = groups.iter().map(|group| {
-        let mut leader = admitted(group);
-        Arc::make_mut(&mut leader).ready = true;
-        leader
-    });
-    serving.collect()
-}
-
-/// Returns one pod per letter, oldest first.
-fn pods_from(codes: &str) -> Vec<Arc<Pod>> {
-    let pod = |(code, age): (char, i64)| {
-        let group = format!("g{age}");
-        match code {
-            'R' => ready_leaders(&[&group]).remove(0),
-            'T' => terminating(&group),
-            'X' => exhausted(&group, age),
-            'w' => worker(&group, true),
-            'g' => gated(&group, age),
-            'o' => labeled(gated(&group, age), label::REVISION, "r0"),
-            's' => labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
-            _ => panic!("unknown pod code {code}"),
-        }
-    };
-    codes.chars().zip(0..).map(pod).collect()
-}
-
 #[test]
 fn leaders_wait_for_a_slot_and_for_terminating_groups() {
-    // Leaders: `R` ready, `T` terminating, `X` exhausted, `g` gated, `o` gated and outdated,
-    // `s` gated in a second ReplicaSet. `w` is a worker whose leader is gone.
     for (codes, replicas, post_termination, immediate) in [
         ("RRRTg", 4, "d", "a"),
         ("RRTgg", 4, "ad", "aa"),
@@ -133,10 +103,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
         };
         decide(&input)[0].1
     };
-    assert_eq!(
-        decision(with(&admitted("c"), &released)),
-        GateDecision::Admit
-    );
+    assert_eq!(decision(leader_with("c", &released)), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
 }
 
@@ -146,18 +113,9 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
         let pod = labeled(pod, label::POD_TEMPLATE_HASH, "rs0");
         labeled(pod, label::REVISION, "r0")
     };
-    let is_ready = |pod: Arc<Pod>, ready: bool| {
-        let mut pod = pod;
-        Arc::make_mut(&mut pod).ready = ready;
-        pod
-    };
     for (is_new_ready, decision) in [(false, GateDecision::Admit), (true, GateDecision::Hold)] {
-        let pods = [
-            old(admitted("a")),
-            old(admitted("b")),
-            is_ready(admitted("n"), is_new_ready),
-            old(g1()),
-        ];
+        let new = if is_new_ready { ready } else { admitted };
+        let pods = [old(admitted("a")), old(admitted("b")), new("n"), old(g1())];
         let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,

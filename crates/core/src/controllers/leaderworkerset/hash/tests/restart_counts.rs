@@ -1,6 +1,6 @@
 //! Inheritance and pruning of restart counts, and removal of exhausted leaders.
 
-use serde_json::json;
+use serde_json::Value;
 
 use super::*;
 use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
@@ -8,66 +8,29 @@ use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::model::restart_counts::RestartCounts;
 
-fn counts(pairs: &[(&str, i32)]) -> RestartCounts {
-    let text = json!(
-        pairs
-            .iter()
-            .copied()
-            .collect::<std::collections::BTreeMap<_, _>>()
-    );
-    RestartCounts::parse(&text.to_string()).expect("counts")
+/// Parses counts that are written as `r1/g0=2 r1/g1=1`.
+fn counts(text: &str) -> RestartCounts {
+    let pairs = text.split_whitespace().map(|pair| {
+        let (key, count) = pair.split_once('=').unwrap();
+        (key, count.parse::<i32>().unwrap())
+    });
+    RestartCounts::parse(&pairs.collect::<Value>().to_string()).unwrap()
 }
 
 #[test]
 fn replacement_inherits_the_highest_unowned_count() {
-    let new = |group: &str| gated(group, 10);
-    let rows = [
-        (
-            counts(&[("r1/aa", 2)]),
-            vec![terminating("aa"), new("bb")],
-            "bb",
-            counts(&[("r1/bb", 2)]),
-        ),
-        (
-            counts(&[("r1/aa", 1), ("r1/cc", 3), ("r1/dd", 3)]),
-            vec![admitted("aa"), new("ee")],
-            "ee",
-            counts(&[("r1/aa", 1), ("r1/dd", 3), ("r1/ee", 3)]),
-        ),
-        (
-            counts(&[("r1/aa", 1)]),
-            vec![admitted("aa"), new("bb")],
-            "bb",
-            counts(&[("r1/aa", 1)]),
-        ),
-        (
-            counts(&[("r0/aa", 2)]),
-            vec![new("bb")],
-            "bb",
-            counts(&[("r0/aa", 2)]),
-        ),
-        (
-            counts(&[("r1/aa", 5), ("r1/bb", 1)]),
-            vec![new("bb")],
-            "bb",
-            counts(&[("r1/aa", 5), ("r1/bb", 1)]),
-        ),
-        (
-            counts(&[("r1/aa", 2)]),
-            vec![exhausted("aa", 0), new("bb")],
-            "bb",
-            counts(&[("r1/aa", 2)]),
-        ),
-    ];
-    for (row, (before, leaders, admitted, after)) in rows.into_iter().enumerate() {
-        let mut counts = before.clone();
-        let leader = leaders
-            .iter()
-            .find(|leader| *leader.key().name == *admitted)
-            .expect("the leader");
-        let changed = inherit(&mut counts, &leaders, leader);
-        assert_eq!(counts, after, "row {}", row + 1);
-        assert_eq!(changed, before != after, "row {}", row + 1);
+    for (codes, before, after) in [
+        ("Tg", "r1/g0=2", "r1/g1=2"),
+        ("Rg", "r1/g0=1 r1/x=3 r1/y=3", "r1/g0=1 r1/g1=3 r1/y=3"),
+        ("Rg", "r1/g0=1", "r1/g0=1"),
+        ("g", "r0/x=2", "r0/x=2"),
+        ("g", "r1/g0=1 r1/x=5", "r1/g0=1 r1/x=5"),
+        ("Xg", "r1/g0=2", "r1/g0=2"),
+    ] {
+        let (mut actual, leaders) = (counts(before), pods_from(codes));
+        let changed = inherit(&mut actual, &leaders, leaders.last().unwrap());
+        assert_eq!(actual, counts(after), "{codes} {before}");
+        assert_eq!(changed, before != after, "{codes} {before}");
     }
 }
 
@@ -83,95 +46,49 @@ fn limits(desired_replicas: u32, max_surge: u32) -> RolloutLimits {
 
 #[test]
 fn pruning_keeps_one_count_per_open_slot() {
-    let x = ("r1/x", 2);
-    let rows = [
-        (
-            limits(3, 1),
-            vec![admitted("a"), exhausted("b", 0), gated("g", 10)],
-            counts(&[x, ("r1/y", 1)]),
-            counts(&[x]),
-        ),
-        (
-            limits(2, 0),
-            vec![admitted("a"), admitted("b")],
-            counts(&[("r1/x", 5)]),
-            counts(&[]),
-        ),
-        (
-            limits(2, 1),
-            vec![admitted("a"), admitted("b"), gated("g", 10)],
-            counts(&[("r1/x", 5), ("r1/y", 1)]),
-            counts(&[("r1/x", 5)]),
-        ),
-        (
-            limits(4, 0),
-            vec![
-                admitted("a"),
-                gated("g", 10),
-                gated("h", 11),
-                gated("i", 12),
-            ],
-            counts(&[("r1/x", 1), ("r1/y", 1), ("r1/z", 1)]),
-            counts(&[("r1/x", 1), ("r1/y", 1), ("r1/z", 1)]),
-        ),
-    ];
-    for (row, (budget, leaders, before, after)) in rows.into_iter().enumerate() {
-        let mut counts = before.clone();
-        let changed = prune(&mut counts, &leaders, REVISION, budget);
-        assert_eq!(counts, after, "row {}", row + 1);
-        assert_eq!(changed, before != after, "row {}", row + 1);
+    for (replicas, surge, codes, before, after) in [
+        (3, 1, "RXg", "r1/x=2 r1/y=1", "r1/x=2"),
+        (2, 0, "RR", "r1/x=5", ""),
+        (2, 1, "RRg", "r1/x=5 r1/y=1", "r1/x=5"),
+        (4, 0, "Rggg", "r1/x=1 r1/y=1 r1/z=1", "r1/x=1 r1/y=1 r1/z=1"),
+    ] {
+        let (mut actual, leaders) = (counts(before), pods_from(codes));
+        let changed = prune(&mut actual, &leaders, REVISION, limits(replicas, surge));
+        assert_eq!(actual, counts(after), "{codes}");
+        assert_eq!(changed, before != after, "{codes}");
     }
 }
 
 #[test]
 fn pruning_ignores_other_revisions_and_invalid_keys() {
-    let before = counts(&[("r1/a", 1), ("r0/x", 9), ("r1/t", 3), ("strange", 1)]);
-    let mut counts_now = before.clone();
-    let leaders = [admitted("a"), terminating("t")];
-    assert!(prune(&mut counts_now, &leaders, REVISION, limits(1, 0)));
-    assert_eq!(
-        counts_now,
-        counts(&[("r1/a", 1), ("r0/x", 9), ("strange", 1)])
-    );
-    assert_eq!(
-        counts_now.keys_without_revision().collect::<Vec<_>>(),
-        ["strange"]
-    );
+    let mut actual = counts("r1/g0=1 r1/g1=3 r0/x=9 strange=1");
+    assert!(prune(&mut actual, &pods_from("RT"), REVISION, limits(1, 0)));
+    assert_eq!(actual, counts("r1/g0=1 r0/x=9 strange=1"));
+    assert_eq!(Vec::from_iter(actual.keys_without_revision()), ["strange"]);
 }
 
 #[test]
 fn scale_down_removes_the_newest_exhausted_leaders() {
-    let rows: [(usize, usize, &[&str], &[&str]); 4] = [
-        (3, 2, &["x"], &[]),
-        (2, 2, &["x"], &["x"]),
-        (3, 1, &["x", "y", "z"], &["z"]),
-        (0, 0, &["x"], &["x"]),
-    ];
-    for (row, (replicas, live, retained, torn_down)) in rows.into_iter().enumerate() {
-        let mut leaders: Vec<_> = (0..live).map(|n| admitted(&format!("a{n}"))).collect();
-        leaders.extend(
-            retained
-                .iter()
-                .zip(0..)
-                .map(|(name, age)| exhausted(name, age)),
-        );
-        leaders.push(labeled(
-            admitted("other"),
-            lws_api::names::label::REVISION,
-            "r0",
-        ));
-        let found: Vec<_> = retained
+    for (replicas, codes, expected) in [
+        (3, "RRX", ""),
+        (2, "RRX", "g2"),
+        (3, "RXXX", "g3"),
+        (0, "X", "g0"),
+    ] {
+        let mut leaders = pods_from(codes);
+        leaders.push(labeled(admitted("other"), label::REVISION, "r0"));
+        let surplus: Vec<_> = leaders
             .iter()
-            .copied()
-            .filter(|name| is_surplus(&leaders, &exhausted(name, 0), replicas))
+            .filter(|leader| is_surplus(&leaders, leader, replicas))
+            .map(|leader| &*leader.key().name)
             .collect();
-        assert_eq!(found, torn_down, "row {}", row + 1);
+        assert_eq!(surplus.join(" "), expected, "{replicas} {codes}");
     }
 }
 
 #[test]
 fn only_a_newer_replica_set_supersedes_an_exhausted_leader() {
-    let in_other_replica_set = |pod| labeled(pod, lws_api::names::label::POD_TEMPLATE_HASH, "rs2");
+    let in_other_replica_set = |pod| labeled(pod, label::POD_TEMPLATE_HASH, "rs2");
     let exhausted_leader = exhausted("x", 10);
     let older = [
         in_other_replica_set(admitted("a")),

@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::hash::plan::HashStatusInput;
 use crate::controllers::leaderworkerset::hash::state;
 use crate::controllers::leaderworkerset::status_builder::build_status;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, demo_with, format_conditions, without_children,
+    NOW, demo_with, describe_conditions, format_conditions, without_children,
 };
 use crate::model::Deployment;
 
@@ -65,51 +65,27 @@ fn live(number: usize) -> Vec<Arc<Pod>> {
     (0..number).map(|n| admitted(&format!("a{n}"))).collect()
 }
 
-/// Desired replicas, `replicas/ready/updated`, generation observed, leaders, expected conditions.
-type Case<'a> = (u32, &'a str, bool, Vec<Arc<Pod>>, &'a str);
-
 #[test]
 fn conditions_follow_the_deployment_and_its_leaders() {
-    let with_exhausted = |number: usize| {
-        let mut leaders = live(number);
-        leaders.push(exhausted("x", 0));
-        leaders
-    };
-    let rows: [Case<'_>; 10] = [
-        (2, "2/2/2", true, live(2), "Available=T Degraded=F"),
-        (
-            2,
-            "3/2/1",
-            true,
-            vec![old("a"), old("b"), admitted("c")],
-            "Degraded=F Progressing=T UpdateInProgress=T",
-        ),
-        (
-            2,
-            "2/2/2",
-            false,
-            vec![old("a"), old("b")],
-            "Degraded=F Progressing=T UpdateInProgress=T",
-        ),
-        (3, "2/2/2", false, live(2), "Degraded=F Progressing=T"),
-        (2, "0/0/0", false, vec![], "Degraded=F Progressing=T"),
-        (2, "2/1/2", true, live(2), "Degraded=F Progressing=T"),
-        (
-            2,
-            "2/1/2",
-            true,
-            with_exhausted(2),
-            "Available=F Degraded=T Progressing=F UpdateInProgress=F",
-        ),
-        (
-            3,
-            "3/1/3",
-            true,
-            with_exhausted(3),
-            "Available=F Degraded=T Progressing=T UpdateInProgress=F",
-        ),
-        (0, "0/0/0", true, vec![], "Available=T Degraded=F"),
-        (2, "4/4/4", true, live(4), "Degraded=F Progressing=T"),
+    let with_exhausted = |number: usize| [live(number), vec![exhausted("x", 0)]].concat();
+    let with_old = |number: usize| [vec![old("a"), old("b")], live(number)].concat();
+    let available = "Available=T Degraded=F";
+    let starting = "Degraded=F Progressing=T";
+    let rolling = "Degraded=F Progressing=T UpdateInProgress=T";
+    let stopped = "Available=F Degraded=T Progressing=F UpdateInProgress=F";
+    let degraded = "Available=F Degraded=T Progressing=T UpdateInProgress=F";
+    // Desired replicas, `replicas/ready/updated`, generation observed, leaders, conditions.
+    let rows = [
+        (2, "2/2/2", true, live(2), available),
+        (2, "3/2/1", true, with_old(1), rolling),
+        (2, "2/2/2", false, with_old(0), rolling),
+        (3, "2/2/2", false, live(2), starting),
+        (2, "0/0/0", false, vec![], starting),
+        (2, "2/1/2", true, live(2), starting),
+        (2, "2/1/2", true, with_exhausted(2), stopped),
+        (3, "3/1/3", true, with_exhausted(3), degraded),
+        (0, "0/0/0", true, vec![], available),
+        (2, "4/4/4", true, live(4), starting),
     ];
     for (row, (desired, counts, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
         let snapshot = snapshot(desired, Some(deployment(counts, is_observed)), leaders);
@@ -146,11 +122,7 @@ fn degraded_rollout_reports_whether_it_can_progress() {
     let describe = |counts: &str| {
         let leaders = vec![old("a"), admitted("b"), exhausted("x", 0)];
         let snapshot = snapshot(2, Some(deployment(counts, true)), leaders);
-        let conditions = conditions(&snapshot, &[]);
-        let describe = conditions
-            .iter()
-            .map(|c| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message));
-        describe.collect::<Vec<_>>()
+        describe_conditions(&conditions(&snapshot, &[]))
     };
     let not_available = "Available False ReplicaRestartBudgetExceeded: Not all replicas are ready";
     let updating = "UpdateInProgress True GroupsUpdating: Rolling Upgrade is in progress";
@@ -177,8 +149,8 @@ fn degraded_rollout_reports_whether_it_can_progress() {
 
 #[test]
 fn exhausted_leader_does_not_count_as_ready() {
-    let marked = with(
-        &admitted("x"),
+    let marked = leader_with(
+        "x",
         &json!({
             "metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}},
             "status": {"conditions": [{"type": "Ready", "status": "True"}]},

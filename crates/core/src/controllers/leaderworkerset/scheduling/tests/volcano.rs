@@ -73,10 +73,9 @@ fn pod_groups_are_created_before_the_leaders() {
         "LeaderWorkerSet"
     );
     assert_eq!(group["spec"]["minMember"], 3);
-    assert_eq!(condition(&result).1, "SchedulingPrerequisitesCreated");
+    assert_eq!(condition(&result)[1], "SchedulingPrerequisitesCreated");
     // These annotations are specific to the native provider.
-    let template = result.body("StatefulSet")["spec"]["template"].clone();
-    let annotations = &template["metadata"]["annotations"];
+    let annotations = result.leader_annotations();
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
     assert_eq!(annotations.get(annotation::WORKLOAD_AWARE_SCHEDULING), None);
 }
@@ -95,13 +94,9 @@ fn leader_owned_pod_groups_are_left_to_the_group_controller() {
 fn pod_groups_below_the_partition_keep_their_revision() {
     let mut snapshot = with_volcano(running(with_scheduling(json!({})), (3, 0), "oN"));
     let current = key_of(&snapshot.lws);
-    let older: Vec<_> = [("first", 1), ("second", 2)]
+    snapshot.revisions = [("first", 1), ("second", 2), (current.as_str(), 3)]
         .map(|(key, number)| revision(&snapshot.lws, key, number))
         .into();
-    snapshot.revisions = older;
-    snapshot
-        .revisions
-        .push(revision(&snapshot.lws, &current, 3));
     let assert_revisions = |snapshot: &Snapshot, partition, expected: [&str; 3]| {
         let workload = snapshot.leader_sts.as_deref().map(LeaderWorkload::from);
         let found = WorkloadOwnership::classify(&snapshot.lws, workload).unwrap();
@@ -180,10 +175,7 @@ fn unusable_pod_group_blocks_the_leaders() {
             "{message}: {:?}",
             result.writes()
         );
-        assert_eq!(
-            condition(&result),
-            ("False".into(), reason.into(), message.clone())
-        );
+        assert_eq!(condition(&result), ["False", reason, message.as_str()]);
         let about: Vec<_> = result
             .plan
             .plan
@@ -222,7 +214,7 @@ fn unsupported_settings_or_missing_crd_block_the_leaders() {
             result.writes(),
             ["create ControllerRevision revision_missing"]
         );
-        assert_eq!(condition(&result).1, reason);
+        assert_eq!(condition(&result)[1], reason);
     }
 }
 
@@ -261,27 +253,21 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
         .unwrap()
         .into()
     };
-    let item = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
+    let owned_by = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
     let mut snapshot = with_volcano(without_children(lws));
-    let can_ungate = |snapshot: &Snapshot| {
-        snapshot
-            .gangs
-            .has_pod_groups(&leader("demo-x-r"), &snapshot.lws)
+    let can_ungate = |snapshot: &Snapshot, group: &str| {
+        snapshot.gangs.has_pod_groups(&leader(group), &snapshot.lws)
     };
-    assert!(!can_ungate(&snapshot));
-    put(&mut snapshot, "demo-x-r", item("before"));
-    assert!(!can_ungate(&snapshot));
-    put(&mut snapshot, "demo-x-r", item("leader"));
-    assert!(can_ungate(&snapshot));
+    assert!(!can_ungate(&snapshot, "demo-x-r"));
+    put(&mut snapshot, "demo-x-r", owned_by("before"));
+    assert!(!can_ungate(&snapshot, "demo-x-r"));
+    put(&mut snapshot, "demo-x-r", owned_by("leader"));
+    assert!(can_ungate(&snapshot, "demo-x-r"));
     let plain = with_volcano(without_children(demo_with(json!({}))));
-    assert!(!plain.gangs.has_pod_groups(&leader("demo-x-r"), &plain.lws));
+    assert!(!can_ungate(&plain, "demo-x-r"));
     for before in ["", "podgroup-1"] {
-        assert!(plain.gangs.has_pod_groups(&leader(before), &plain.lws));
-        assert!(
-            !snapshot
-                .gangs
-                .has_pod_groups(&leader(before), &snapshot.lws)
-        );
+        assert!(can_ungate(&plain, before));
+        assert!(!can_ungate(&snapshot, before));
     }
 }
 
