@@ -227,7 +227,7 @@ impl Budgets {
                 Coverage::Orphaned(pdb) => {
                     let owner = controller_reference(self.owner_kind, &self.owner);
                     steps.push(check_owner(self.owner_kind, &self.owner));
-                    steps.push(self.reported(adopt(
+                    steps.push(self.warn_on_failure(adopt(
                         Kind::PodDisruptionBudget,
                         &pdb.meta,
                         vec![owner],
@@ -266,7 +266,7 @@ impl Budgets {
             },
             upgrade_managed_fields: false,
         };
-        self.reported(Step::new(Reason::PdbMissing, intent))
+        self.warn_on_failure(Step::new(Reason::PdbMissing, intent))
     }
 
     fn update(&self, pdb: &Pdb, desired: &PodDisruptionBudgetSpec) -> Option<Step> {
@@ -279,17 +279,18 @@ impl Budgets {
                 &pdb.meta,
                 disruption_budget::patch(desired),
             );
-            self.reported(Step::new(Reason::PdbDiffers, intent))
+            self.warn_on_failure(Step::new(Reason::PdbDiffers, intent))
         })
     }
 
     fn delete(&self, pdb: &Pdb) -> Option<Step> {
         let intent = Intent::delete_unchanged(Kind::PodDisruptionBudget, &pdb.meta);
-        (!pdb.meta.is_terminating()).then(|| self.reported(Step::new(Reason::PdbObsolete, intent)))
+        (!pdb.meta.is_terminating())
+            .then(|| self.warn_on_failure(Step::new(Reason::PdbObsolete, intent)))
     }
 
     /// Makes a failure of `step` emit an event instead of ending the reconcile.
-    fn reported(&self, step: Step) -> Step {
+    fn warn_on_failure(&self, step: Step) -> Step {
         let (reason, action) = match step.intent {
             Intent::Create { .. } => ("FailedCreate", Action::Create),
             _ => ("FailedUpdate", Action::Update),

@@ -22,7 +22,7 @@ mod scheduling_gate;
 mod service;
 mod snapshot;
 mod status;
-pub(crate) mod steps;
+mod steps;
 mod worker_uids;
 mod workers;
 
@@ -34,6 +34,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
@@ -47,6 +48,9 @@ use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
 use crate::plan::{Plan, PlanError};
 use crate::resources::group_size;
+
+/// The bound on timers, whose deadlines come from stored timestamps.
+const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
 struct Group<'a> {
@@ -107,10 +111,18 @@ impl<'a> Group<'a> {
         ControlFlow::Break(())
     }
 
-    /// Builds a `FailedCreate` event on the LeaderWorkerSet.
+    /// Builds a Normal event on the LeaderWorkerSet that refers to the leader.
+    fn event(&self, reason: &'static str, action: Action, note: String) -> Event {
+        Event::normal(self.lws.as_ref(), reason, action, note).related(self.leader.as_ref())
+    }
+
+    /// Builds a Warning event on the LeaderWorkerSet that refers to the leader.
+    fn warning(&self, reason: &'static str, action: Action, note: String) -> Event {
+        Event::warning(self.lws.as_ref(), reason, action, note).related(self.leader.as_ref())
+    }
+
     fn failed_create(&self, note: impl Into<String>) -> Event {
-        Event::warning(self.lws.as_ref(), "FailedCreate", Action::Create, note)
-            .related(self.leader.as_ref())
+        self.warning("FailedCreate", Action::Create, note.into())
     }
 }
 
@@ -120,6 +132,20 @@ fn requeue(plan: &mut Plan, delay: Duration) {
         plan.requeue_after
             .map_or(delay, |earlier| earlier.min(delay)),
     );
+}
+
+/// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
+fn due_or_requeue(
+    start: Timestamp,
+    delay: SignedDuration,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> bool {
+    let remaining = start.duration_since(now).saturating_add(delay);
+    if remaining.is_positive() {
+        requeue(plan, remaining.unsigned_abs().min(MAX_REQUEUE_DELAY));
+    }
+    !remaining.is_positive()
 }
 
 /// Builds the error for a name that a foreign object holds. It is retried at a fixed interval,

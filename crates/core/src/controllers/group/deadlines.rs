@@ -3,8 +3,6 @@
 //! Both read `ContainersReady`. `Ready` also follows readiness gates and the node's heartbeat, so a
 //! control plane outage could make it recreate every group.
 
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::StartupPolicy;
@@ -12,8 +10,8 @@ use lws_api::names::annotation;
 use serde_json::json;
 
 use super::failure::{FailureKind, PodFailure};
-use super::{Group, requeue, steps};
-use crate::model::Pod;
+use super::{Group, due_or_requeue, steps};
+use crate::model::{Kind, Pod};
 use crate::plan::{Plan, Reason, Step};
 
 /// Returns the pod that exceeded a deadline, or else requeues for the deadline that is running.
@@ -29,29 +27,17 @@ pub(super) fn check<'a>(
     let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
     let unready_since = pod.conditions.containers_unready_since();
     let (kind, seconds, start) = if was_ready(group.leader) {
-        (
-            FailureKind::UnreadyDeadline,
-            policy.unready_deadline_seconds?,
-            unready_since?,
-        )
+        let seconds = policy.unready_deadline_seconds?;
+        (FailureKind::UnreadyDeadline, seconds, unready_since?)
     } else {
         // The group may have been ready before it had a deadline, or while no manager ran. It then
         // gets the whole period from when it became unready.
         let start = Some(bound_at(group)?).max(unready_since)?;
-        (
-            FailureKind::StartupDeadline,
-            policy.startup_deadline_seconds?,
-            start,
-        )
+        let seconds = policy.startup_deadline_seconds?;
+        (FailureKind::StartupDeadline, seconds, start)
     };
-    let remaining = SignedDuration::from_secs(seconds.into()) - now.duration_since(start);
-    match Duration::try_from(remaining) {
-        Ok(remaining) if !remaining.is_zero() => {
-            requeue(plan, remaining);
-            None
-        }
-        _ => Some(PodFailure::new(pod, kind)),
-    }
+    let delay = SignedDuration::from_secs(seconds.into());
+    due_or_requeue(start, delay, now, plan).then(|| PodFailure::new(pod, kind))
 }
 
 /// Returns whether the group has a lost node that `nodeLost` handles, or that is one of many.
@@ -92,7 +78,7 @@ pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
     is_due.then(|| {
         let annotations = json!({annotation::GROUP_WAS_READY: leader.meta.uid.as_str()});
         let body = json!({"metadata": {"annotations": annotations}});
-        steps::annotate_pod(leader, body, Reason::StartupCompleted)
+        steps::patch(Kind::Pod, &leader.meta, body, Reason::StartupCompleted)
     })
 }
 

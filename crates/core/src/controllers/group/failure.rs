@@ -108,12 +108,8 @@ pub(super) struct Detection<'a> {
 /// selects one failure. One recreation resolves all others.
 pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
-    let tombstones = &group.snapshot.tombstones;
     if !group.spec.leader_worker_template.recreates_groups() {
-        detection.handled_tombstones = tombstones
-            .iter()
-            .map(|tombstone| tombstone.pod.meta.uid.clone())
-            .collect();
+        detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
         return detection;
     }
     if group.leader.is_recreate_pending() {
@@ -129,7 +125,7 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     detection.needs_recheck = !postponed.is_empty();
     // A manager that becomes leader can still hold tombstones from before the group started.
     let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
-    for tombstone in tombstones {
+    for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
         if belongs_to_group(group, tombstone) && !deleted_before_start {
             if !is_starting(pod) {
@@ -225,13 +221,9 @@ fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<Po
 }
 
 fn belongs_to_group(group: &Group<'_>, tombstone: &Tombstone) -> bool {
-    has_same_revision(group, &tombstone.pod)
+    tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
         && group.snapshot.has_worker_name(&tombstone.pod)
         && was_worker_of(&group.leader.meta, tombstone)
-}
-
-fn has_same_revision(group: &Group<'_>, pod: &Pod) -> bool {
-    pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
 }
 
 fn has_failed(pod: &Pod) -> bool {
@@ -240,17 +232,9 @@ fn has_failed(pod: &Pod) -> bool {
 
 /// Returns whether failures only count once every pod of the group has started.
 pub(super) fn waits_for_start(group: &Group<'_>) -> bool {
-    match group.spec.leader_worker_template.restart_policy() {
-        RestartPolicy::RecreateGroupAfterStart => true,
-        RestartPolicy::Default | RestartPolicy::None | RestartPolicy::RecreateGroupOnPodRestart => {
-            group
-                .lws
-                .meta
-                .annotations
-                .get(annotation::RECREATE_AFTER_START)
-                .is_some()
-        }
-    }
+    let annotations = &group.lws.meta.annotations;
+    group.spec.leader_worker_template.restart_policy() == RestartPolicy::RecreateGroupAfterStart
+        || annotations.get(annotation::RECREATE_AFTER_START).is_some()
 }
 
 /// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,

@@ -54,22 +54,14 @@ fn period(group: &Group<'_>) -> Option<u32> {
 /// Gives the short period to workers that the StatefulSet replaces before the leader is deleted.
 /// `OnDelete` keeps this change from starting a rolling update.
 fn shorten_replacements(group: &Group<'_>, seconds: u32) -> Option<Step> {
-    let sts = group.snapshot.worker_sts.as_ref()?;
+    let sts = group.snapshot.owned_worker_sts()?;
     let body = json!({"spec": {
         "updateStrategy": {"type": "OnDelete", "rollingUpdate": null},
         "template": {"spec": {"terminationGracePeriodSeconds": seconds}},
     }});
-    let step = steps::patch(
-        Kind::StatefulSet,
-        &sts.meta,
-        body,
-        Reason::GroupCrashed,
-        false,
-    );
+    let step = steps::patch(Kind::StatefulSet, &sts.meta, body, Reason::GroupCrashed);
     // An admission policy that rejects the patch must not prevent the recovery.
-    sts.meta
-        .is_controlled_by(&group.leader.meta.uid)
-        .then(|| step.on_error(OnError::Continue))
+    Some(step.on_error(OnError::Continue))
 }
 
 fn delete_worker(pod: &Pod, seconds: u32) -> Step {

@@ -5,7 +5,7 @@
 //! stalls large rollouts.
 
 use super::Group;
-use crate::model::{Pod, Uid};
+use crate::model::Pod;
 
 /// The availability of a group's worker names.
 #[derive(Debug, PartialEq)]
@@ -36,17 +36,8 @@ pub(super) fn check_worker_names<'a>(group: &Group<'a>) -> NameAvailability<'a> 
 
 /// Returns whether the pod is terminating or its StatefulSet no longer exists.
 fn will_be_removed(group: &Group<'_>, pod: &Pod) -> bool {
-    let exists = |uid: &Uid| {
-        group
-            .snapshot
-            .controllers
-            .iter()
-            .any(|sts| sts.meta.uid == *uid)
-    };
-    let is_sts_deleted = pod
-        .meta
-        .controller_ref
-        .as_ref()
-        .is_some_and(|owner| owner.kind == "StatefulSet" && !exists(&owner.uid));
+    let is_sts_deleted = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
+        owner.kind == "StatefulSet" && group.snapshot.controller_sts(owner).is_none()
+    });
     pod.meta.is_terminating() || is_sts_deleted
 }

@@ -4,13 +4,11 @@
 //! Nothing is deleted while most nodes are lost: the likely cause is then the control plane or the
 //! network, and the pods are still serving.
 
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::NodeLostPolicy;
 
 use super::snapshot::was_worker_of;
-use super::{Group, GroupSnapshot, requeue, restart, steps};
+use super::{Group, GroupSnapshot, due_or_requeue, restart, steps};
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, Target};
 use crate::plan::events::{Action, Event};
@@ -20,8 +18,6 @@ use crate::plan::{
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";
-/// The bound on timers, whose deadlines come from stored timestamps.
-const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
     let is_understood = !lws.unsupported.is_undecodable() && !lws.unsupported.blocks_recreation();
@@ -101,10 +97,9 @@ pub(super) fn release_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan:
 /// Deletes the workers of a stuck leader. After an eviction, the garbage collector waits until the
 /// leader is gone, so they would keep their accelerators indefinitely.
 fn delete_workers(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Option<Vec<Step>> {
-    let (leader, sts) = (snapshot.leader.as_ref()?, snapshot.worker_sts.as_ref()?);
+    let (leader, sts) = (snapshot.leader.as_ref()?, snapshot.owned_worker_sts()?);
     let deadline = leader.meta.deletion_timestamp?;
-    let should_delete = sts.meta.is_controlled_by(&leader.meta.uid)
-        && !sts.meta.is_terminating()
+    let should_delete = !sts.meta.is_terminating()
         && !snapshot.endangers_claims
         && !leader.meta.has_finalizer(ORPHAN_FINALIZER)
         && is_due(snapshot, leader, deadline, SignedDuration::ZERO, now, plan);
@@ -171,15 +166,7 @@ fn is_due(
     let Some((lost, stable)) = lost.zip(nodes.cluster_stable_since) else {
         return false;
     };
-    let remaining = start
-        .max(lost)
-        .max(stable)
-        .duration_since(now)
-        .saturating_add(delay);
-    if remaining.is_positive() {
-        requeue(plan, remaining.unsigned_abs().min(MAX_REQUEUE_DELAY));
-    }
-    !remaining.is_positive()
+    due_or_requeue(start.max(lost).max(stable), delay, now, plan)
 }
 
 fn seconds(seconds: i32) -> SignedDuration {

@@ -13,7 +13,6 @@ use lws_api::names::{annotation, label};
 
 use super::decision::Decision;
 use super::failure::{Detection, FailureKind};
-use super::restart_budget::RetentionAction;
 use super::snapshot::GroupSnapshot;
 use super::{
     Group, deadlines, decision, error, failure, grace_period, node_loss, requeue, restart,
@@ -94,8 +93,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
 /// Returns an error for each pod that lacks a required label. The rest of the group is still
 /// reconciled.
 fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
-    let pods = snapshot.leader.iter().chain(&snapshot.workers);
-    let missing = pods.filter_map(|pod| {
+    let missing = snapshot.pods().filter_map(|pod| {
         if pod.meta.label(label::NAME).is_empty() {
             Some(label::NAME)
         } else {
@@ -113,7 +111,7 @@ fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
 
 /// Fills in `plan` and returns the pod UIDs of the handled tombstones.
 fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
-    let all = || tombstones(snapshot).cloned().collect();
+    let all = || snapshot.tombstone_uids().collect();
     // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
     // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
     let is_live = |lws: &&Arc<Lws>| !lws.meta.is_terminating() && !snapshot.namespace_terminating;
@@ -134,8 +132,12 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
         return Vec::new();
     }
+    let group = with_live_spec(snapshot, lws, leader);
     if leader.is_exhausted() {
-        reconcile_exhausted(snapshot, lws, leader, plan);
+        match restart_budget::reconcile_exhausted(&group) {
+            Ok(steps) => plan.steps = steps,
+            Err(error) => plan.errors.push(error),
+        }
         return all();
     }
     // The group is already being replaced or removed, so its failures are not counted.
@@ -153,11 +155,10 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
         return Vec::new();
     }
     if leader.is_terminal() && lws.spec.group_identity() == GroupIdentity::Hash {
-        let group = with_live_spec(snapshot, lws, leader);
         plan.steps.push(restart::delete_terminal_leader(&group));
         return all();
     }
-    match group(snapshot, lws, leader) {
+    match at_revision(group) {
         Ok(group) => reconcile_active(&group, now, plan),
         Err(error) => {
             plan.errors.push(error);
@@ -166,37 +167,19 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     }
 }
 
-fn tombstones(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Uid> {
-    snapshot
-        .tombstones
-        .iter()
-        .map(|tombstone| &tombstone.pod.meta.uid)
-}
-
 /// Returns the group with the spec at its leader's revision.
-fn group<'a>(
-    snapshot: &'a GroupSnapshot,
-    lws: &'a Arc<Lws>,
-    leader: &'a Arc<Pod>,
-) -> Result<Group<'a>, PlanError> {
-    let mut spec = match &snapshot.revision {
-        Some(revision) => {
-            let mut spec = restore(lws, revision).map_err(|e| error(error_message(&e)))?;
-            spec.placement_policy = placement_of(lws, revision, Some(&leader.meta.annotations));
-            Cow::Owned(spec)
-        }
-        None => Cow::Borrowed(&lws.spec),
-    };
+fn at_revision(mut group: Group<'_>) -> Result<Group<'_>, PlanError> {
+    let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
+    if let Some(revision) = &snapshot.revision {
+        let mut spec = restore(lws, revision).map_err(|e| error(error_message(&e)))?;
+        spec.placement_policy = placement_of(lws, revision, Some(&leader.meta.annotations));
+        group.spec = Cow::Owned(spec);
+    }
     if lws.unsupported.blocks_recreation() {
         // The spec has failure handling settings that this version does not support.
-        spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
+        group.spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
     }
-    Ok(Group {
-        snapshot,
-        leader,
-        lws,
-        spec,
-    })
+    Ok(group)
 }
 
 fn with_live_spec<'a>(
@@ -239,18 +222,12 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
     if let Some(failed) = failed.or_else(|| deadlines::check(group, now, plan)) {
         if group.policy().is_some() && failed.kind != FailureKind::RecreatePending {
             decision::store(group, &failed, now, plan);
-        } else if respond(
-            group,
-            Cause::from_failure(&failed),
-            failed.action,
-            now,
-            plan,
-        ) {
-            handled_tombstones.extend(
-                tombstones(group.snapshot)
-                    .filter(|uid| **uid == failed.pod.meta.uid)
-                    .cloned(),
-            );
+            return handled_tombstones;
+        }
+        let cause = Cause::from_failure(&failed);
+        if respond(group, cause, failed.action, now, plan) {
+            let uids = group.snapshot.tombstone_uids();
+            handled_tombstones.extend(uids.filter(|uid| *uid == failed.pod.meta.uid));
         }
         return handled_tombstones;
     }
@@ -335,27 +312,7 @@ fn is_parallel(lws: &Lws) -> bool {
 
 /// Deletes the worker StatefulSet, so that the workers terminate together with their leader.
 fn terminate_workers(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
-    let leader = snapshot.leader.as_ref().filter(|_| parallel)?;
-    let sts = snapshot.worker_sts.as_ref()?;
-    let should_delete = !sts.meta.is_terminating() && sts.meta.is_controlled_by(&leader.meta.uid);
+    let sts = snapshot.owned_worker_sts()?;
+    let should_delete = parallel && !sts.meta.is_terminating();
     should_delete.then(|| steps::delete_stateful_set(sts, Reason::ParallelTermination))
-}
-
-/// Reconciles a group that exhausted its restart budget. If the leader workload no longer owns the
-/// leader, the group can be released but is never deleted.
-fn reconcile_exhausted(
-    snapshot: &GroupSnapshot,
-    lws: &Arc<Lws>,
-    leader: &Arc<Pod>,
-    plan: &mut Plan,
-) {
-    match restart_budget::retention_action(snapshot, lws, leader) {
-        Ok(RetentionAction::Release(steps)) => plan.steps = steps,
-        Ok(RetentionAction::Keep) => {}
-        Ok(RetentionAction::Terminate) if snapshot.is_leader_owned(lws) => {
-            plan.steps = restart_budget::exhaust(&with_live_spec(snapshot, lws, leader), None);
-        }
-        Ok(RetentionAction::Terminate) => {}
-        Err(error) => plan.errors.push(error),
-    }
 }

@@ -11,7 +11,8 @@ use serde_json::json;
 
 use super::failure::{FailureKind, PodFailure};
 use super::{Group, backoff, requeue, restart_budget, steps};
-use crate::plan::events::{Action, Event};
+use crate::model::Kind;
+use crate::plan::events::Action;
 use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// Adds the response to a failure to `plan`. Fails, adding nothing, if the stored restart counts
@@ -96,8 +97,7 @@ pub(super) fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step 
         group.leader.key().name,
         group.index()
     );
-    let event = Event::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
-        .related(group.leader.as_ref());
+    let event = group.event("RecreateGroup", Action::Delete, note);
     steps::delete_pod(group.leader, reason)
         .event_on_success(event)
         .caused_by(cause)
@@ -121,18 +121,10 @@ fn start_backoff(
         group.index(),
         backoff::ceil_seconds(wait)
     );
-    let event = Event::normal(
-        group.lws.as_ref(),
-        "GroupRestartBackoff",
-        Action::Update,
-        note,
-    )
-    .related(group.leader.as_ref());
+    let event = group.event("GroupRestartBackoff", Action::Update, note);
     let time = format!("{now:.0}");
     let marker = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: time}}});
-    Some(
-        steps::annotate_pod(group.leader, marker, Reason::BackoffStarted)
-            .event_on_success(event)
-            .caused_by(cause),
-    )
+    let leader = &group.leader.meta;
+    let step = steps::patch(Kind::Pod, leader, marker, Reason::BackoffStarted);
+    Some(step.event_on_success(event).caused_by(cause))
 }

@@ -10,22 +10,18 @@ use serde_json::json;
 
 use super::decision::Decision;
 use super::snapshot::GroupSnapshot;
-use super::{Group, steps};
+use super::{Group, error, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet};
-use crate::plan::events::{Action, Event};
+use crate::plan::events::Action;
 use crate::plan::{Cause, PlanError, Reason, Step};
 
 /// Parses the restart counts. `leader` is only used in the error message.
 pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
-    RestartCounts::from_lws(lws).map_err(|error| PlanError {
-        message: format!(
-            "reading persisted group restart count for {}: {error}",
-            leader.key().name
-        ),
-        retry_after: None,
-    })
+    let context = "reading persisted group restart count";
+    RestartCounts::from_lws(lws)
+        .map_err(|cause| error(format!("{context} for {}: {cause}", leader.key().name)))
 }
 
 /// Marks the leader, adds the finalizer to the workers and deletes the leader. The mark comes first
@@ -49,13 +45,7 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
         "{summary}; terminated group {} and stopped automatic recovery",
         group.index()
     );
-    let event = Event::warning(
-        group.lws.as_ref(),
-        "ReplicaRestartBudgetExceeded",
-        Action::Delete,
-        note,
-    )
-    .related(leader.as_ref());
+    let event = group.warning("ReplicaRestartBudgetExceeded", Action::Delete, note);
     steps.push(
         steps::delete_pod(leader, Reason::BudgetExhausted)
             .event_on_success(event)
@@ -102,11 +92,7 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
 /// still hold their names.
 pub(super) fn release(snapshot: &GroupSnapshot) -> Vec<Step> {
     let Some(leader) = &snapshot.leader else {
-        return snapshot
-            .workers
-            .iter()
-            .filter_map(|pod| release_pod(pod))
-            .collect();
+        return snapshot.pods().filter_map(release_pod).collect();
     };
     let workers = members(snapshot, leader).filter(|pod| pod.meta.uid != leader.meta.uid);
     workers
@@ -122,9 +108,7 @@ pub(super) fn release_abandoned(snapshot: &GroupSnapshot) -> Vec<Step> {
         return Vec::new();
     }
     let pods = snapshot.workers.iter().chain(&snapshot.leader);
-    pods.filter(|pod| pod.meta.has_finalizer(BUDGET_FINALIZER))
-        .filter_map(|pod| release_pod(pod))
-        .collect()
+    pods.filter_map(|pod| release_pod(pod)).collect()
 }
 
 /// Returns whether the foreground deletion of the leader's workload waits for this group. The
@@ -142,23 +126,21 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
 }
 
 fn release_pod(pod: &Pod) -> Option<Step> {
-    let body = json!({"metadata": {
-        "finalizers": steps::without_budget_finalizer(pod),
-        "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
-    }});
-    pod.meta
-        .has_finalizer(BUDGET_FINALIZER)
-        .then(|| steps::patch_pod(pod, body, Reason::GroupReleased))
+    pod.meta.has_finalizer(BUDGET_FINALIZER).then(|| {
+        let body = json!({"metadata": {
+            "finalizers": steps::without_budget_finalizer(pod),
+            "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
+        }});
+        steps::patch_pod(pod, body, Reason::GroupReleased)
+    })
 }
 
-/// Chooses the next action for an exhausted group.
-pub(super) fn retention_action(
-    snapshot: &GroupSnapshot,
-    lws: &Lws,
-    leader: &Pod,
-) -> Result<RetentionAction, PlanError> {
+/// Plans the next steps for an exhausted group. If the leader workload no longer owns the leader,
+/// the group can be released but is never deleted.
+pub(super) fn reconcile_exhausted(group: &Group<'_>) -> Result<Vec<Step>, PlanError> {
+    let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
     if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
-        let steps = match lws.spec.group_identity() {
+        return Ok(match lws.spec.group_identity() {
             // The LeaderWorkerSet controller prunes the count.
             GroupIdentity::Ordinal => release(snapshot),
             // Clear the count, which a later leader would inherit. Malformed counts must not block
@@ -166,29 +148,17 @@ pub(super) fn retention_action(
             GroupIdentity::Hash => {
                 recover(snapshot, lws, leader).unwrap_or_else(|_| release(snapshot))
             }
-        };
-        return Ok(RetentionAction::Release(steps));
+        });
     }
-    Ok(
-        match (
-            leader.meta.is_terminating(),
-            leader.meta.annotation(annotation::RECOVER) == "true",
-        ) {
-            (true, true) => RetentionAction::Release(recover(snapshot, lws, leader)?),
-            (true, false) => RetentionAction::Keep,
-            (false, _) => RetentionAction::Terminate,
-        },
-    )
-}
-
-/// The next action for an exhausted group.
-pub(super) enum RetentionAction {
-    /// Release the pods with these steps.
-    Release(Vec<Step>),
-    /// Keep retaining the pods.
-    Keep,
-    /// Resume an interrupted termination.
-    Terminate,
+    let is_terminating = leader.meta.is_terminating();
+    if is_terminating && leader.meta.annotation(annotation::RECOVER) == "true" {
+        recover(snapshot, lws, leader)
+    } else if !is_terminating && snapshot.is_leader_owned(lws) {
+        // Resume an interrupted termination.
+        Ok(exhaust(group, None))
+    } else {
+        Ok(Vec::new())
+    }
 }
 
 /// Clears the restart count before releasing the pods, so that the new group starts at 0.
@@ -235,13 +205,12 @@ fn is_ordinal_group_obsolete(
     leader_sts: &StatefulSet,
     leader: &Pod,
 ) -> Result<bool, PlanError> {
-    let index = leader.meta.group_index().ok_or_else(|| PlanError {
-        message: format!(
+    let index = leader.meta.group_index().ok_or_else(|| {
+        error(format!(
             "parsing group index for pod {}: {:?} is not a valid index",
             leader.key().name,
             leader.meta.label(label::GROUP_INDEX)
-        ),
-        retry_after: None,
+        ))
     })?;
     let index = i64::from(index);
     let revision = leader_sts.meta.label(label::REVISION);

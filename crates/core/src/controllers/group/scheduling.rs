@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use super::{Group, steps};
 use crate::model::{PodGroupRef, StatefulSet};
-use crate::plan::events::{Action, Event};
+use crate::plan::events::Action;
 use crate::plan::{Plan, Reason};
 use crate::scheduling::GroupInput;
 
@@ -52,8 +52,7 @@ pub(super) fn recreate_if_split(group: &Group<'_>, sts: &StatefulSet, plan: &mut
         leader.key().name,
         group.index()
     );
-    let event = Event::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
-        .related(leader.as_ref());
+    let event = group.event("RecreateGroup", Action::Delete, note);
     plan.steps
         .push(steps::delete_pod(leader, Reason::GroupSplit).event_on_success(event));
 }

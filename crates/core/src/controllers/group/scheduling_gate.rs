@@ -57,8 +57,7 @@ fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
     let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
         != group.leader.meta.annotation(annotation::WORKLOAD_NAME);
     let will_be_collected = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
-        let mut stateful_sets = group.snapshot.controllers.iter();
-        let sts = stateful_sets.find(|sts| sts.meta.uid == owner.uid);
+        let sts = group.snapshot.controller_sts(owner);
         owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(group, sts))
     });
     pod.meta.is_terminating()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use lws_api::leaderworkerset::SubdomainPolicy;
 
 use super::workers::missing_address_error;
-use super::{Group, name_conflict, requeue, steps};
+use super::{Group, name_conflict, requeue};
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, classify};
@@ -67,13 +67,8 @@ fn create(group: &Group<'_>) -> Step {
 /// Restores only the fields that DNS resolution between the pods depends on.
 fn repair_step(group: &Group<'_>, service: &Service) -> Option<Step> {
     let body = repair(service, &replica_selector(group.lws, group.leader))?;
-    Some(steps::patch(
-        Kind::Service,
-        &service.meta,
-        body,
-        Reason::ServiceDiffers,
-        true,
-    ))
+    let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
+    Some(Step::new(Reason::ServiceDiffers, intent))
 }
 
 fn failure(group: &Group<'_>) -> Event {

@@ -9,7 +9,7 @@ use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::leaderworkerset::revision::by_key;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
-    Service, StatefulSet, membership,
+    Service, StatefulSet, Uid, membership,
 };
 use crate::plan::ownership::{is_orphan, is_worker_sts, orphaned_service_group};
 use crate::resources::worker_sts::worker_sts_name;
@@ -71,36 +71,26 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
     let resolved = group.tombstones().filter(|t| cache.can_classify(t));
     let tombstones: Vec<_> = resolved.cloned().collect();
-    let lws_key = |pod: &Arc<Pod>| pod.meta.lws_key();
-    let lws_key = leader.map_or_else(
-        || {
-            workers
-                .iter()
-                .find_map(lws_key)
-                .or_else(|| tombstones.iter().find_map(|t| lws_key(&t.pod)))
-        },
-        lws_key,
-    );
-    let lws = lws_key.as_ref().and_then(|key| cache.lws(key));
+    let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
+    let pods = leader.into_iter().chain(&workers).chain(deleted);
+    let lws_key = match leader {
+        Some(leader) => leader.meta.lws_key(),
+        None => pods.clone().find_map(|pod| pod.meta.lws_key()),
+    };
+    let lws_key = lws_key.as_ref();
+    let lws = lws_key.and_then(|key| cache.lws(key));
     let worker_sts = leader.and_then(|leader| worker_sts(leader, cache));
     let holders = leader
         .filter(|_| worker_sts.is_none())
         .map_or_else(Vec::new, |leader| name_holders(leader, cache));
-    let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
     let mut snapshot = GroupSnapshot {
         revision: leader
             .zip(lws)
             .and_then(|(leader, lws)| revision(lws, leader, cache)),
         lws: lws.cloned(),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
-        leader_sts: lws_key
-            .as_ref()
-            .and_then(|key| cache.stateful_set(key))
-            .cloned(),
-        deployment: lws_key
-            .as_ref()
-            .and_then(|key| cache.deployment(key))
-            .cloned(),
+        leader_sts: lws_key.and_then(|key| cache.stateful_set(key)).cloned(),
+        deployment: lws_key.and_then(|key| cache.deployment(key)).cloned(),
         replica_set: leader
             .and_then(|leader| replica_set(leader, cache))
             .cloned(),
@@ -117,7 +107,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .and_then(|leader| cache.service(&key.sibling(&leader.subdomain)))
             .cloned(),
         node: leader.and_then(|leader| cache.node(&leader.node)).cloned(),
-        lost_nodes: cache.lost_nodes(leader.into_iter().chain(&workers).chain(deleted)),
+        lost_nodes: cache.lost_nodes(pods),
         gangs: lws
             .zip(leader)
             .map(|(lws, leader)| GangSnapshot::observe_group(lws, leader, cache))
@@ -211,6 +201,24 @@ impl GroupSnapshot {
         self.leader.iter().chain(&self.workers).map(|pod| &**pod)
     }
 
+    /// Returns the UIDs of the deleted workers.
+    pub(super) fn tombstone_uids(&self) -> impl Iterator<Item = Uid> {
+        self.tombstones.iter().map(|t| t.pod.meta.uid.clone())
+    }
+
+    /// Returns the StatefulSet that `owner` refers to, if it exists.
+    pub(super) fn controller_sts(&self, owner: &ControllerRef) -> Option<&Arc<StatefulSet>> {
+        let mut controllers = self.controllers.iter();
+        controllers.find(|sts| sts.meta.uid == owner.uid)
+    }
+
+    /// Returns the worker StatefulSet if the leader controls it.
+    pub(super) fn owned_worker_sts(&self) -> Option<&StatefulSet> {
+        let leader = self.leader.as_ref()?;
+        let sts = self.worker_sts.as_deref();
+        sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+    }
+
     /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its
     /// name.
     pub(super) fn owning_lws(&self) -> Option<&Arc<Lws>> {
@@ -289,26 +297,10 @@ impl GroupSnapshot {
     /// Returns whether `pod` has a worker's name and is controlled by the leader, directly or
     /// through a StatefulSet that exists.
     pub(super) fn is_worker_of(&self, leader: &Meta, pod: &Pod) -> bool {
-        let Some(owner) = pod
-            .meta
-            .controller_ref
-            .as_ref()
-            .filter(|_| self.has_worker_name(pod))
-        else {
-            return false;
-        };
-        match owner.kind.as_ref() {
-            "Pod" => is_leader(owner, leader),
-            "StatefulSet" => {
-                let sts = self
-                    .controllers
-                    .iter()
-                    .find(|sts| sts.meta.uid == owner.uid);
-                sts.and_then(|sts| sts.meta.controller_ref.as_ref())
-                    .is_some_and(|owner| is_leader(owner, leader))
-            }
-            _ => false,
-        }
+        let owner = pod.meta.controller_ref.as_ref();
+        let sts = owner.and_then(|owner| self.controller_sts(owner));
+        let sts_owner = sts.and_then(|sts| sts.meta.controller_ref.as_ref());
+        self.has_worker_name(pod) && descends_from(leader, pod, sts_owner)
     }
 }
 
@@ -318,19 +310,16 @@ fn is_owned(meta: &Meta, selector: Option<&CompactMap>, lws: &Lws) -> bool {
 
 /// Returns whether the recorded owner chain of a deleted pod leads to `leader`.
 pub(super) fn was_worker_of(leader: &Meta, tombstone: &Tombstone) -> bool {
-    let Some(owner) = &tombstone.pod.meta.controller_ref else {
-        return false;
-    };
-    match owner.kind.as_ref() {
-        "Pod" => is_leader(owner, leader),
-        "StatefulSet" => tombstone
-            .sts_owner
-            .as_ref()
-            .is_some_and(|owner| is_leader(owner, leader)),
-        _ => false,
-    }
+    descends_from(leader, &tombstone.pod, tombstone.sts_owner.as_ref())
 }
 
-fn is_leader(owner: &ControllerRef, leader: &Meta) -> bool {
-    owner.kind == "Pod" && owner.name == leader.key.name && owner.uid == leader.uid
+/// Returns whether `leader` controls the pod, or is `sts_owner`, the controller of its StatefulSet.
+fn descends_from(leader: &Meta, pod: &Pod, sts_owner: Option<&ControllerRef>) -> bool {
+    let owner = match pod.meta.controller_ref.as_ref() {
+        Some(owner) if owner.kind == "StatefulSet" => sts_owner,
+        owner => owner,
+    };
+    owner.is_some_and(|owner| {
+        owner.kind == "Pod" && owner.name == leader.key.name && owner.uid == leader.uid
+    })
 }

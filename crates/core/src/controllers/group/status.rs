@@ -15,8 +15,8 @@ use crate::plan::{Intent, Plan, Reason, Step, Subresource};
 /// Updates the conditions that differ from the readiness of the group.
 pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     let (snapshot, leader) = (group.snapshot, group.leader);
-    let sts = owned_sts(snapshot);
-    if !is_whole(snapshot) {
+    let sts = snapshot.owned_worker_sts();
+    if !can_serve(snapshot) {
         // An absent condition also closes the gate, so only the leader gets an initial value. An
         // Ordinal leader gets it later, because removing its scheduling gate changes its version.
         let has_workers = sts.is_some() || (leader.is_hash() && workers::creates_sts(plan));
@@ -39,7 +39,7 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     }
 }
 
-/// Closes the open gates of a group that is not whole, even if its leader is terminating or gone.
+/// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
 pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
     let Some(lws) = snapshot.owning_lws() else {
         return;
@@ -51,19 +51,21 @@ pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &m
         .filter(|pod| !pod.meta.is_terminating())
         .filter(|pod| is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
         .collect();
-    if !open.is_empty() && !is_whole(snapshot) {
-        plan.steps.extend(confirm(snapshot, &open));
+    if !open.is_empty() && !can_serve(snapshot) {
+        plan.steps.extend(verify_unready(snapshot, &open));
         plan.steps
             .extend(open.iter().map(|pod| write(pod, false, now)));
     }
 }
 
 /// Returns whether every member exists and can serve.
-fn is_whole(snapshot: &GroupSnapshot) -> bool {
+fn can_serve(snapshot: &GroupSnapshot) -> bool {
     let Some(leader) = &snapshot.leader else {
         return false;
     };
-    let by_sts = owned_sts(snapshot).and_then(|sts| u32::try_from(sts.replicas).ok());
+    let by_sts = snapshot
+        .owned_worker_sts()
+        .and_then(|sts| u32::try_from(sts.replicas).ok());
     let by_size = leader.group_size().map(|size| size.saturating_sub(1));
     // The node controller leaves `ContainersReady` True, so the node has to be checked too.
     let serves = |pod: &Pod| {
@@ -82,15 +84,9 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
     workers.filter(|pod| snapshot.has_worker_name(pod))
 }
 
-fn owned_sts(snapshot: &GroupSnapshot) -> Option<&StatefulSet> {
-    let leader = snapshot.leader.as_ref()?;
-    let sts = snapshot.worker_sts.as_deref();
-    sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
-}
-
 /// Builds the step that ends the reconcile if the evidence of unreadiness is stale. A manager that
 /// has just started may see a pod or node as it was before it became ready.
-fn confirm(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
+fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
     let leader = snapshot.leader.as_deref()?;
     let members = || std::iter::once(leader).chain(named_workers(snapshot));
     // A deletion cannot be undone.

@@ -8,7 +8,7 @@ use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
 
 /// Deletes a pod with foreground propagation.
-pub(crate) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
+pub(super) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
     delete(Kind::Pod, &pod.meta, reason)
 }
 
@@ -18,53 +18,39 @@ pub(super) fn delete_stateful_set(sts: &StatefulSet, reason: Reason) -> Step {
 }
 
 fn delete(kind: Kind, meta: &Meta, reason: Reason) -> Step {
-    Step::new(
-        reason,
-        Intent::Delete {
-            target: target(kind, meta),
-            uid: meta.uid.clone(),
-            resource_version: None,
-            propagation: Propagation::Foreground,
-            grace_period_seconds: None,
-        },
-    )
-}
-
-/// Patches a pod regardless of its resourceVersion.
-pub(super) fn annotate_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
-    patch(Kind::Pod, &pod.meta, body, reason, false)
+    let intent = Intent::Delete {
+        target: target(kind, meta),
+        uid: meta.uid.clone(),
+        resource_version: None,
+        propagation: Propagation::Foreground,
+        grace_period_seconds: None,
+    };
+    Step::new(reason, intent)
 }
 
 /// Patches a pod unless it has changed. A merge patch replaces whole lists, so a stale one could
 /// drop the finalizers of other controllers.
 pub(super) fn patch_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
-    patch(Kind::Pod, &pod.meta, body, reason, true)
+    Step::new(reason, Intent::patch_unchanged(Kind::Pod, &pod.meta, body))
 }
 
 /// Patches a LeaderWorkerSet unless it has changed. All groups share the annotation with the
 /// restart counts.
 pub(super) fn patch_lws(lws: &Lws, body: Value, reason: Reason) -> Step {
-    patch(Kind::LeaderWorkerSet, &lws.meta, body, reason, true)
+    let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, body);
+    Step::new(reason, intent)
 }
 
-/// Builds a merge patch, with a resourceVersion precondition if `check_version` is set.
-pub(super) fn patch(
-    kind: Kind,
-    meta: &Meta,
-    body: Value,
-    reason: Reason,
-    check_version: bool,
-) -> Step {
-    Step::new(
-        reason,
-        Intent::Patch {
-            target: target(kind, meta),
-            uid: meta.uid.clone(),
-            resource_version: check_version.then(|| meta.resource_version.clone()),
-            subresource: Subresource::None,
-            body,
-        },
-    )
+/// Patches an object regardless of its resourceVersion.
+pub(super) fn patch(kind: Kind, meta: &Meta, body: Value, reason: Reason) -> Step {
+    let intent = Intent::Patch {
+        target: target(kind, meta),
+        uid: meta.uid.clone(),
+        resource_version: None,
+        subresource: Subresource::None,
+        body,
+    };
+    Step::new(reason, intent)
 }
 
 pub(super) fn pod(pod: &Pod) -> Target {

@@ -123,17 +123,11 @@ fn report_conflict(group: &Group<'_>, message: String, plan: &mut Plan) {
 }
 
 fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
-    let Group {
-        snapshot: _,
-        leader,
-        lws,
-        spec,
-    } = group;
     let membership = scheduling::membership(group);
     let template = WorkerSts {
-        lws,
-        spec,
-        leader,
+        lws: group.lws,
+        spec: &group.spec,
+        leader: group.leader,
         topology,
         pod_group: membership.as_ref(),
     };
@@ -151,10 +145,9 @@ fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
     };
     let created = format!(
         "Created worker statefulset for leader pod {}",
-        leader.key().name
+        group.leader.key().name
     );
-    let event = Event::normal(lws.as_ref(), "GroupsProgressing", Action::Create, created)
-        .related(leader.as_ref());
+    let event = group.event("GroupsProgressing", Action::Create, created);
     Step::new(Reason::WorkerStsMissing, intent)
         .event_on_success(event)
         .event_on_failure(failure(group))
