@@ -2,14 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, restarted, time};
+use super::fixture::{restarted, running_group, time};
 use crate::model::Kind;
 use crate::plan::{Cause, CauseEvent};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, Cause) {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-1", json!({"status": status}));
     if deleted {
         fixture.terminate(Kind::Pod, "x-0-1");
@@ -21,7 +20,7 @@ fn cause(status: Value, deleted: bool) -> (String, Cause) {
         .unwrap()
         .1
         .to_owned();
-    (text, result.plan.plan.steps[0].cause.clone().unwrap())
+    (text, result.steps()[0].cause.clone().unwrap())
 }
 
 #[test]
@@ -79,8 +78,7 @@ fn event_describes_the_cause() {
 
 #[test]
 fn cause_omits_the_node_of_an_unscheduled_pod() {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-1", json!({"spec": {"nodeName": null}}));
     fixture.terminate(Kind::Pod, "x-0-1");
     assert!(fixture.reconcile("x-0").events()[0].ends_with(": Deleted"));
@@ -88,8 +86,7 @@ fn cause_omits_the_node_of_an_unscheduled_pod() {
 
 #[test]
 fn deleted_pod_is_described_by_its_last_state() {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-2", json!({"status": {"reason": "NodeLost"}}));
     fixture.remove(Kind::Pod, "x-0-2");
     assert!(fixture.reconcile("x-0").events()[0].ends_with(

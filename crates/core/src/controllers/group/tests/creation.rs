@@ -3,7 +3,10 @@
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, Reconciled, assert_no_op, key, owner, time};
+use super::fixture::{
+    Fixture, Reconciled, assert_blocked, assert_no_op, assert_waits, key, owner, running_group,
+    time,
+};
 use crate::cache::Change;
 use crate::model::{Kind, wire};
 use crate::plan::{Intent, OnAlreadyExists};
@@ -27,6 +30,15 @@ fn assert_created(result: &Reconciled) {
     );
 }
 
+#[track_caller]
+fn assert_name_conflict(result: &Reconciled, message: &str) {
+    assert_blocked(result, message);
+    let event = "FailedCreate: Failed to create worker statefulset for leader pod x-0";
+    assert_eq!(result.events(), [format!("{event}: {message}")]);
+    let retry_after = result.plan.plan.errors[0].retry_after;
+    assert_eq!(retry_after.map(|wait| wait.as_secs()), Some(30));
+}
+
 fn node(fixture: &mut Fixture, labels: Value) {
     let node: wire::Node =
         serde_json::from_value(json!({"metadata": {"name": "n", "labels": labels}})).unwrap();
@@ -34,8 +46,7 @@ fn node(fixture: &mut Fixture, labels: Value) {
 }
 
 fn created(result: &Reconciled) -> &Value {
-    let Some(Intent::Create { body, .. }) = result.plan.plan.steps.last().map(|step| &step.intent)
-    else {
+    let Some(Intent::Create { body, .. }) = result.steps().last().map(|step| &step.intent) else {
         panic!("expected a create")
     };
     body
@@ -94,9 +105,8 @@ fn startup_policy_comes_from_the_live_spec() {
 #[test]
 fn exclusive_placement_pins_workers_to_the_leader_domain() {
     let mut fixture = with_leader(json!({}));
-    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    fixture.edit(Kind::LeaderWorkerSet, "x", placed.clone());
-    fixture.edit_pod("x-0", placed);
+    fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": "n"}}));
@@ -107,10 +117,7 @@ fn exclusive_placement_pins_workers_to_the_leader_domain() {
     for labels in [json!({}), json!({"rack": ""})] {
         node(&mut fixture, labels);
         let result = fixture.reconcile("x-0");
-        assert_eq!(
-            (result.errors(), result.writes()),
-            (vec!["node does not have topology label: rack"], vec![])
-        );
+        assert_blocked(&result, "node does not have topology label: rack");
     }
     node(&mut fixture, json!({"rack": "a", "other": "b"}));
     let result = fixture.reconcile("x-0");
@@ -126,9 +133,8 @@ fn exclusive_placement_pins_workers_to_the_leader_domain() {
 #[test]
 fn empty_topology_annotation_is_ignored() {
     let mut fixture = with_leader(json!({}));
-    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: ""}}});
-    fixture.edit(Kind::LeaderWorkerSet, "x", placed.clone());
-    fixture.edit_pod("x-0", placed);
+    fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "");
+    fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "");
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     assert_created(&fixture.reconcile("x-0"));
 }
@@ -136,9 +142,8 @@ fn empty_topology_annotation_is_ignored() {
 #[test]
 fn leader_ready_policy_also_applies_with_exclusive_placement() {
     let mut fixture = with_leader(json!({"startupPolicy": "LeaderReady"}));
-    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    fixture.edit(Kind::LeaderWorkerSet, "x", placed.clone());
-    fixture.edit_pod("x-0", placed);
+    fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
     node(&mut fixture, json!({"rack": "a"}));
     fixture.edit_pod("x-0", json!({"status": {"conditions": null}}));
     assert_no_op(&fixture.reconcile("x-0"));
@@ -156,30 +161,21 @@ fn nothing_is_created_for_a_terminating_leader() {
 fn waits_for_an_unknown_revision() {
     let mut fixture = with_leader(json!({}));
     for revision in ["unknown", ""] {
-        fixture.edit_pod(
-            "x-0",
-            json!({"metadata": {"labels": {label::REVISION: revision}}}),
-        );
-        let result = fixture.reconcile("x-0");
-        assert_no_op(&result);
-        assert_eq!(result.requeue_seconds(), Some(1));
+        fixture.label("x-0", label::REVISION, revision);
+        assert_waits(&fixture.reconcile("x-0"), 1);
     }
 }
 
 #[test]
 fn newest_revision_without_a_foreign_owner_is_used() {
     let mut fixture = with_leader(json!({}));
-    fixture.edit(
+    fixture.set_owners(
         Kind::ControllerRevision,
         "x-r-1",
-        json!({"metadata": {"ownerReferences": owner("LeaderWorkerSet", "x", "another")}}),
+        &owner("LeaderWorkerSet", "x", "another"),
     );
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(1));
-    fixture.edit(
-        Kind::ControllerRevision,
-        "x-r-1",
-        json!({"metadata": {"ownerReferences": null}}),
-    );
+    fixture.set_owners(Kind::ControllerRevision, "x-r-1", &Value::Null);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     fixture.revision("r", 12);
     let result = fixture.reconcile("x-0");
@@ -213,14 +209,7 @@ fn leader_without_a_dns_name_is_an_error() {
         let mut fixture = with_leader(json!({}));
         fixture.edit_pod("x-0", json!({"spec": {missing: null}}));
         let result = fixture.reconcile("x-0");
-        assert_eq!(
-            (result.errors(), result.writes()),
-            (
-                vec!["leader pod ns/x-0 has no hostname or subdomain"],
-                vec![]
-            ),
-            "{missing}"
-        );
+        assert_blocked(&result, "leader pod ns/x-0 has no hostname or subdomain");
     }
 }
 
@@ -244,19 +233,15 @@ fn worker_with_index_zero_gets_no_workers() {
 fn scheduling_without_a_provider_is_an_error() {
     let mut fixture = with_leader(json!({"scheduling": {}}));
     let result = fixture.reconcile("x-0");
-    assert_eq!(
-        (result.errors(), result.writes()),
-        (
-            vec!["spec.scheduling is set, but no scheduler provider is configured"],
-            vec![]
-        )
+    assert_blocked(
+        &result,
+        "spec.scheduling is set, but no scheduler provider is configured",
     );
 }
 
 #[test]
 fn deleted_worker_sts_is_recreated() {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.leader(0, "r", 3);
+    let mut fixture = with_leader(json!({}));
     fixture.worker_sts(0);
     fixture.terminate(Kind::StatefulSet, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -273,39 +258,14 @@ fn leftover_sts_is_awaited_and_foreign_sts_is_reported() {
         owner("Pod", "y-0", "y"),
         owner("LeaderWorkerSet", "x-0", "set"),
     ];
-    let mut fixture = Fixture::new(json!({}));
-    fixture.leader(0, "r", 3);
+    let mut fixture = with_leader(json!({}));
     fixture.worker_sts(0);
-    fixture.edit(
-        Kind::StatefulSet,
-        "x-0",
-        json!({"metadata": {"ownerReferences": leftover}}),
-    );
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(result.requeue_seconds(), Some(1));
+    fixture.set_owners(Kind::StatefulSet, "x-0", &leftover);
+    assert_waits(&fixture.reconcile("x-0"), 1);
     for owner in foreign {
-        fixture.edit(
-            Kind::StatefulSet,
-            "x-0",
-            json!({"metadata": {"ownerReferences": owner}}),
-        );
+        fixture.set_owners(Kind::StatefulSet, "x-0", &owner);
         let result = fixture.reconcile("x-0");
-        assert_eq!(result.writes(), Vec::<String>::new());
-        let message = "statefulset ns/x-0 is not controlled by Pod x-0";
-        assert_eq!(
-            result.events(),
-            [format!(
-                "FailedCreate: Failed to create worker statefulset for leader pod x-0: {message}"
-            )]
-        );
-        assert_eq!(result.errors(), [message]);
-        assert_eq!(
-            result.plan.plan.errors[0]
-                .retry_after
-                .map(|wait| wait.as_secs()),
-            Some(30)
-        );
+        assert_name_conflict(&result, "statefulset ns/x-0 is not controlled by Pod x-0");
     }
     fixture.terminate(Kind::StatefulSet, "x-0");
     let result = fixture.reconcile("x-0");
@@ -320,7 +280,7 @@ fn leftover_sts_is_awaited_and_foreign_sts_is_reported() {
 #[test]
 fn create_accepts_an_existing_sts_only_from_this_leader() {
     let result = with_leader(json!({})).reconcile("x-0");
-    let step = &result.plan.plan.steps[0];
+    let step = &result.steps()[0];
     let Intent::Create {
         on_already_exists:
             OnAlreadyExists::AcceptIfControlled {
@@ -340,60 +300,41 @@ fn create_accepts_an_existing_sts_only_from_this_leader() {
 #[test]
 fn waits_until_old_workers_release_their_names() {
     for policy in ["Default", "Parallel"] {
-        old_workers_hold_their_names(Fixture::new(json!({"podTerminationPolicy": policy})));
+        let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
+        for ordinal in [1, 2] {
+            fixture.terminate(Kind::Pod, &format!("x-0-{ordinal}"));
+        }
+        fixture.remove(Kind::StatefulSet, "x-0");
+        fixture.leader(0, "r", 3);
+        let result = fixture.reconcile("x-0");
+        assert_no_op(&result);
+        assert_eq!(
+            result.requeue_seconds(),
+            None,
+            "the deletion of the last worker triggers a reconcile"
+        );
+        fixture.remove(Kind::Pod, "x-0-1");
+        assert_no_op(&fixture.reconcile("x-0"));
+        fixture.remove(Kind::Pod, "x-0-2");
+        assert_created(&fixture.reconcile("x-0"));
     }
-}
-
-fn old_workers_hold_their_names(mut fixture: Fixture) {
-    fixture.group(0);
-    for ordinal in [1, 2] {
-        fixture.terminate(Kind::Pod, &format!("x-0-{ordinal}"));
-    }
-    fixture.remove(Kind::StatefulSet, "x-0");
-    fixture.leader(0, "r", 3);
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(
-        result.requeue_seconds(),
-        None,
-        "the deletion of the last worker triggers a reconcile"
-    );
-    fixture.remove(Kind::Pod, "x-0-1");
-    assert_no_op(&fixture.reconcile("x-0"));
-    fixture.remove(Kind::Pod, "x-0-2");
-    assert_created(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn name_conflicts_depend_on_ordinal_and_owner() {
-    let held = "held";
-    let foreign = "foreign";
+    let deleted_sts = owner("StatefulSet", "x-0", "gone");
+    let other_sts = owner("StatefulSet", "x", "leaders");
     for (name, pod_owner, terminating, expected) in [
-        ("x-0-1", owner("StatefulSet", "x-0", "gone"), false, held),
-        ("x-0-2", owner("StatefulSet", "x-0", "gone"), true, held),
-        ("x-0-2", owner("StatefulSet", "x", "leaders"), true, held),
-        (
-            "x-0-2",
-            owner("StatefulSet", "x", "leaders"),
-            false,
-            foreign,
-        ),
-        ("x-0-1", owner("ReplicaSet", "y", "y"), false, foreign),
-        ("x-0-1", Value::Null, false, "free"),
-        ("x-0-3", owner("StatefulSet", "x", "leaders"), false, "free"),
-        ("x-0-0", owner("StatefulSet", "x", "leaders"), false, "free"),
-        (
-            "x-0-01",
-            owner("StatefulSet", "x", "leaders"),
-            false,
-            "free",
-        ),
-        (
-            "x-01-1",
-            owner("StatefulSet", "x", "leaders"),
-            false,
-            "free",
-        ),
+        ("x-0-1", &deleted_sts, false, "held"),
+        ("x-0-2", &deleted_sts, true, "held"),
+        ("x-0-2", &other_sts, true, "held"),
+        ("x-0-2", &other_sts, false, "foreign"),
+        ("x-0-1", &owner("ReplicaSet", "y", "y"), false, "foreign"),
+        ("x-0-1", &Value::Null, false, "free"),
+        ("x-0-3", &other_sts, false, "free"),
+        ("x-0-0", &other_sts, false, "free"),
+        ("x-0-01", &other_sts, false, "free"),
+        ("x-01-1", &other_sts, false, "free"),
     ] {
         let mut fixture = with_leader(json!({}));
         fixture.put(Kind::Pod, json!({"metadata": {"name": name, "uid": "holder", "labels": {label::NAME: "other", label::WORKER_INDEX: "1"},
@@ -402,21 +343,12 @@ fn name_conflicts_depend_on_ordinal_and_owner() {
             fixture.terminate(Kind::Pod, name);
         }
         let result = fixture.reconcile("x-0");
-        let case = format!("{name} {pod_owner} {terminating}");
         match expected {
             "free" => assert_created(&result),
             "held" => assert_no_op(&result),
             _ => {
                 let message = format!("pod ns/{name} is not controlled by statefulset x-0");
-                assert_eq!(result.writes(), Vec::<String>::new(), "{case}");
-                assert_eq!(
-                    result.events(),
-                    [format!(
-                        "FailedCreate: Failed to create worker statefulset for leader pod x-0: {message}"
-                    )],
-                    "{case}"
-                );
-                assert_eq!(result.errors(), [message], "{case}");
+                assert_name_conflict(&result, &message);
             }
         }
     }
@@ -424,8 +356,7 @@ fn name_conflicts_depend_on_ordinal_and_owner() {
 
 #[test]
 fn name_check_does_not_iterate_over_a_huge_size() {
-    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"size": i32::MAX}}));
-    fixture.leader(0, "r", 3);
+    let mut fixture = with_leader(json!({"leaderWorkerTemplate": {"size": i32::MAX}}));
     assert_created(&fixture.reconcile("x-0"));
 }
 
@@ -442,8 +373,7 @@ fn leader_of_another_lws_can_hold_a_worker_name() {
 
 fn with_unique_subdomain() -> Fixture {
     let mut fixture =
-        Fixture::new(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    fixture.leader(0, "r", 3);
+        with_leader(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     fixture.edit_pod("x-0", json!({"spec": {"subdomain": "x-0"}}));
     fixture
 }
@@ -468,14 +398,14 @@ fn service_is_created_before_the_workers() {
     let Intent::Create {
         on_already_exists: OnAlreadyExists::AcceptIfControlled { foreign, .. },
         ..
-    } = &result.plan.plan.steps[0].intent
+    } = &result.steps()[0].intent
     else {
         panic!("expected a create")
     };
     assert_eq!(foreign, "service ns/x-0 is not controlled by Pod x-0");
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.remove(Kind::Service, "x-0");
-    assert_eq!(fixture.reconcile("x-0").writes(), ["create Service x-0"]);
+    fixture.assert_writes("x-0", ["create Service x-0"]);
 }
 
 #[test]
@@ -492,7 +422,7 @@ fn single_pod_group_gets_a_service() {
     );
     fixture.leader(0, "r", 1);
     fixture.edit_pod("x-0", json!({"spec": {"subdomain": "x-0"}}));
-    assert_eq!(fixture.reconcile("x-0").writes(), ["create Service x-0"]);
+    fixture.assert_writes("x-0", ["create Service x-0"]);
 }
 
 #[test]
@@ -526,9 +456,7 @@ fn unusable_service_blocks_the_workers() {
     };
     let mut fixture = with_unique_subdomain();
     fixture.put(Kind::Service, service(owner("Pod", "x-0", "older")));
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(result.requeue_seconds(), Some(1));
+    assert_waits(&fixture.reconcile("x-0"), 1);
     for owner in [Value::Null, owner("LeaderWorkerSet", "x-0", "other")] {
         fixture.put(Kind::Service, service(owner));
         let result = fixture.reconcile("x-0");
@@ -539,18 +467,13 @@ fn unusable_service_blocks_the_workers() {
                 "FailedCreate: Failed to create headless service for error: {message}"
             )]
         );
-        assert_eq!((result.errors(), result.writes()), (vec![message], vec![]));
+        assert_blocked(&result, message);
     }
     fixture.put(Kind::Service, service(owner("Pod", "x-0", "x-0#1")));
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["create StatefulSet x-0"]
-    );
+    fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::Service, "x-0");
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(result.requeue_seconds(), Some(1));
+    assert_waits(&fixture.reconcile("x-0"), 1);
 }
 
 #[test]
@@ -591,8 +514,7 @@ fn malformed_revision_is_reported() {
 
 #[test]
 fn worker_sts_is_never_updated() {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
+    let mut fixture = running_group();
     fixture.edit(
         Kind::LeaderWorkerSet,
         "x",
@@ -609,10 +531,8 @@ fn worker_sts_is_never_updated() {
 #[test]
 fn subgroup_placement_does_not_wait_for_a_node() {
     let mut fixture = with_leader(json!({}));
-    let placed =
-        json!({"metadata": {"annotations": {annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY: "rack"}}});
-    fixture.edit(Kind::LeaderWorkerSet, "x", placed.clone());
-    fixture.edit_pod("x-0", placed);
+    fixture.annotate_lws(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, "rack");
+    fixture.annotate("x-0", annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, "rack");
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}));
     fixture.revision("r", 2);
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
@@ -632,9 +552,7 @@ fn repeatedly_deleted_sts_is_recreated_with_backoff() {
     for delay in [2, 4, 8] {
         assert_created(&fixture.reconcile("x-0"));
         fixture.remove(Kind::StatefulSet, "x-0");
-        let result = fixture.reconcile("x-0");
-        assert_no_op(&result);
-        assert_eq!(result.requeue_seconds(), Some(delay));
+        assert_waits(&fixture.reconcile("x-0"), delay);
         fixture.second += i64::try_from(delay).unwrap();
     }
     for _ in 0..9 {

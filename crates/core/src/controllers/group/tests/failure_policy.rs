@@ -4,7 +4,9 @@ use lws_api::failure::FailureAction::{self, *};
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, Reconciled, assert_no_op, restarted, time};
+use super::fixture::{
+    COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, restarted, time,
+};
 use super::node_loss::set_node;
 use crate::controllers::group::decision::Decision;
 use crate::model::Kind;
@@ -13,8 +15,7 @@ use crate::plan::Intent;
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 
 fn running(policy: Value) -> Fixture {
-    let mut fixture = Fixture::new(json!({"failurePolicy": policy}));
-    fixture.group(0);
+    let mut fixture = Fixture::running(json!({"failurePolicy": policy}));
     fixture.reconcile("x-0");
     fixture
 }
@@ -64,7 +65,7 @@ fn decide(fixture: &mut Fixture) -> Option<FailureAction> {
 }
 
 fn deletions(result: &Reconciled) -> Vec<(&str, Option<u32>)> {
-    let steps = result.plan.plan.steps.iter();
+    let steps = result.steps().iter();
     steps
         .filter_map(|step| match &step.intent {
             Intent::Delete {
@@ -107,7 +108,7 @@ fn deleted_pod_is_never_ignored() {
 fn removed_ignore_rule_affects_only_later_restarts() {
     let mut fixture = with_rules();
     exit(&mut fixture, "x-0-1", 1, &[("log", 1)]);
-    assert_eq!(fixture.reconcile("x-0").writes(), ["patch Pod x-0-1"]);
+    fixture.assert_writes("x-0", ["patch Pod x-0-1"]);
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.edit_spec(json!({"failurePolicy": null}));
     assert_no_op(&fixture.reconcile("x-0"));
@@ -115,7 +116,7 @@ fn removed_ignore_rule_affects_only_later_restarts() {
         "x-0-1",
         json!({"status": {"containerStatuses": [restarted("log", 2)]}}),
     );
-    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
 }
 
 #[test]
@@ -187,16 +188,11 @@ fn decision_of_another_leader_has_no_effect() {
 fn assert_deadline(mut fixture: Fixture, second: i64, reason: &str) {
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
     fixture.second = second - 1;
-    let early = fixture.reconcile("x-0");
-    assert_no_op(&early);
-    assert_eq!(early.requeue_seconds(), Some(1));
+    assert_waits(&fixture.reconcile("x-0"), 1);
     fixture.second = second;
     assert_eq!(decide(&mut fixture), Some(RecreateGroup));
     let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["patch LeaderWorkerSet x", "delete Pod x-0"]
-    );
+    assert_eq!(result.writes(), COUNT_AND_DELETE);
     assert_eq!(result.plan.failure.unwrap().reason, reason);
 }
 

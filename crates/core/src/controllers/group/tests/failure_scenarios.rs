@@ -3,7 +3,7 @@
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op};
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits};
 use crate::model::Kind;
 
 fn template(template: Value) -> Fixture {
@@ -55,8 +55,7 @@ fn deleted_worker_recreates_its_group_once() {
 #[test]
 fn deleting_the_leader_is_not_a_failure() {
     for policy in ["Default", "Parallel"] {
-        let mut fixture = Fixture::new(json!({"podTerminationPolicy": policy}));
-        fixture.group(0);
+        let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
         fixture.terminate(Kind::Pod, "x-0");
         let result = fixture.reconcile("x-0");
         assert_eq!(result.events(), Vec::<String>::new());
@@ -68,17 +67,12 @@ fn deleting_the_leader_is_not_a_failure() {
         for worker in ["x-0-1", "x-0-2"] {
             fixture.terminate(Kind::Pod, worker);
         }
-        let result = fixture.reconcile("x-0");
-        assert_no_op(&result);
-        assert_eq!(result.requeue_seconds(), Some(1));
+        assert_waits(&fixture.reconcile("x-0"), 1);
         fixture.remove(Kind::StatefulSet, "x-0");
         fixture.remove(Kind::Pod, "x-0-1");
         assert_no_op(&fixture.reconcile("x-0"));
         fixture.remove(Kind::Pod, "x-0-2");
-        assert_eq!(
-            fixture.reconcile("x-0").writes(),
-            ["create StatefulSet x-0"]
-        );
+        fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
     }
 }
 
@@ -105,10 +99,7 @@ fn budget_is_exhausted_and_reset_by_recovery() {
     fixture.group(0);
     for count in [1, 2] {
         fixture.restart("x-0-1");
-        assert_eq!(
-            fixture.reconcile("x-0").writes(),
-            ["patch LeaderWorkerSet x", "delete Pod x-0"]
-        );
+        fixture.assert_writes("x-0", COUNT_AND_DELETE);
         assert_eq!(fixture.counts(), json!(format!(r#"{{"r/0":{count}}}"#)));
         replace_group(&mut fixture, 0);
     }
@@ -133,10 +124,7 @@ fn budget_is_exhausted_and_reset_by_recovery() {
     assert_eq!(fixture.pod("x-0")["metadata"]["finalizers"], json!([]));
     replace_group(&mut fixture, 0);
     fixture.restart("x-0-1");
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["patch LeaderWorkerSet x", "delete Pod x-0"]
-    );
+    fixture.assert_writes("x-0", COUNT_AND_DELETE);
     assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
 }
 
@@ -180,10 +168,7 @@ fn crash_loop_doubles_the_backoff() {
     fixture.second = 2000;
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["patch LeaderWorkerSet x", "delete Pod x-0"]
-    );
+    assert_eq!(result.writes(), COUNT_AND_DELETE);
     assert_eq!(fixture.counts(), json!(r#"{"r/0":7}"#));
 }
 
@@ -221,15 +206,9 @@ fn backoff_continues_without_the_tombstone() {
         if wait.is_some() {
             assert_no_op(&result);
             fixture.second = 10;
-            assert_eq!(
-                fixture.reconcile("x-0").writes(),
-                ["patch LeaderWorkerSet x", "delete Pod x-0"]
-            );
+            fixture.assert_writes("x-0", COUNT_AND_DELETE);
         } else {
-            assert_eq!(
-                result.writes(),
-                ["patch LeaderWorkerSet x", "delete Pod x-0"]
-            );
+            assert_eq!(result.writes(), COUNT_AND_DELETE);
         }
     }
 }
@@ -243,9 +222,7 @@ fn backoff_emits_one_event_and_always_ends_in_recreation() {
     assert_eq!(fixture.reconcile("x-0").events().len(), 1);
     fixture.restart("x-0-2");
     fixture.second = 5;
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(result.requeue_seconds(), Some(5));
+    assert_waits(&fixture.reconcile("x-0"), 5);
     for worker in ["x-0-1", "x-0-2"] {
         fixture.edit_pod(worker, json!({"status": {"containerStatuses": []}}));
     }
@@ -265,7 +242,7 @@ fn pending_recreation_follows_the_backoff_settings_and_policy() {
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 50}}}));
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(50));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": null}}));
-    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
 
     let mut fixture = pending(template(json!({"restartPolicy": "None"})));
     assert_no_op(&fixture.reconcile("x-0"));
@@ -288,10 +265,7 @@ fn scale_down_terminates_workers_in_parallel() {
     fixture.group(1);
     fixture.leader_sts(1, "r");
     fixture.terminate(Kind::Pod, "x-1");
-    assert_eq!(
-        fixture.reconcile("x-1").writes(),
-        ["delete StatefulSet x-1"]
-    );
+    fixture.assert_writes("x-1", ["delete StatefulSet x-1"]);
     assert!(fixture.is_terminating(Kind::StatefulSet, "x-1"));
 }
 

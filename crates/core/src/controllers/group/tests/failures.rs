@@ -3,7 +3,9 @@
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, Reconciled, assert_no_op, owner, restarted, running_group, uids};
+use super::fixture::{
+    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group, uids,
+};
 use crate::model::{Kind, Uid};
 use crate::plan::{Intent, Propagation};
 
@@ -14,9 +16,7 @@ fn policy(policy: &str) -> Value {
 }
 
 fn after_start() -> Fixture {
-    let mut fixture = Fixture::new(policy("RecreateGroupAfterStart"));
-    fixture.group(0);
-    fixture
+    Fixture::running(policy("RecreateGroupAfterStart"))
 }
 
 /// Asserts that group 0 is recreated because of `pod`.
@@ -39,7 +39,7 @@ fn terminating_worker_deletes_the_leader_in_the_foreground() {
     assert_recreated(&result, "x-0-1");
     let Intent::Delete {
         uid, propagation, ..
-    } = &result.plan.plan.steps[0].intent
+    } = &result.steps()[0].intent
     else {
         panic!("expected a delete")
     };
@@ -62,9 +62,7 @@ fn after_start_waits_for_a_pending_worker() {
     let mut fixture = after_start();
     fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
     fixture.restart("x-0-1");
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(result.requeue_seconds(), Some(10));
+    assert_waits(&fixture.reconcile("x-0"), 10);
     fixture.edit_pod("x-0-2", json!({"status": {"phase": "Running"}}));
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
 }
@@ -131,11 +129,7 @@ fn skipped_recreation_warns_of_an_unschedulable_member() {
 fn annotation_with_any_value_enables_after_start() {
     for value in ["true", "false", ""] {
         let mut fixture = running_group();
-        fixture.edit(
-            Kind::LeaderWorkerSet,
-            "x",
-            json!({"metadata": {"annotations": {annotation::RECREATE_AFTER_START: value}}}),
-        );
+        fixture.annotate_lws(annotation::RECREATE_AFTER_START, value);
         fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
         fixture.restart("x-0-1");
         let result = fixture.reconcile("x-0");
@@ -167,10 +161,7 @@ fn malformed_size_annotation_falls_back_to_the_revision() {
 fn worker_of_another_revision_is_ignored() {
     let mut fixture = running_group();
     fixture.revision("r2", 2);
-    fixture.edit_pod(
-        "x-0",
-        json!({"metadata": {"labels": {label::REVISION: "r2"}}}),
-    );
+    fixture.label("x-0", label::REVISION, "r2");
     fixture.terminate(Kind::Pod, "x-0-1");
     assert_no_op(&fixture.reconcile("x-0"));
 }
@@ -211,8 +202,7 @@ fn leader_restart_recreates_a_single_pod_group() {
 #[test]
 fn policy_none_ignores_failures() {
     for name in ["None", "Default"] {
-        let mut fixture = Fixture::new(policy(name));
-        fixture.group(0);
+        let mut fixture = Fixture::running(policy(name));
         fixture.terminate(Kind::Pod, "x-0-1");
         fixture.restart("x-0-2");
         fixture.restart("x-0");
@@ -230,8 +220,7 @@ fn policy_none_ignores_failures() {
 
 #[test]
 fn unknown_restart_policy_recreates_no_group() {
-    let mut fixture = Fixture::new(policy("Future"));
-    fixture.group(0);
+    let mut fixture = Fixture::running(policy("Future"));
     let mut lws = (*fixture.snapshot("x-0").lws.unwrap()).clone();
     lws.unsupported = crate::model::unsupported::Unsupported::find(&policy("Future"), &lws.spec);
     lws.meta.resource_version = "1000".into();
@@ -244,8 +233,7 @@ fn unknown_restart_policy_recreates_no_group() {
 
 #[test]
 fn restart_policy_comes_from_the_group_revision() {
-    let mut fixture = Fixture::new(policy("None"));
-    fixture.group(0);
+    let mut fixture = Fixture::running(policy("None"));
     fixture.edit_spec(policy("RecreateGroupOnPodRestart"));
     fixture.restart("x-0-1");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -268,28 +256,16 @@ fn live_policy_applies_if_the_revision_is_unknown() {
 fn only_restarts_and_worker_deletions_are_failures() {
     let containers = |count: i32| json!({"containerStatuses": [restarted("c", count)]});
     let init = json!({"phase": PENDING, "initContainerStatuses": [restarted("i", 1)]});
+    let failed = json!({"phase": "Failed", "containerStatuses": [restarted("c", 3)]});
+    let evicted = json!({"phase": "Failed", "reason": "Evicted"});
+    let unready = json!({"conditions": [{"type": "Ready", "status": "False"}]});
     for (pod, status, deleted, recreated) in [
         ("x-0-1", containers(0), false, false),
         ("x-0-1", containers(1), false, true),
         ("x-0-1", init, false, true),
-        (
-            "x-0-1",
-            json!({"phase": "Failed", "containerStatuses": [restarted("c", 3)]}),
-            false,
-            false,
-        ),
-        (
-            "x-0-1",
-            json!({"phase": "Failed", "reason": "Evicted"}),
-            false,
-            false,
-        ),
-        (
-            "x-0-1",
-            json!({"conditions": [{"type": "Ready", "status": "False"}]}),
-            false,
-            false,
-        ),
+        ("x-0-1", failed, false, false),
+        ("x-0-1", evicted, false, false),
+        ("x-0-1", unready, false, false),
         ("x-0-1", json!({"phase": "Failed"}), true, true),
         ("x-0-1", containers(0), true, true),
         ("x-0", containers(1), false, true),
@@ -318,7 +294,7 @@ fn worker_counts_only_if_its_owners_lead_to_the_leader() {
         (Value::Null, false),
     ] {
         let mut fixture = running_group();
-        fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": owners}}));
+        fixture.set_owners(Kind::Pod, "x-0-1", &owners);
         fixture.terminate(Kind::Pod, "x-0-1");
         assert_eq!(
             fixture.reconcile("x-0").writes().len(),
@@ -342,7 +318,7 @@ fn tombstone_detects_a_worker_that_was_already_replaced() {
 #[test]
 fn tombstone_is_handled_once() {
     let mut fixture = running_group();
-    fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
+    fixture.set_owners(Kind::Pod, "x-0-1", &Value::Null);
     fixture.remove(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_no_op(&result);
@@ -355,13 +331,8 @@ fn tombstone_is_handled_once() {
 
 #[test]
 fn tombstone_is_kept_while_recreation_fails() {
-    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
-    fixture.group(0);
-    fixture.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: "null"}}}),
-    );
+    let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
+    fixture.annotate_lws(annotation::GROUP_RESTART_COUNTS, "null");
     fixture.remove(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_eq!(
@@ -425,7 +396,7 @@ fn failed_worker_without_a_leader_name_is_reported() {
 #[test]
 fn pods_without_required_labels_are_reported() {
     let mut fixture = running_group();
-    fixture.edit_pod("x-0-1", json!({"metadata": {"labels": {label::NAME: ""}}}));
+    fixture.label("x-0-1", label::NAME, "");
     fixture.edit_pod(
         "x-0-2",
         json!({"metadata": {"labels": {label::WORKER_INDEX: null}}}),
@@ -455,7 +426,7 @@ fn foreign_leader_is_ignored() {
         owner("StatefulSet", "x", "older leaders"),
     ] {
         let mut fixture = running_group();
-        fixture.edit_pod("x-0", json!({"metadata": {"ownerReferences": owner}}));
+        fixture.set_owners(Kind::Pod, "x-0", &owner);
         fixture.restart("x-0");
         fixture.restart("x-0-1");
         assert_no_op(&fixture.reconcile("x-0"));
@@ -468,19 +439,10 @@ fn foreign_leader_is_ignored() {
 fn leaders_of_an_adoptable_sts_are_reconciled() {
     for (selector, recreated) in [(label::WORKER_INDEX, true), ("app", false)] {
         let mut fixture = running_group();
-        let mut desired = json!({label::NAME: "x"});
-        desired[selector] = json!("0");
-        fixture.edit(
-            Kind::StatefulSet,
-            "x",
-            json!({"metadata": {"ownerReferences": null},
-            "spec": {"selector": {"matchLabels": {label::WORKER_INDEX: null}}}}),
-        );
-        fixture.edit(
-            Kind::StatefulSet,
-            "x",
-            json!({"spec": {"selector": {"matchLabels": desired}}}),
-        );
+        let mut sts = fixture.object(Kind::StatefulSet, "x").unwrap().clone();
+        sts["spec"]["selector"]["matchLabels"] = json!({label::NAME: "x", selector: "0"});
+        fixture.put(Kind::StatefulSet, sts);
+        fixture.set_owners(Kind::StatefulSet, "x", &Value::Null);
         fixture.restart("x-0-1");
         assert_eq!(
             fixture.reconcile("x-0").writes().len(),

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
-use lws_api::names::{annotation, label};
+use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use crate::cache::{Cache, Change};
@@ -22,6 +22,8 @@ use crate::plan::{Intent, Reason, Step};
 const START: i64 = 1_800_000_000;
 /// The default revision key.
 pub const REVISION: &str = "r";
+/// The writes that charge a restart to group 0 and recreate it.
+pub const COUNT_AND_DELETE: [&str; 2] = ["patch LeaderWorkerSet x", "delete Pod x-0"];
 
 pub fn time(second: i64) -> Timestamp {
     Timestamp::from_second(START + second).unwrap()
@@ -43,9 +45,7 @@ pub struct Fixture {
 
 /// Builds the default LeaderWorkerSet with group 0 running.
 pub fn running_group() -> Fixture {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
-    fixture
+    Fixture::running(json!({}))
 }
 
 /// The plan of one reconcile.
@@ -54,19 +54,15 @@ pub struct Reconciled {
 }
 
 impl Reconciled {
+    pub fn steps(&self) -> &[Step] {
+        &self.plan.plan.steps
+    }
+
     /// Returns the events as `<reason>: <note>`, assuming that all steps succeed.
     pub fn events(&self) -> Vec<String> {
-        self.plan
-            .plan
-            .events
-            .iter()
-            .chain(
-                self.plan
-                    .plan
-                    .steps
-                    .iter()
-                    .flat_map(|step| &step.on_success),
-            )
+        let on_success = self.steps().iter().flat_map(|step| &step.on_success);
+        let events = self.plan.plan.events.iter().chain(on_success);
+        events
             .map(|n| format!("{}: {}", n.reason, n.note))
             .collect()
     }
@@ -82,7 +78,7 @@ impl Reconciled {
 
     /// Returns the writes as `<verb> <kind> <name>`, except for the record of the worker UIDs.
     pub fn writes(&self) -> Vec<String> {
-        let steps = self.plan.plan.steps.iter();
+        let steps = self.steps().iter();
         steps
             .filter(|step| step.reason != Reason::WorkersRecorded)
             .map(format_step)
@@ -97,7 +93,7 @@ impl Reconciled {
             } => resource_version.is_some(),
             _ => false,
         };
-        self.plan.plan.steps.iter().map(is_checked).collect()
+        self.steps().iter().map(is_checked).collect()
     }
 
     pub fn requeue_seconds(&self) -> Option<u64> {
@@ -127,6 +123,13 @@ impl Fixture {
         fixture.revision(REVISION, 1);
         fixture.leader_sts(2, REVISION);
         fixture.second = 0;
+        fixture
+    }
+
+    /// Builds a LeaderWorkerSet with group 0 running.
+    pub fn running(spec: Value) -> Self {
+        let mut fixture = Self::new(spec);
+        fixture.group(0);
         fixture
     }
 
@@ -250,6 +253,16 @@ impl Fixture {
         self.object(Kind::LeaderWorkerSet, "x").unwrap()["metadata"]["annotations"]
             [annotation::GROUP_RESTART_COUNTS]
             .clone()
+    }
+
+    pub fn store_counts(&mut self, counts: &str) {
+        self.annotate_lws(annotation::GROUP_RESTART_COUNTS, counts);
+    }
+
+    /// Returns whether the pod has the finalizer of an exhausted group.
+    pub fn is_retained(&self, pod: &str) -> bool {
+        let finalizers = self.pod(pod)["metadata"]["finalizers"].as_array();
+        finalizers.is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
     }
 
     pub fn is_terminating(&self, kind: Kind, name: &str) -> bool {
@@ -405,6 +418,26 @@ impl Fixture {
         self.edit(kind, name, patch);
     }
 
+    /// Reconciles the group of `leader` and asserts its writes.
+    #[track_caller]
+    pub fn assert_writes<const N: usize>(&mut self, leader: &str, expected: [impl ToString; N]) {
+        let expected = expected.map(|write| write.to_string());
+        assert_eq!(self.reconcile(leader).writes(), expected);
+    }
+
+    pub fn set_owners(&mut self, kind: Kind, name: &str, owners: &Value) {
+        self.edit(kind, name, json!({"metadata": {"ownerReferences": owners}}));
+    }
+
+    pub fn label(&mut self, pod: &str, key: &str, value: &str) {
+        self.edit_pod(pod, json!({"metadata": {"labels": {key: value}}}));
+    }
+
+    pub fn annotate_lws(&mut self, key: &str, value: &str) {
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        self.edit(Kind::LeaderWorkerSet, "x", patch);
+    }
+
     pub fn annotate(&mut self, pod: &str, key: &str, value: &str) {
         self.edit_pod(pod, json!({"metadata": {"annotations": {key: value}}}));
     }
@@ -417,6 +450,19 @@ pub fn assert_no_op(result: &Reconciled) {
         (result.writes(), result.events(), result.errors()),
         (vec![], vec![], vec![])
     );
+}
+
+/// Asserts that a reconcile only requeues after `seconds`.
+#[track_caller]
+pub fn assert_waits(result: &Reconciled, seconds: u64) {
+    assert_no_op(result);
+    assert_eq!(result.requeue_seconds(), Some(seconds));
+}
+
+/// Asserts that a reconcile has no writes and this error.
+#[track_caller]
+pub fn assert_blocked(result: &Reconciled, error: &str) {
+    assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
 }
 
 fn change<T>(object: T, gone: bool) -> Change<T> {

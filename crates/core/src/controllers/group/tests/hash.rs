@@ -1,6 +1,6 @@
 //! Creation, readiness and failures of groups with Hash identity.
 
-use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_no_op, key, owner, time};
@@ -28,6 +28,21 @@ pub(super) fn hash(spec: Value) -> Fixture {
     fixture
         .cache
         .apply_replica_sets(Change::Applied(replica_set.into()));
+    fixture
+}
+
+/// Builds a Hash LeaderWorkerSet whose only pod is [`LEADER`].
+fn with_leader(spec: Value) -> Fixture {
+    let mut fixture = hash(spec);
+    leader(&mut fixture, LEADER, KEY, 3);
+    fixture
+}
+
+/// Builds a Hash LeaderWorkerSet with one ready group.
+fn serving(spec: Value) -> Fixture {
+    let mut fixture = hash(spec);
+    group(&mut fixture, LEADER, KEY, 2);
+    fixture.reconcile(LEADER);
     fixture
 }
 
@@ -119,8 +134,8 @@ fn ready() -> Option<(String, String)> {
 
 #[test]
 fn gated_leader_gets_only_its_service() {
-    let mut fixture = hash(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture =
+        with_leader(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     fixture.edit_pod(
         LEADER,
         json!({"spec": {"subdomain": HOST, "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
@@ -133,8 +148,7 @@ fn gated_leader_gets_only_its_service() {
 
 #[test]
 fn worker_sts_is_named_after_the_leader_hostname() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     let result = fixture.reconcile(LEADER);
     assert_eq!(
         result.writes(),
@@ -168,9 +182,7 @@ fn group_is_ready_once_all_workers_are() {
 
 #[test]
 fn unready_worker_makes_its_leader_unready() {
-    let mut fixture = hash(json!({}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({}));
     fixture.edit_pod(&format!("{HOST}-2"), json!({"status": {"conditions": []}}));
     let result = fixture.reconcile(LEADER);
     assert_eq!(
@@ -187,9 +199,7 @@ fn unready_worker_makes_its_leader_unready() {
 /// A manager that has just started may not have cached the StatefulSet of a serving group.
 #[test]
 fn group_stays_ready_while_its_sts_is_uncached() {
-    let mut fixture = hash(json!({}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({}));
     fixture.remove(Kind::StatefulSet, HOST);
     assert_no_op(&fixture.reconcile(LEADER));
     assert_eq!(group_ready(&fixture), ready());
@@ -204,7 +214,7 @@ fn condition_has_a_uid_precondition_and_transition_time() {
     group(&mut fixture, LEADER, KEY, 2);
     fixture.second = 7;
     let result = fixture.reconcile(LEADER);
-    let Intent::SetCondition { uid, condition, .. } = &result.plan.plan.steps[0].intent else {
+    let Intent::SetCondition { uid, condition, .. } = &result.steps()[0].intent else {
         panic!("expected a condition")
     };
     assert_eq!(uid.as_str(), LEADER);
@@ -220,9 +230,7 @@ fn single_pod_group_has_no_condition() {
 
 #[test]
 fn group_that_loses_its_workers_becomes_unready() {
-    let mut fixture = hash(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     fixture.terminate(Kind::Pod, "x-c6da7bcc-1");
     fixture.remove(Kind::StatefulSet, HOST);
     let result = fixture.reconcile(LEADER);
@@ -236,8 +244,7 @@ fn group_that_loses_its_workers_becomes_unready() {
 
 #[test]
 fn leader_ready_policy_waits_for_containers_ready() {
-    let mut fixture = hash(json!({"startupPolicy": "LeaderReady"}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({"startupPolicy": "LeaderReady"}));
     fixture.edit_pod(LEADER, json!({"status": {"conditions": []}}));
     assert_no_op(&fixture.reconcile(LEADER));
     fixture.edit_pod(
@@ -252,8 +259,7 @@ fn leader_ready_policy_waits_for_containers_ready() {
 
 #[test]
 fn sts_named_after_the_leader_pod_stays_in_use() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     worker_sts(&mut fixture, LEADER, LEADER);
     workers(&mut fixture, LEADER, LEADER, KEY, 2);
     let result = fixture.reconcile(LEADER);
@@ -263,8 +269,7 @@ fn sts_named_after_the_leader_pod_stays_in_use() {
 
 #[test]
 fn sts_of_another_leader_is_never_adopted() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     worker_sts(&mut fixture, "x-rs-bbbbb", HOST);
     let result = fixture.reconcile(LEADER);
     assert_eq!(result.writes(), [""; 0]);
@@ -278,8 +283,7 @@ fn sts_of_another_leader_is_never_adopted() {
 
 #[test]
 fn leader_without_a_hostname_is_an_error() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     fixture.edit_pod(LEADER, json!({"spec": {"hostname": null}}));
     let result = fixture.reconcile(LEADER);
     assert_eq!(
@@ -292,8 +296,7 @@ fn leader_without_a_hostname_is_an_error() {
 
 #[test]
 fn workers_use_the_revision_of_their_leader() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 7}}));
     deploy(&mut fixture, "r2");
     fixture.reconcile(LEADER);
@@ -307,21 +310,17 @@ fn leader_with_a_broken_owner_chain_is_ignored() {
     type Break = fn(&mut Fixture);
     let breaks: [(&str, Break); 3] = [
         ("another ReplicaSet", |fixture| {
-            fixture.edit_pod(
-                LEADER,
-                json!({"metadata": {"ownerReferences": owner("ReplicaSet", "x-rs", "another")}}),
-            );
+            fixture.set_owners(Kind::Pod, LEADER, &owner("ReplicaSet", "x-rs", "another"));
         }),
         ("none", |fixture| {
-            fixture.edit_pod(LEADER, json!({"metadata": {"ownerReferences": null}}));
+            fixture.set_owners(Kind::Pod, LEADER, &Value::Null);
         }),
         ("the Deployment is gone", |fixture| {
             fixture.remove(Kind::Deployment, "x")
         }),
     ];
     for (case, breaks) in breaks {
-        let mut fixture = hash(json!({}));
-        leader(&mut fixture, LEADER, KEY, 3);
+        let mut fixture = with_leader(json!({}));
         breaks(&mut fixture);
         let result = fixture.reconcile(LEADER);
         assert_eq!(result.writes(), [""; 0], "{case}");
@@ -338,7 +337,7 @@ fn failed_worker_recreates_only_its_own_group() {
     fixture.restart("x-c6da7bcc-2");
     let result = fixture.reconcile(LEADER);
     assert_eq!(result.writes(), [format!("delete Pod {LEADER}")]);
-    let Intent::Delete { propagation, .. } = &result.plan.plan.steps[0].intent else {
+    let Intent::Delete { propagation, .. } = &result.steps()[0].intent else {
         panic!("expected a delete")
     };
     assert_eq!(*propagation, Propagation::Foreground);
@@ -355,14 +354,9 @@ fn failed_worker_recreates_only_its_own_group() {
 
 #[test]
 fn deleted_worker_is_matched_by_its_leader_annotation() {
-    let mut fixture = hash(json!({}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({}));
     fixture.remove(Kind::Pod, "x-c6da7bcc-1");
-    assert_eq!(
-        fixture.reconcile(LEADER).writes(),
-        [format!("delete Pod {LEADER}")]
-    );
+    fixture.assert_writes(LEADER, [format!("delete Pod {LEADER}")]);
 }
 
 #[test]
@@ -375,17 +369,12 @@ fn after_start_waits_for_a_pending_worker() {
     fixture.restart("x-c6da7bcc-1");
     assert_no_op(&fixture.reconcile(LEADER));
     fixture.edit_pod("x-c6da7bcc-2", json!({"status": {"phase": "Running"}}));
-    assert_eq!(
-        fixture.reconcile(LEADER).writes(),
-        [format!("delete Pod {LEADER}")]
-    );
+    fixture.assert_writes(LEADER, [format!("delete Pod {LEADER}")]);
 }
 
 #[test]
 fn policy_none_leaves_a_lost_worker_to_its_sts() {
-    let mut fixture = hash(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     fixture.remove(Kind::Pod, "x-c6da7bcc-1");
     fixture.reconcile(LEADER);
     assert_eq!(group_ready(&fixture), not_ready());
@@ -401,9 +390,7 @@ fn terminal_leader_is_deleted_without_using_the_budget() {
             "None" => json!({"restartPolicy": policy}),
             _ => json!({"restartPolicy": policy, "maxGroupRestarts": 0}),
         };
-        let mut fixture = hash(json!({"leaderWorkerTemplate": template}));
-        group(&mut fixture, LEADER, KEY, 2);
-        fixture.reconcile(LEADER);
+        let mut fixture = serving(json!({"leaderWorkerTemplate": template}));
         let evicted = json!({"status": {"phase": "Failed", "reason": "Evicted"}});
         fixture.edit_pod(LEADER, evicted);
         let result = fixture.reconcile(LEADER);
@@ -425,9 +412,7 @@ fn terminal_leader_is_deleted_without_using_the_budget() {
 
 #[test]
 fn counts_are_keyed_by_revision_and_group_key() {
-    let mut fixture = hash(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 2}}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 2}}));
     fixture.restart("x-c6da7bcc-1");
     let result = fixture.reconcile(LEADER);
     assert_eq!(
@@ -442,9 +427,7 @@ fn counts_are_keyed_by_revision_and_group_key() {
 
 #[test]
 fn readiness_follows_the_workers_during_backoff() {
-    let mut fixture = hash(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
     fixture.restart("x-c6da7bcc-1");
     fixture.reconcile(LEADER);
     assert_eq!(group_ready(&fixture), ready());
@@ -471,9 +454,7 @@ fn service_conflict_does_not_block_readiness() {
 /// Builds a group that has just failed with `maxGroupRestarts: 0`.
 fn exhausted(replicas: u32) -> Fixture {
     let template = json!({"maxGroupRestarts": 0});
-    let mut fixture = hash(json!({"replicas": replicas, "leaderWorkerTemplate": template}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"replicas": replicas, "leaderWorkerTemplate": template}));
     fixture.restart("x-c6da7bcc-1");
     let result = fixture.reconcile(LEADER);
     assert_eq!(
@@ -494,22 +475,14 @@ fn exhausted(replicas: u32) -> Fixture {
     fixture
 }
 
-fn is_retained(fixture: &Fixture) -> bool {
-    let finalizers = &fixture.pod(LEADER)["metadata"]["finalizers"];
-    finalizers
-        .as_array()
-        .unwrap()
-        .contains(&json!(BUDGET_FINALIZER))
-}
-
 #[test]
 fn exhausted_group_is_retained_until_recovery() {
     let mut fixture = exhausted(2);
     assert_no_op(&fixture.reconcile(LEADER));
-    assert!(is_retained(&fixture));
+    assert!(fixture.is_retained(LEADER));
     fixture.annotate(LEADER, annotation::RECOVER, "true");
     fixture.reconcile(LEADER);
-    assert!(!is_retained(&fixture));
+    assert!(!fixture.is_retained(LEADER));
 }
 
 #[test]
@@ -517,20 +490,20 @@ fn outdated_or_surplus_exhausted_group_is_released() {
     let mut rolled = exhausted(2);
     deploy(&mut rolled, "r2");
     rolled.reconcile(LEADER);
-    assert!(!is_retained(&rolled), "outdated");
+    assert!(!rolled.is_retained(LEADER), "outdated");
 
     let mut full = exhausted(2);
     leader(&mut full, "x-rs-bbbbb", "bb", 3);
     full.reconcile(LEADER);
-    assert!(is_retained(&full), "1 other group for 2 replicas");
+    assert!(full.is_retained(LEADER), "1 other group for 2 replicas");
     leader(&mut full, "x-rs-ccccc", "cc", 3);
     full.reconcile(LEADER);
-    assert!(!is_retained(&full), "2 other groups for 2 replicas");
+    assert!(!full.is_retained(LEADER), "2 other groups for 2 replicas");
 
     let mut gone = exhausted(0);
     gone.remove(Kind::Deployment, "x");
     gone.reconcile(LEADER);
-    assert!(is_retained(&gone), "no Deployment");
+    assert!(gone.is_retained(LEADER), "no Deployment");
 }
 
 #[test]
@@ -543,13 +516,11 @@ fn release_clears_the_restart_count() {
         ("no JSON".to_owned(), "no JSON"),
     ] {
         let mut fixture = exhausted(2);
-        let counts =
-            json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: stored}}});
-        fixture.edit(Kind::LeaderWorkerSet, "x", counts);
+        fixture.store_counts(&stored);
         deploy(&mut fixture, "r2");
         fixture.reconcile(LEADER);
         assert_eq!(fixture.counts(), json!(remaining));
-        assert!(!is_retained(&fixture), "{remaining}");
+        assert!(!fixture.is_retained(LEADER), "{remaining}");
     }
 }
 
@@ -558,7 +529,7 @@ fn deleting_the_lws_releases_all_pods() {
     let mut fixture = exhausted(2);
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.reconcile(LEADER);
-    assert!(!is_retained(&fixture));
+    assert!(!fixture.is_retained(LEADER));
     assert_eq!(
         fixture.pod("x-c6da7bcc-1")["metadata"]["finalizers"],
         json!([])
@@ -567,20 +538,14 @@ fn deleting_the_lws_releases_all_pods() {
 
 #[test]
 fn parallel_termination_deletes_the_worker_sts() {
-    let mut fixture = hash(json!({"podTerminationPolicy": "Parallel"}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.reconcile(LEADER);
+    let mut fixture = serving(json!({"podTerminationPolicy": "Parallel"}));
     fixture.terminate(Kind::Pod, LEADER);
-    assert_eq!(
-        fixture.reconcile(LEADER).writes(),
-        [format!("delete StatefulSet {HOST}")]
-    );
+    fixture.assert_writes(LEADER, [format!("delete StatefulSet {HOST}")]);
 }
 
 #[test]
 fn snapshot_includes_the_owner_chain() {
-    let mut fixture = hash(json!({}));
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = with_leader(json!({}));
     let snapshot = fixture.snapshot(LEADER);
     assert_eq!(snapshot.replica_set.unwrap().key(), &key("x-rs"));
     assert_eq!(snapshot.deployment.unwrap().key(), &key("x"));

@@ -8,6 +8,7 @@ use super::fixture::{Fixture, owner, restarted, time};
 use crate::controllers::group::{observe, plan};
 use crate::model::Kind;
 use crate::plan::Intent;
+use crate::revision::without_nulls;
 
 /// Generates both meaningful and arbitrary label and annotation values.
 fn text() -> impl Strategy<Value = String> {
@@ -93,13 +94,9 @@ fn metadata() -> impl Strategy<Value = Value> {
             metadata["labels"][label::NAME] = json!(lws_name);
             metadata["ownerReferences"] = controller.map_or(Value::Null, |(kind, name, uid)| owner(kind, &name, &uid));
             metadata["deletionTimestamp"] = if terminating { json!(time(0).to_string()) } else { Value::Null };
-            without_nulls(metadata)
+            without_nulls(&metadata)
         },
     )
-}
-
-fn without_nulls(value: Value) -> Value {
-    crate::revision::without_nulls(&value)
 }
 
 fn pod() -> impl Strategy<Value = Value> {
@@ -135,7 +132,7 @@ fn lws() -> impl Strategy<Value = (Value, Value)> {
     (number(), number(), number(), number(), policy, subdomain, annotations).prop_map(|(size, budget, base, cap, policy, subdomain, annotations)| {
         let spec = json!({"networkConfig": {"subdomainPolicy": subdomain}, "leaderWorkerTemplate": {"size": size, "maxGroupRestarts": budget,
             "restartPolicy": policy, "restartBackoff": {"baseSeconds": base, "capSeconds": cap}}});
-        (without_nulls(spec), without_nulls(annotations))
+        (without_nulls(&spec), without_nulls(&annotations))
     })
 }
 

@@ -57,10 +57,7 @@ fn leader_gets_workers_only_once_its_ordinal_is_desired() {
         (vec![], Some(1))
     );
     fixture.leader_sts(8, REVISION);
-    assert_eq!(
-        fixture.reconcile("x-7").writes(),
-        ["create StatefulSet x-7"]
-    );
+    fixture.assert_writes("x-7", ["create StatefulSet x-7"]);
 }
 
 #[test]
@@ -166,5 +163,5 @@ fn failure_is_handled_once_the_spec_is_decodable_again() {
             .groups
             .contains(&key("x-0"))
     );
-    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op, key, time};
+use super::fixture::{Fixture, assert_no_op, assert_waits, key, time};
 use crate::cache::{Change, Triggers};
 use crate::model::{Kind, Node, wire};
 use crate::plan::{Intent, Propagation};
@@ -22,8 +22,7 @@ pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i6
 
 /// Builds group 0, with each pod on a node of the same name.
 pub(super) fn spread(spec: Value) -> Fixture {
-    let mut fixture = Fixture::new(spec);
-    fixture.group(0);
+    let mut fixture = Fixture::running(spec);
     for name in fixture.names(Kind::Pod) {
         set_node(&mut fixture, &name, "True", -1000);
         fixture.edit_pod(&name, json!({"spec": {"nodeName": name}}));
@@ -42,9 +41,7 @@ fn with_policy() -> Fixture {
 #[track_caller]
 fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
     fixture.second = second - 1;
-    let early = fixture.reconcile("x-0");
-    assert_no_op(&early);
-    assert_eq!(early.requeue_seconds(), Some(1));
+    assert_waits(&fixture.reconcile("x-0"), 1);
     fixture.second = second;
     fixture.reconcile("x-0").writes()
 }

@@ -98,7 +98,7 @@ fn leader_does_not_wait_for_its_own_gate() {
         );
         fixture.leader(0, REVISION, size);
         add_gate(&mut fixture, "x-0");
-        assert_eq!(fixture.reconcile("x-0").writes(), [expected]);
+        fixture.assert_writes("x-0", [expected]);
     }
 }
 

@@ -8,9 +8,7 @@ use crate::model::Kind;
 use crate::plan::{Intent, Propagation, Reason};
 
 fn group(policy: &str) -> Fixture {
-    let mut fixture = Fixture::new(json!({"podTerminationPolicy": policy}));
-    fixture.group(0);
-    fixture
+    Fixture::running(json!({"podTerminationPolicy": policy}))
 }
 
 fn annotate_policy(fixture: &mut Fixture, value: &str) {
@@ -24,7 +22,7 @@ fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
     fixture.terminate(Kind::Pod, "x-0");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), ["delete StatefulSet x-0"]);
-    let step = &result.plan.plan.steps[0];
+    let step = &result.steps()[0];
     let Intent::Delete {
         uid, propagation, ..
     } = &step.intent
@@ -53,11 +51,7 @@ fn default_policy_leaves_workers_to_the_garbage_collector() {
 #[test]
 fn sts_of_another_leader_is_not_deleted() {
     let mut fixture = group("Parallel");
-    fixture.edit(
-        Kind::StatefulSet,
-        "x-0",
-        json!({"metadata": {"ownerReferences": owner("Pod", "x-0", "another")}}),
-    );
+    fixture.set_owners(Kind::StatefulSet, "x-0", &owner("Pod", "x-0", "another"));
     fixture.terminate(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
 }
@@ -110,8 +104,7 @@ fn parallel_policy_skips_exhausted_groups() {
 }
 
 fn gated() -> Fixture {
-    let mut fixture = Fixture::new(json!({"replicas": 3}));
-    fixture.group(0);
+    let mut fixture = Fixture::running(json!({"replicas": 3}));
     fixture.leader(2, "r", 3);
     fixture.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "theirs"}, {"name": REPLACEMENT_GATE}]}}));
     fixture
@@ -143,10 +136,7 @@ fn gate_stays_while_the_old_group_terminates() {
     let mut fixture = gated();
     fixture.worker_sts(2);
     fixture.worker(2, 1, "r", 3);
-    fixture.edit_pod(
-        "x-2-1",
-        json!({"metadata": {"ownerReferences": owner("StatefulSet", "x-2", "older")}}),
-    );
+    fixture.set_owners(Kind::Pod, "x-2-1", &owner("StatefulSet", "x-2", "older"));
     fixture.terminate(Kind::Pod, "x-2-1");
     fixture.second += 2;
     fixture.remove(Kind::StatefulSet, "x-2");
@@ -160,10 +150,7 @@ fn gate_stays_while_the_old_group_terminates() {
     );
     assert_eq!(result.requeue_seconds(), Some(10));
     fixture.remove(Kind::Pod, "x-2-1");
-    assert_eq!(
-        fixture.reconcile("x-2").writes(),
-        ["patch Pod x-2", "create StatefulSet x-2"]
-    );
+    fixture.assert_writes("x-2", ["patch Pod x-2", "create StatefulSet x-2"]);
 }
 
 /// The old worker has the group's index, but a name that no new worker needs.
@@ -180,13 +167,10 @@ fn gated_leader_gets_only_its_service() {
     fixture.worker(0, 7, "r", 8);
     fixture.second += 2;
     fixture.remove(Kind::StatefulSet, "x-0");
-    assert_eq!(fixture.reconcile("x-0").writes(), ["create Service x-0"]);
+    fixture.assert_writes("x-0", ["create Service x-0"]);
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
     fixture.remove(Kind::Pod, "x-0-7");
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["patch Pod x-0", "create StatefulSet x-0"]
-    );
+    fixture.assert_writes("x-0", ["patch Pod x-0", "create StatefulSet x-0"]);
 }
 
 #[test]
@@ -194,10 +178,7 @@ fn retained_group_does_not_gate_other_indexes() {
     let mut fixture = gated();
     fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.terminate(Kind::Pod, "x-0");
-    assert_eq!(
-        fixture.reconcile("x-2").writes(),
-        ["patch Pod x-2", "create StatefulSet x-2"]
-    );
+    fixture.assert_writes("x-2", ["patch Pod x-2", "create StatefulSet x-2"]);
 }
 
 #[test]

@@ -3,34 +3,18 @@
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op, owner};
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, owner};
 use crate::model::Kind;
 use crate::plan::Reason;
 
 const FOREGROUND: &str = "foregroundDeletion";
 
 fn with_budget(limit: Value) -> Fixture {
-    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}));
-    fixture.group(0);
-    fixture
-}
-
-fn store_counts(fixture: &mut Fixture, counts: &str) {
-    fixture.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}}}),
-    );
+    Fixture::running(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}))
 }
 
 fn is_marked(fixture: &Fixture, pod: &str) -> bool {
     fixture.pod(pod)["metadata"]["annotations"][annotation::RESTART_BUDGET_EXHAUSTED] == "true"
-}
-
-fn is_retained(fixture: &Fixture, pod: &str) -> bool {
-    fixture.pod(pod)["metadata"]["finalizers"]
-        .as_array()
-        .is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
 }
 
 /// Builds an exhausted group whose leader is terminating.
@@ -57,12 +41,11 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
         ("RecreateGroupOnPodRestart", Value::Null, 0, true, 0, true),
     ] {
         let case = format!("{policy} {limit} {stored} {marked}");
-        let mut fixture = Fixture::new(
+        let mut fixture = Fixture::running(
             json!({"leaderWorkerTemplate": {"restartPolicy": policy, "maxGroupRestarts": limit}}),
         );
-        fixture.group(0);
         if stored > 0 {
-            store_counts(&mut fixture, &json!({"r/0": stored}).to_string());
+            fixture.store_counts(&json!({"r/0": stored}).to_string());
         }
         if marked {
             fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
@@ -77,7 +60,7 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
         };
         assert_eq!(fixture.counts(), counts, "{case}");
         assert_eq!(is_marked(&fixture, "x-0"), exhausted, "{case}");
-        assert_eq!(is_retained(&fixture, "x-0"), exhausted, "{case}");
+        assert_eq!(fixture.is_retained("x-0"), exhausted, "{case}");
     }
 }
 
@@ -106,13 +89,10 @@ fn count_is_stored_with_a_precondition_before_the_deletion() {
     let mut fixture = with_budget(json!(3));
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["patch LeaderWorkerSet x", "delete Pod x-0"]
-    );
+    assert_eq!(result.writes(), COUNT_AND_DELETE);
     assert_eq!(result.version_checks(), [true, false]);
     assert_eq!(
-        result.plan.plan.steps[0].context.as_deref(),
+        result.steps()[0].context.as_deref(),
         Some("updating group restart count for x-0")
     );
 }
@@ -124,8 +104,7 @@ fn restarts_are_counted_only_with_a_budget_or_backoff() {
         (json!({"maxGroupRestarts": 5}), true),
         (json!({"restartBackoff": {"baseSeconds": 1}}), true),
     ] {
-        let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": template}));
-        fixture.group(0);
+        let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": template}));
         fixture.second = 500;
         fixture.restart("x-0-1");
         fixture.reconcile("x-0");
@@ -147,7 +126,7 @@ fn malformed_counts_block_recreation() {
         ),
     ] {
         let mut fixture = with_budget(json!(1));
-        store_counts(&mut fixture, stored);
+        fixture.store_counts(stored);
         fixture.restart("x-0-1");
         let result = fixture.reconcile("x-0");
         assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
@@ -158,10 +137,7 @@ fn malformed_counts_block_recreation() {
 fn exhaustion_marks_then_retains_then_deletes() {
     let mut fixture = with_budget(json!(0));
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["theirs/x"]}}));
-    fixture.edit_pod(
-        "x-0-2",
-        json!({"metadata": {"ownerReferences": owner("StatefulSet", "other", "other")}}),
-    );
+    fixture.set_owners(Kind::Pod, "x-0-2", &owner("StatefulSet", "other", "other"));
     fixture.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
     fixture.worker(0, 3, "r", 3);
     fixture.terminate(Kind::Pod, "x-0-3");
@@ -177,12 +153,9 @@ fn exhaustion_marks_then_retains_then_deletes() {
             "ReplicaRestartBudgetExceeded: Restart budget exhausted; terminated group 0 and stopped automatic recovery"
         ]
     );
-    assert_eq!(result.plan.plan.steps[2].reason, Reason::BudgetExhausted);
+    assert_eq!(result.steps()[2].reason, Reason::BudgetExhausted);
     assert_eq!(
-        result.plan.plan.steps[2]
-            .cause
-            .as_ref()
-            .map(|cause| &*cause.pod),
+        result.steps()[2].cause.as_ref().map(|cause| &*cause.pod),
         Some("x-0-3")
     );
     let leader = &fixture.pod("x-0")["metadata"];
@@ -192,21 +165,18 @@ fn exhaustion_marks_then_retains_then_deletes() {
         Value::Null,
         "an earlier recovery request is discarded"
     );
-    assert!(is_retained(&fixture, "x-0-1"));
-    assert!(!is_retained(&fixture, "x-0-2"), "foreign");
-    assert!(!is_retained(&fixture, "x-0-3"), "terminating");
+    assert!(fixture.is_retained("x-0-1"));
+    assert!(!fixture.is_retained("x-0-2"), "foreign");
+    assert!(!fixture.is_retained("x-0-3"), "terminating");
 }
 
 #[test]
 fn pods_of_other_revisions_are_not_retained() {
     let mut fixture = with_budget(json!(0));
-    fixture.edit_pod(
-        "x-0-2",
-        json!({"metadata": {"labels": {label::REVISION: "older"}}}),
-    );
+    fixture.label("x-0-2", label::REVISION, "older");
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
-    assert!(is_retained(&fixture, "x-0-1") && !is_retained(&fixture, "x-0-2"));
+    assert!(fixture.is_retained("x-0-1") && !fixture.is_retained("x-0-2"));
 }
 
 #[test]
@@ -260,7 +230,7 @@ fn other_edits_do_not_release_an_exhausted_group() {
 #[test]
 fn budget_edits_apply_to_the_next_failure() {
     let mut fixture = with_budget(json!(2));
-    store_counts(&mut fixture, r#"{"r/0":2}"#);
+    fixture.store_counts(r#"{"r/0":2}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
@@ -270,7 +240,7 @@ fn budget_edits_apply_to_the_next_failure() {
     );
 
     let mut fixture = with_budget(json!(5));
-    store_counts(&mut fixture, r#"{"r/0":4}"#);
+    fixture.store_counts(r#"{"r/0":4}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.restart("x-0-1");
@@ -281,7 +251,7 @@ fn budget_edits_apply_to_the_next_failure() {
 #[test]
 fn recovery_clears_the_count_and_releases_the_leader_last() {
     let mut fixture = exhausted();
-    store_counts(&mut fixture, r#"{"r/0":2,"r/1":1}"#);
+    fixture.store_counts(r#"{"r/0":2,"r/1":1}"#);
     fixture.annotate("x-0", annotation::RECOVER, "true");
     let result = fixture.reconcile("x-0");
     assert_eq!(
@@ -299,7 +269,7 @@ fn recovery_clears_the_count_and_releases_the_leader_last() {
     assert_eq!(leader["annotations"][annotation::RECOVER], Value::Null);
     assert!(!is_marked(&fixture, "x-0"));
     assert_eq!(result.version_checks(), [true; 4]);
-    let mut steps = result.plan.plan.steps.iter();
+    let mut steps = result.steps().iter();
     assert!(steps.all(|step| step.reason == Reason::GroupReleased));
     assert_no_op(&fixture.reconcile("x-0"));
 }
@@ -323,7 +293,7 @@ fn scale_down_or_rollout_releases_the_group() {
         (2, 0, "", false),
     ] {
         let mut fixture = exhausted();
-        store_counts(&mut fixture, r#"{"r/0":1}"#);
+        fixture.store_counts(r#"{"r/0":1}"#);
         fixture.leader_sts(replicas, revision);
         fixture.edit(
             Kind::StatefulSet,
@@ -365,10 +335,7 @@ fn group_is_retained_without_a_leader_sts() {
 #[test]
 fn malformed_group_index_is_reported() {
     let mut fixture = exhausted();
-    fixture.edit_pod(
-        "x-0",
-        json!({"metadata": {"labels": {label::GROUP_INDEX: "one"}}}),
-    );
+    fixture.label("x-0", label::GROUP_INDEX, "one");
     assert_eq!(
         fixture.reconcile("x-0").errors(),
         ["parsing group index for pod x-0: \"one\" is not a valid index"]
@@ -405,16 +372,13 @@ fn workers_are_released_without_lws_and_leader() {
     let mut fixture = exhausted();
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::Pod, "x-0");
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["patch Pod x-0-1", "patch Pod x-0-2"]
-    );
+    fixture.assert_writes("x-0", ["patch Pod x-0-1", "patch Pod x-0-2"]);
 }
 
 #[test]
 fn failures_are_ignored_while_the_lws_terminates() {
     let mut fixture = with_budget(json!(1));
-    store_counts(&mut fixture, r#"{"r/0":1}"#);
+    fixture.store_counts(r#"{"r/0":1}"#);
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.restart("x-0-1");
     fixture.remove(Kind::Pod, "x-0-2");
@@ -432,9 +396,9 @@ fn recreating_the_lws_releases_its_old_groups() {
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::StatefulSet, "x");
     fixture.put(Kind::LeaderWorkerSet, successor);
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
+    fixture.assert_writes(
+        "x-0",
+        ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"],
     );
 }
 
@@ -494,7 +458,7 @@ fn interrupted_recreation_is_not_counted_or_delayed_again() {
     fixture.reconcile("x-0");
     // As if the manager had stopped between storing the count and deleting the leader.
     fixture.edit_pod("x-0", json!({"metadata": {"deletionTimestamp": null}}));
-    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
     assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
 }
 
@@ -506,11 +470,8 @@ fn workers_are_released_when_their_exhausted_leader_is_gone() {
         if replaced {
             fixture.leader(0, "r", 3);
         }
-        assert_eq!(
-            fixture.reconcile("x-0").writes(),
-            ["patch Pod x-0-1", "patch Pod x-0-2"]
-        );
-        assert!(!is_retained(&fixture, "x-0-1"));
+        fixture.assert_writes("x-0", ["patch Pod x-0-1", "patch Pod x-0-2"]);
+        assert!(!fixture.is_retained("x-0-1"));
     }
 }
 
@@ -525,6 +486,6 @@ fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
         );
         fixture.terminate(Kind::StatefulSet, "x");
         fixture.reconcile("x-0");
-        assert_eq!(is_retained(&fixture, "x-0"), retained, "{finalizer}");
+        assert_eq!(fixture.is_retained("x-0"), retained, "{finalizer}");
     }
 }

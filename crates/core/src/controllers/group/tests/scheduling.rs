@@ -41,6 +41,10 @@ fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
     fixture
 }
 
+fn gang_of_three() -> Value {
+    json!({"gang": {"minCount": 3}})
+}
+
 fn replica() -> Fixture {
     with_scheduling(
         json!({}),
@@ -61,10 +65,7 @@ fn pod_group_precedes_gate_removal_and_workers() {
         ]
     );
     let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
-    assert_eq!(
-        group["spec"]["schedulingPolicy"],
-        json!({"gang": {"minCount": 3}})
-    );
+    assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
     assert_eq!(group["metadata"]["labels"][label::GROUP_INDEX], "0");
     let workers = fixture.object(Kind::StatefulSet, "x-0").expect("workers");
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
@@ -91,10 +92,7 @@ fn pod_group_is_created_while_the_leader_is_gated() {
     assert_eq!(result.writes(), ["create PodGroup w.x7k2p-0-r"]);
     assert_eq!(result.requeue_seconds(), Some(10));
     fixture.remove(Kind::Pod, "x-0-2");
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["patch Pod x-0", "create StatefulSet x-0"]
-    );
+    fixture.assert_writes("x-0", ["patch Pod x-0", "create StatefulSet x-0"]);
 }
 
 #[test]
@@ -108,10 +106,7 @@ fn outdated_group_keeps_its_min_count() {
     );
     fixture.reconcile("x-0");
     let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
-    assert_eq!(
-        group["spec"]["schedulingPolicy"],
-        json!({"gang": {"minCount": 3}})
-    );
+    assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
 }
 
 #[test]
@@ -121,10 +116,7 @@ fn min_count_comes_from_the_leader_without_a_revision() {
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     fixture.reconcile("x-0");
     let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
-    assert_eq!(
-        group["spec"]["schedulingPolicy"],
-        json!({"gang": {"minCount": 3}})
-    );
+    assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
 }
 
 #[test]
@@ -262,13 +254,13 @@ fn pod_group_uses_the_parent_template() {
             },
         }),
     );
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
+    fixture.assert_writes(
+        "x-0",
         [
             "create PodGroup w.x7k2p-0-r",
             "patch Pod x-0",
-            "create StatefulSet x-0"
-        ]
+            "create StatefulSet x-0",
+        ],
     );
     let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
     assert_eq!(

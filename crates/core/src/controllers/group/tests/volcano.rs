@@ -3,7 +3,7 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, Reconciled, owner};
+use super::fixture::{Fixture, REVISION, assert_blocked, owner};
 use super::hash;
 use crate::model::fixture::volcano;
 use crate::model::{Capabilities, Kind, ServedKinds};
@@ -36,11 +36,6 @@ fn put_group(fixture: &mut Fixture, owners: Value) {
 
 fn leader_owner(fixture: &Fixture) -> Value {
     owner("Pod", "x-0", &fixture.uid(Kind::Pod, "x-0"))
-}
-
-fn assert_blocked(result: &Reconciled, error: &str) {
-    assert_eq!(result.writes(), [""; 0]);
-    assert_eq!(result.errors(), [error]);
 }
 
 #[test]
@@ -81,10 +76,7 @@ fn existing_pod_group_must_be_owned_and_not_terminating() {
     let mut fixture = with_volcano(json!({}));
     let owners = leader_owner(&fixture);
     put_group(&mut fixture, owners);
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["create StatefulSet x-0"]
-    );
+    fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
 
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::VolcanoPodGroup, GROUP);
@@ -173,9 +165,8 @@ fn missing_crd_blocks_the_workers() {
 #[test]
 fn exclusive_placement_sets_min_member_to_one() {
     let mut fixture = with_volcano(json!({}));
-    let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    fixture.edit(Kind::LeaderWorkerSet, "x", exclusive.clone());
-    fixture.edit_pod("x-0", exclusive);
+    fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
     fixture.reconcile("x-0");
     let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 1);
@@ -199,12 +190,9 @@ fn leader_that_predates_the_provider_forms_no_gang() {
             ..volcano()
         };
         fixture.cache.set_capabilities(unserved);
-        assert_eq!(
-            fixture.reconcile("x-0").writes(),
-            ["create StatefulSet x-0"]
-        );
+        fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
         fixture.cache.set_capabilities(volcano());
-        assert_eq!(fixture.reconcile("x-0").writes(), ["create PodGroup x-0-r"]);
+        fixture.assert_writes("x-0", ["create PodGroup x-0-r"]);
         let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
         assert_eq!(
             group["spec"],
@@ -222,10 +210,7 @@ fn ordinal_group_waits_for_its_lws_owned_pod_group() {
     assert_blocked(&result, "PodGroup x-0-r does not exist yet");
     assert_eq!(result.events(), [""; 0]);
     put_group(&mut fixture, owner("LeaderWorkerSet", "x", "set"));
-    assert_eq!(
-        fixture.reconcile("x-0").writes(),
-        ["create StatefulSet x-0"]
-    );
+    fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
     fixture.remove(Kind::StatefulSet, "x-0");
     let owners = leader_owner(&fixture);
     put_group(&mut fixture, owners);
@@ -273,10 +258,7 @@ fn gated_hash_leader_gets_only_its_pod_group() {
             "x-rs-a",
             json!({"metadata": named, "spec": {"schedulingGates": gates, "nodeName": null}}),
         );
-        assert_eq!(
-            fixture.reconcile("x-rs-a").writes(),
-            ["create PodGroup x-key-r"]
-        );
+        fixture.assert_writes("x-rs-a", ["create PodGroup x-key-r"]);
         let group = fixture.object(Kind::VolcanoPodGroup, "x-key-r").unwrap();
         let uid = fixture.uid(Kind::Pod, "x-rs-a");
         assert_eq!(

@@ -3,7 +3,7 @@
 use lws_api::names::annotation::WORKER_UIDS;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, key};
+use super::fixture::{COUNT_AND_DELETE, Fixture, key};
 use crate::model::Kind;
 
 const ON_RESTART: &str = "RecreateGroupOnPodRestart";
@@ -12,8 +12,7 @@ const AFTER_START: &str = "RecreateGroupAfterStart";
 const RECORD: &str = "r|sha256:1eb7c54d52831bbfe8942af0b1c56b7409523a59ed6ca99c1174fef7eb32c1b5:2";
 
 fn group(policy: &str) -> Fixture {
-    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"restartPolicy": policy}}));
-    fixture.group(0);
+    let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": {"restartPolicy": policy}}));
     fixture.edit_pod("x-0-1", json!({"metadata": {"uid": "b"}}));
     fixture.edit_pod("x-0-2", json!({"metadata": {"uid": "a"}}));
     restart_manager(&mut fixture);
@@ -71,10 +70,7 @@ fn missing_or_replaced_worker_is_a_counted_failure() {
                 fixture.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
             }
             restart_manager(&mut fixture);
-            assert_eq!(
-                fixture.reconcile("x-0").writes(),
-                ["patch LeaderWorkerSet x", "delete Pod x-0"]
-            );
+            fixture.assert_writes("x-0", COUNT_AND_DELETE);
         }
     }
 }
@@ -83,7 +79,7 @@ fn missing_or_replaced_worker_is_a_counted_failure() {
 fn orphaned_workers_are_not_lost() {
     let mut fixture = group(ON_RESTART);
     fixture.reconcile("x-0");
-    fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
+    fixture.set_owners(Kind::Pod, "x-0-1", &Value::Null);
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.reconcile("x-0");
     assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
