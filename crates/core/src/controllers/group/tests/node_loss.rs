@@ -23,11 +23,32 @@ pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i6
 /// Builds group 0, with each pod on a node of the same name.
 pub(super) fn spread(spec: Value) -> Fixture {
     let mut fixture = Fixture::running(spec);
+    bind_pods(&mut fixture);
+    fixture
+}
+
+/// Binds each pod to a ready node of the same name.
+fn bind_pods(fixture: &mut Fixture) {
     for name in fixture.names(Kind::Pod) {
-        set_node(&mut fixture, &name, "True", -1000);
+        set_node(fixture, &name, "True", -1000);
         fixture.edit_pod(&name, json!({"spec": {"nodeName": name}}));
     }
-    fixture
+}
+
+/// Starts the group of leader `x-0` and loses a worker's node. Asserts that only the leader is
+/// deleted, and then removes the group as the garbage collector would.
+pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
+    fixture.edit_spec(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 30}}}));
+    fixture.reconcile("x-0");
+    fixture.edit_pod("x-0", json!({"status": {"phase": "Running"}}));
+    for ordinal in [1, 2] {
+        fixture.worker(0, ordinal, "r", 3);
+    }
+    bind_pods(fixture);
+    set_node(fixture, "x-0-1", "Unknown", 10);
+    assert_eq!(due_at(fixture, 40), recreation("x-0-1"));
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.remove_group(0);
 }
 
 fn with_policy() -> Fixture {

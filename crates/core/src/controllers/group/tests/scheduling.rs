@@ -4,6 +4,7 @@ use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, owner};
+use super::node_loss::start_and_lose_node;
 use crate::model::fixture::native;
 use crate::model::{Capabilities, Kind, ServedKinds};
 
@@ -24,21 +25,26 @@ fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
             },
         }),
     );
+    admit(&mut fixture, "w.x7k2p");
+    fixture
+}
+
+/// Adds a gated leader with this workload name annotation.
+fn admit(fixture: &mut Fixture, workload: &str) {
     fixture.leader(0, REVISION, 3);
     fixture.edit_pod(
         "x-0",
         json!({
             "metadata": {"annotations": {
-                annotation::WORKLOAD_AWARE_SCHEDULING: "replica", annotation::WORKLOAD_NAME: "w.x7k2p",
+                annotation::WORKLOAD_AWARE_SCHEDULING: "replica", annotation::WORKLOAD_NAME: workload,
             }},
             "spec": {
                 "nodeName": null, "schedulingGates": [{"name": REPLACEMENT_GATE}],
-                "schedulingGroup": {"podGroupName": GROUP},
+                "schedulingGroup": {"podGroupName": format!("{workload}-0-r")},
             },
             "status": {"phase": "Pending", "conditions": null},
         }),
     );
-    fixture
 }
 
 fn gang_of_three() -> Value {
@@ -277,4 +283,22 @@ fn pod_group_uses_the_parent_template() {
         annotations[annotation::WORKLOAD_NAME],
         json!(crate::scheduling::workload_name(&lws))
     );
+}
+
+#[test]
+fn group_that_loses_a_node_is_replaced_by_a_new_gang() {
+    let mut fixture = replica();
+    start_and_lose_node(&mut fixture);
+    admit(&mut fixture, "w.b4m9q");
+    fixture.assert_writes(
+        "x-0",
+        [
+            "create PodGroup w.b4m9q-0-r",
+            "patch Pod x-0",
+            "create StatefulSet x-0",
+        ],
+    );
+    let workers = fixture.object(Kind::StatefulSet, "x-0").unwrap();
+    let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
+    assert_eq!(annotations[annotation::WORKLOAD_NAME], "w.b4m9q");
 }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_blocked, owner};
 use super::hash;
+use super::node_loss::start_and_lose_node;
 use crate::model::fixture::volcano;
 use crate::model::{Capabilities, Kind, ServedKinds};
 use crate::plan::executor::Executor;
@@ -266,4 +267,16 @@ fn gated_hash_leader_gets_only_its_pod_group() {
             owner("Pod", "x-rs-a", &uid)
         );
     }
+}
+
+#[test]
+fn group_that_loses_a_node_is_replaced_once_its_pod_group_is_gone() {
+    let mut fixture = with_volcano(json!({}));
+    start_and_lose_node(&mut fixture);
+    admit(&mut fixture);
+    fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
+    let result = fixture.reconcile("x-0");
+    assert_blocked(&result, "PodGroup x-0-r belongs to a previous Pod x-0");
+    fixture.remove(Kind::VolcanoPodGroup, GROUP);
+    fixture.assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
 }
