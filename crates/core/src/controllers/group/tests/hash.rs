@@ -545,7 +545,7 @@ fn parallel_termination_deletes_the_worker_sts() {
 
 #[test]
 fn snapshot_includes_the_owner_chain() {
-    let mut fixture = with_leader(json!({}));
+    let fixture = with_leader(json!({}));
     let snapshot = fixture.snapshot(LEADER);
     assert_eq!(snapshot.replica_set.unwrap().key(), &key("x-rs"));
     assert_eq!(snapshot.deployment.unwrap().key(), &key("x"));
