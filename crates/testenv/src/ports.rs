@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 
 /// Ports below the ephemeral range, so that no outgoing connection takes the port of a component
 /// while it is stopped.
@@ -18,12 +19,16 @@ pub fn free_port() -> Result<u16> {
 }
 
 /// Picks `N` distinct ports that are currently free and not in `reserved`.
+///
+/// A process never gets the same port twice, because its first user may be starting or restarting.
 pub(crate) fn pick<const N: usize>(reserved: &BTreeSet<u16>) -> Result<[u16; N]> {
+    static PICKED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let start = fastrand::u16(RANGE);
     let mut free = (start..RANGE.end)
         .chain(RANGE.start..start)
         .filter(|port| !reserved.contains(port))
-        .filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
+        .filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
+        .filter(|port| PICKED.lock().insert(*port));
     let mut ports = [0; N];
     for port in &mut ports {
         *port = free.next().context("no free port on 127.0.0.1")?;
