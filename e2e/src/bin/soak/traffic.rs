@@ -32,8 +32,11 @@ impl Traffic {
             && let Some((_, name)) = request.uri().path().split_once("/pods/")
         {
             let options: Value = serde_json::from_slice(request.body()).unwrap_or_default();
-            // The workers of a crashed group are deleted too, but only leaders count as recreations.
-            if options["propagationPolicy"] == "Background" && options["gracePeriodSeconds"] == 2 {
+            // These deletions are not recreations: the workers of a crashed group, and a leader
+            // that a rollout replaces because its group is unready.
+            let is_crashed_worker = options["gracePeriodSeconds"] == 2;
+            let is_rollout = options["preconditions"]["resourceVersion"].is_string();
+            if options["propagationPolicy"] == "Background" && (is_crashed_worker || is_rollout) {
                 return;
             }
             let uids = self.deleted_pods.entry(name.to_owned()).or_default();
