@@ -189,9 +189,21 @@ async fn kueue_admits_whole_groups() -> Result<()> {
         workers_on_one_host(ctx).await?;
         check_nothing_is_reverted(&ctx.state());
         let requests = ctx.env().audit_log().since(start)?;
+        // The manager patches only leaders, to remove its own gate and to annotate them.
+        let state = ctx.state();
+        let pods = state
+            .history()
+            .iter()
+            .filter(|change| change.kind == Kind::Pod)
+            .map(|change| &change.object);
+        let leaders: BTreeSet<&str> = pods
+            .filter(|pod| pod.is_leader())
+            .map(Object::name)
+            .collect();
         let changes = requests.iter().filter(|request| {
-            let is_change = matches!(request.verb.as_str(), "patch" | "update");
-            request.is_from_manager() && is_change && request.resource == "pods"
+            let is_unexpected = request.verb == "update"
+                || (request.verb == "patch" && !leaders.contains(request.name.as_str()));
+            request.is_from_manager() && is_unexpected && request.resource == "pods"
         });
         assert_eq!(changes.collect::<Vec<_>>(), Vec::<&lws_e2e::Request>::new());
         Ok(())
