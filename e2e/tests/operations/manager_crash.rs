@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster, wait_for};
+use lws_testenv::Component;
 use serde_json::{Value, json};
 
 const SETS: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -58,6 +59,10 @@ async fn rollouts_finish_although_the_manager_keeps_crashing() -> Result<()> {
         let crashes = crash_during_rollouts(ctx).await?;
         assert!(crashes >= 3, "only {crashes} crashes hit a rollout");
         ctx.env().start_manager_configured(no_election())?;
+        // Each pod that was rejected while the webhook was down doubled the StatefulSet
+        // controller's retry delay, which can exceed the timeout. A restart resets it.
+        ctx.env().stop(Component::ControllerManager)?;
+        ctx.env().start(Component::ControllerManager)?;
         for set in SETS {
             ctx.wait_for_available(set).await?;
         }
