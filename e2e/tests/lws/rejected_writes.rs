@@ -7,7 +7,7 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
-use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
+use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster, wait_for};
 use serde_json::json;
 
 const BLOCKED: Duration = Duration::from_secs(10);
@@ -39,10 +39,17 @@ impl<'a> DenyPolicy<'a> {
                     "apiVersions": ["*"],
                     "operations": ["CREATE"],
                     "resources": [resource],
+                }, {
+                    "apiGroups": [""],
+                    "apiVersions": ["v1"],
+                    "operations": ["CREATE"],
+                    "resources": ["configmaps"],
                 }]},
                 "validations": [{
                     "expression": "request.userInfo.username != 'system:serviceaccount:lws-system:lws-controller-manager'",
                     "message": "blocked by the test",
+                }, {
+                    "expression": "object.metadata.name != 'probe'",
                 }],
             },
         });
@@ -66,8 +73,11 @@ impl<'a> DenyPolicy<'a> {
             .bindings
             .patch(name, &force, &Patch::Apply(binding))
             .await?;
-        // The API server needs about a second to load a new policy.
-        ctx.sleep(Duration::from_secs(3)).await;
+        let probe = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "probe"}});
+        wait_for("the API server has loaded the policy", async || {
+            Ok(ctx.expect_create_denied(probe.clone()).await.is_ok())
+        })
+        .await?;
         Ok(block)
     }
 

@@ -95,9 +95,8 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
             for port in ports {
                 wait_for(description, async || is_current(ctx, port).await).await?;
             }
-            ctx.dry_run_create(LwsBuilder::new("next", 1, 2))
-                .await
-                .map(drop)
+            // The API server loads a changed caBundle asynchronously.
+            wait_for_admission(ctx).await
         };
         let first = stored(ctx).await?;
         assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 6]);
@@ -270,14 +269,18 @@ async fn rotation_under_load_fails_no_request() -> Result<()> {
     .await
 }
 
-async fn under_load(ctx: &TestContext) -> Result<()> {
+async fn wait_for_admission(ctx: &TestContext) -> Result<()> {
     wait_for("admission works", async || {
         Ok(ctx
             .dry_run_create(LwsBuilder::new("load", 1, 2))
             .await
             .is_ok())
     })
-    .await?;
+    .await
+}
+
+async fn under_load(ctx: &TestContext) -> Result<()> {
+    wait_for_admission(ctx).await?;
     let (done, admitted) = (Arc::new(AtomicBool::new(false)), AtomicU64::new(0));
     let load = async {
         while !done.load(Ordering::Relaxed) {
