@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::TestContext;
 use crate::builders::LwsBuilder;
 use crate::object::{Kind, Object};
+use crate::state::is_observed;
 
 /// An upper bound on the steps of any rollout in the tests.
 const MAX_STEPS: usize = 40;
@@ -35,10 +36,14 @@ impl TestContext {
     pub async fn drive_rollout(&self, lws: &str) -> Result<()> {
         for _ in 0..MAX_STEPS {
             self.wait_for_steady_state().await?;
-            let Some(group) = self.state().unready_groups(lws).max() else {
-                return Ok(());
-            };
-            self.make_group_ready(lws, group).await?;
+            let unready = self.state().unready_groups(lws).max();
+            let set = self.state().lws(lws).clone();
+            match unready {
+                Some(group) => self.make_group_ready(lws, group).await?,
+                None if is_observed(&set) && set.is("Available") => return Ok(()),
+                // On a busy machine, the pause between two steps can look like steady state.
+                None => {}
+            }
         }
         bail!("{lws} is not ready after {MAX_STEPS} steps")
     }

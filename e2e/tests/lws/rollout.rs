@@ -173,10 +173,11 @@ async fn make_updated_groups_ready(ctx: &TestContext) -> Result<()> {
                         .all(|pod| pod.container("c")["image"] == "nginx:1.28")
             })
         };
-        let Some(group) = highest else {
+        if let Some(group) = highest {
+            ctx.make_group_ready("demo", group).await?;
+        } else if ctx.state().is_available("demo") {
             return Ok(());
-        };
-        ctx.make_group_ready("demo", group).await?;
+        }
     }
     anyhow::bail!("the rollout did not finish")
 }
@@ -234,8 +235,8 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
             assert_eq!(state.revisions_of("demo").len(), 2);
         }
 
-        ctx.restart("demo-0-1", "c").await?;
         let group = ctx.state().uids("demo", 0);
+        ctx.restart("demo-0-1", "c").await?;
         ctx.wait_for("group 0 is recreated", |state| {
             state.is_replaced("demo", 0, &group)
         })

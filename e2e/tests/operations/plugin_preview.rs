@@ -245,7 +245,7 @@ fn random_ds(rng: &mut Rng, index: u64) -> (DsBuilder, DsBuilder) {
     (before.manual(), after.manual().image(IMAGE))
 }
 
-/// Marks all pods ready whenever the cluster is idle, until no new pods appear.
+/// Marks all pods ready whenever the cluster is idle, until all sets are available.
 async fn drive_ds_rollouts(ctx: &TestContext) -> Result<()> {
     for _ in 0..MAX_ROUNDS {
         ctx.wait_for_steady_state().await?;
@@ -256,7 +256,12 @@ async fn drive_ds_rollouts(ctx: &TestContext) -> Result<()> {
                 .map(|pod| pod.name().to_owned())
                 .collect()
         };
-        if unready.is_empty() {
+        let is_complete = {
+            let state = ctx.state();
+            let names = state.names(Kind::DisaggregatedSet);
+            names.iter().all(|name| state.is_ds_available(name))
+        };
+        if unready.is_empty() && is_complete {
             return Ok(());
         }
         for pod in unready {
