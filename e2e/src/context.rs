@@ -14,10 +14,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use futures::future::try_join_all;
 use futures::{FutureExt, StreamExt};
-use k8s_openapi::api::core::v1::{Namespace, Node};
+use k8s_openapi::api::core::v1::{Namespace, Node, ServiceAccount};
 use kube::Client;
-use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
 use lws_testenv::{Certificates, Component, TestEnv};
 use parking_lot::{Mutex, MutexGuard};
@@ -142,6 +143,10 @@ impl TestContext {
         let start = env.audit_log().position()?;
         let ctx = Self::start(env, namespace).await?;
         let outcome = AssertUnwindSafe(test(&ctx)).catch_unwind().await;
+        // The cause comes first, because CI may truncate the output. A panic has printed its own.
+        if let Ok(Err(error)) = &outcome {
+            println!("error: {error:#}");
+        }
         if !matches!(outcome, Ok(Ok(()))) {
             println!("{}", ctx.describe());
         }
@@ -173,6 +178,12 @@ impl TestContext {
         for _ in Kind::served() {
             lists.recv().await.context("a watch stopped")?;
         }
+        // The API server rejects pods until their ServiceAccount exists.
+        let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), &namespace);
+        wait_for("the default ServiceAccount exists", async || {
+            Ok(accounts.get_opt("default").await?.is_some())
+        })
+        .await?;
         Ok(Self {
             client,
             namespace,
@@ -257,14 +268,44 @@ impl TestContext {
     pub async fn wait_for_available(&self, name: &str) -> Result<()> {
         let description = format!("{name} is available");
         self.wait_for(&description, |state| state.is_available(name))
-            .await
+            .await?;
+        self.sync_watches().await
     }
 
     /// Waits until the current generation of a DisaggregatedSet is fully available.
     pub async fn wait_for_ds_available(&self, name: &str) -> Result<()> {
         let description = format!("all roles of {name} are available");
         self.wait_for(&description, |state| state.is_ds_available(name))
-            .await
+            .await?;
+        self.sync_watches().await
+    }
+
+    /// Waits until all earlier changes to LeaderWorkerSets, StatefulSets, pods and revisions are
+    /// observed. Each kind has its own watch, so a status can arrive before the pods it describes.
+    pub async fn sync_watches(&self) -> Result<()> {
+        let kinds = [Kind::Lws, Kind::StatefulSet, Kind::Pod, Kind::Revision];
+        try_join_all(kinds.map(|kind| self.sync_watch(kind))).await?;
+        Ok(())
+    }
+
+    async fn sync_watch(&self, kind: Kind) -> Result<()> {
+        let list = self.api(kind).list_metadata(&ListParams::default()).await?;
+        let list_version: u64 = list.metadata.resource_version.unwrap_or_default().parse()?;
+        let mut versions: BTreeSet<u64> = BTreeSet::new();
+        for item in list.items {
+            versions.insert(item.metadata.resource_version.unwrap_or_default().parse()?);
+        }
+        self.wait_for(&format!("the watch of {kind:?} catches up"), |state| {
+            let has_newest = versions.last().is_none_or(|newest| {
+                let mut changes = state.history().iter().rev();
+                changes.any(|change| change.kind == kind && change.object.version() >= *newest)
+            });
+            // An object that is older than the list and absent from it has been deleted.
+            let mut observed = state.all(kind).map(Object::version);
+            has_newest
+                && observed.all(|version| version > list_version || versions.contains(&version))
+        })
+        .await
     }
 
     /// Waits until no object other than an Event has changed for 2 seconds.

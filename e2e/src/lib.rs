@@ -5,7 +5,7 @@
 //! can wait for a state and then check the history that led to it. KWOK makes pods ready, unless
 //! the test acts as the kubelet (see [`LwsBuilder::manual`] and [`TestContext::make_ready`]).
 //!
-//! A failing test prints the namespace's objects, their history and the end of the manager's log.
+//! A failing test prints its error, the objects, their history and the end of the manager's log.
 //! A test also fails if RBAC denied any request of the manager.
 
 mod background;

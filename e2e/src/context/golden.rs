@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
-use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
-use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 
 use super::TestContext;
@@ -78,14 +76,6 @@ impl TestContext {
             }
         }
         Ok(owners_first(objects))
-    }
-
-    /// Waits until pods can be created in the namespace.
-    pub async fn wait_for_default_service_account(&self) -> Result<()> {
-        let accounts: Api<ServiceAccount> = Api::namespaced(self.client(), self.namespace());
-        let exists = |account: Option<&ServiceAccount>| account.is_some();
-        await_condition(accounts, "default", exists).await?;
-        Ok(())
     }
 }
 

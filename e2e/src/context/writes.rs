@@ -4,9 +4,10 @@ use anyhow::{Context, Result, bail};
 use kube::Error;
 use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
+use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::TestContext;
+use super::{TestContext, wait_for};
 use crate::builders::{DsBuilder, LwsBuilder};
 use crate::object::{Kind, Object};
 
@@ -227,10 +228,9 @@ impl TestContext {
     pub async fn wait_for_deletion(&self, lws: &str) -> Result<()> {
         self.wait_for(&format!("{lws} and its children are deleted"), |state| {
             let remains = |kind| {
-                state.all(kind).any(|object| {
-                    object.name() == lws
-                        || object.label("leaderworkerset.sigs.k8s.io/name") == Some(lws)
-                })
+                state
+                    .all(kind)
+                    .any(|object| object.name() == lws || object.label(label::NAME) == Some(lws))
             };
             ![
                 Kind::Lws,
@@ -246,6 +246,34 @@ impl TestContext {
             .any(remains)
         })
         .await
+    }
+
+    /// Waits until the garbage collector has discovered the CRDs, which takes up to 30 seconds in a
+    /// new cluster. Before that, it cannot orphan dependents reliably.
+    pub async fn wait_for_garbage_collector(&self) -> Result<()> {
+        self.create(DsBuilder::new("probe", &[("a", 0)])).await?;
+        self.kubectl(&["delete", "disaggregatedset/probe", "--cascade=foreground"])
+            .await?;
+        Ok(())
+    }
+
+    /// Deletes the webhook configurations and waits until the API server has picked that up.
+    pub async fn remove_webhooks(&self) -> Result<()> {
+        self.env().installation().remove_webhooks()?;
+        // A running manager denies this pod. A stopped one fails both requests.
+        let pod = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": "probe", "labels": {label::NAME: "probe"}},
+            "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+        });
+        for probe in [pod, LwsBuilder::new("probe", 0, 1).json()] {
+            wait_for("the webhooks are no longer called", async || {
+                Ok(self.dry_run_create(probe.clone()).await.is_ok())
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     async fn wait_for_write(&self, kind: Option<Kind>, object: DynamicObject) -> Result<Object> {

@@ -47,6 +47,7 @@ async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
         ctx.replace_ds_spec(limited("v2")).await?;
         wait_for_history(ctx, &[(1, "v1"), (2, "v2")]).await?;
 
+        ctx.wait_for_garbage_collector().await?;
         ctx.kubectl(&["delete", "disaggregatedset", "pd", "--cascade=orphan"])
             .await?;
         ctx.create(limited("v3")).await?;

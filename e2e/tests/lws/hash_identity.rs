@@ -143,6 +143,7 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
         let is_complete = |state: &NamespaceState| state.is_available("demo");
         ctx.wait_for_within(limit, "the rollout completes", is_complete)
             .await?;
+        ctx.sync_watches().await?;
         let state = ctx.state();
         assert_eq!(min_ready_leaders(&state, mark), 20);
         let after = leaders(&state);
@@ -224,6 +225,7 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
                 .filter(|pod| pod.is_leader() && is_gated(pod))
                 .count()
         };
+        ctx.sync_watches().await?;
         assert_eq!(gated(&ctx.state()), 1);
         ctx.release(&[&worker]).await?;
         ctx.wait_for_available("demo").await?;

@@ -13,7 +13,8 @@ async fn wait_for_available(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_within(TIMEOUT, "demo is available", |state| {
         state.is_available("demo")
     })
-    .await
+    .await?;
+    ctx.sync_watches().await
 }
 
 /// Returns whether `pod` is the name of a leader of `demo`.

@@ -1,9 +1,14 @@
 //! Reuse of pod names while the old group is still terminating.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
 use lws_testenv::{Component, DELETE_AFTER};
 use serde_json::json;
+
+/// The timeout for 100 pods, which compete with other tests for the cluster.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A worker StatefulSet is created only after the old workers are deleted. Otherwise the
 /// StatefulSet controller would hit a name conflict and back off, which stalls the rollout.
@@ -15,9 +20,17 @@ async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
             .budget(0.into(), "50%".into())
             .group(json!({"leaderTemplate": leader}))
             .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "3s"}}}));
-        ctx.create_and_wait(set).await?;
+        ctx.create(set).await?;
+        ctx.wait_for_within(TIMEOUT, "demo is available", |state| {
+            state.is_available("demo")
+        })
+        .await?;
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_within(TIMEOUT, "demo is updated", |state| {
+            state.is_available("demo")
+        })
+        .await?;
+        ctx.sync_watches().await?;
         let state = ctx.state();
         let workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
         for pod in workers {

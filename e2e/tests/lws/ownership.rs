@@ -180,11 +180,7 @@ async fn delete_sets(ctx: &TestContext, cascade: &str) -> Result<()> {
 #[tokio::test]
 async fn reapplied_sets_adopt_their_orphans() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        // The garbage collector cannot orphan reliably until it has discovered the CRDs.
-        ctx.create(DsBuilder::new("probe", &[("a", 0)])).await?;
-        ctx.kubectl(&["delete", "disaggregatedset/probe", "--cascade=foreground"])
-            .await?;
-
+        ctx.wait_for_garbage_collector().await?;
         create_sets(ctx).await?;
         delete_sets(ctx, "--cascade=orphan").await?;
         create_sets(ctx).await?;

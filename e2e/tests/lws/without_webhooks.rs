@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 #[tokio::test]
 async fn schema_rules_apply_without_webhooks() -> Result<()> {
     on_own_cluster("schema", async |ctx| {
-        ctx.env().installation().remove_webhooks()?;
+        ctx.remove_webhooks().await?;
         let path = "spec.leaderWorkerTemplate";
         let group = |patch: Value| LwsBuilder::new("demo", 1, 4).group(patch);
         let spec = |patch: Value| LwsBuilder::new("demo", 1, 4).spec(patch);

@@ -258,7 +258,7 @@ async fn disabled_servers_do_not_listen() -> Result<()> {
     on_own_cluster("silent", async |ctx| {
         let env = ctx.env();
         env.terminate_manager()?;
-        env.installation().remove_webhooks()?;
+        ctx.remove_webhooks().await?;
         let before = holder(ctx).await?;
         let manager = env.spawn_manager_with(|options| {
             options.name = "silent".to_owned();

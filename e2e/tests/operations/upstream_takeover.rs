@@ -58,9 +58,8 @@ pub fn preserved_state(ctx: &TestContext) -> PreservedState {
 /// Restores recorded objects while all controllers are stopped. Leaves the manager stopped.
 pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
     let env = ctx.env();
-    ctx.wait_for_default_service_account().await?;
     env.terminate_manager()?;
-    env.installation().remove_webhooks()?;
+    ctx.remove_webhooks().await?;
     env.stop(Component::ControllerManager)?;
     ctx.restore(recorded).await?;
     for index in 0..NODES {
