@@ -77,7 +77,7 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
         let objects: Vec<Value> = serde_saphyr::from_multiple(V1)?;
         let lines: Vec<String> = objects.iter().map(Value::to_string).collect();
         ctx.env().terminate_manager()?;
-        ctx.env().installation().remove_webhooks()?;
+        ctx.remove_webhooks().await?;
         ctx.restore(&lines.join("\n")).await?;
         ctx.wait_for_steady_state().await?;
         assert_kept(ctx, &objects, "/status");
