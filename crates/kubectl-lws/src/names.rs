@@ -51,6 +51,22 @@ fn parse_kind(text: &str) -> Result<Kind, String> {
     is_match.then_some(kind).ok_or_else(unknown)
 }
 
+/// Rewrites kubectl's form `KIND NAME...` as `KIND/NAME...`, and leaves other arguments unchanged.
+pub fn qualify(args: &[NameArg]) -> Vec<NameArg> {
+    if let Some((first, names)) = args.split_first()
+        && !names.is_empty()
+        && args.iter().all(|arg| arg.kind.is_none())
+        && let Ok(kind) = parse_kind(&first.name.to_ascii_lowercase())
+    {
+        let with_kind = |arg: &NameArg| NameArg {
+            kind: Some(kind),
+            name: arg.name.clone(),
+        };
+        return names.iter().map(with_kind).collect();
+    }
+    args.to_vec()
+}
+
 impl NameArg {
     /// Finds the object. Fails if it does not exist, or if both kinds have a bare name.
     pub async fn resolve(&self, cluster: &Cluster) -> Result<ObjectName> {
@@ -156,7 +172,7 @@ impl Selection {
             return select(cluster, kinds, selector).await;
         }
         let mut names = Vec::new();
-        for name in &self.name {
+        for name in qualify(&self.name) {
             let name = match kinds {
                 [Kind::LeaderWorkerSet] => name.resolve_preferring_lws(cluster).await?,
                 _ => name.resolve(cluster).await?,
@@ -227,6 +243,22 @@ mod tests {
         ] {
             let name = "llm".to_owned();
             assert_eq!(text.parse(), Ok(NameArg { kind, name }), "{text}");
+        }
+    }
+
+    #[test]
+    fn leading_kind_applies_to_the_following_names() {
+        let parse = |line: &str| -> Vec<NameArg> {
+            line.split(' ').map(|arg| arg.parse().unwrap()).collect()
+        };
+        for (line, expected) in [
+            ("lws a b", "lws/a lws/b"),
+            ("DisaggregatedSet a", "dset/a"),
+            ("lws", "lws"),
+            ("a lws", "a lws"),
+            ("lws/lws a", "lws/lws a"),
+        ] {
+            assert_eq!(qualify(&parse(line)), parse(expected), "{line}");
         }
     }
 

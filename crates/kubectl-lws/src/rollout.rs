@@ -56,7 +56,7 @@ pub enum Command {
             num_args = 0..=1, require_equals = true, default_missing_value = "true"
         )]
         watch: bool,
-        /// Maximum time to wait, such as 90s or 10m. Unlimited by default.
+        /// Maximum time to wait, such as 90s or 10m. Unlimited if omitted or 0.
         #[arg(long, value_parser = duration)]
         timeout: Option<Duration>,
     },
@@ -100,9 +100,13 @@ If no rollout is in progress, sets it to replicas, so that the next change creat
     },
 }
 
+/// Parses a timeout. As in kubectl, zero needs no unit and means no limit.
 fn duration(text: &str) -> Result<Duration, String> {
     let span = text.parse::<jiff::SignedDuration>().ok();
     let span = span.and_then(|span| Duration::try_from(span).ok());
+    if text == "0" || span == Some(Duration::ZERO) {
+        return Ok(Duration::MAX);
+    }
     span.ok_or_else(|| "expected a duration such as 90s or 10m".to_owned())
 }
 

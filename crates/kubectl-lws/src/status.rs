@@ -19,7 +19,7 @@ use futures::{StreamExt, stream};
 use kube::runtime::watcher;
 
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::names::{NameArg, ObjectName, parse_selector};
+use crate::names::{NameArg, ObjectName, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
 use crate::watch;
 
@@ -59,7 +59,7 @@ pub async fn run(
 ) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let mut names = Vec::new();
-    for name in &arguments.name {
+    for name in qualify(&arguments.name) {
         names.push(name.resolve(&cluster).await?);
     }
     let separator = arguments.output.separator();

@@ -14,7 +14,7 @@ const FIELD_MANAGER: &str = "kubectl-lws";
 const MAX_RETRIES: u32 = 10;
 
 /// A planned change to one object.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Update {
     /// `None` if there is nothing to change.
     pub patch: Option<Patch<Value>>,
@@ -31,7 +31,7 @@ pub fn patch_params() -> PatchParams {
 }
 
 /// Plans an update for every selected object and then applies them, so that nothing changes if one
-/// cannot be planned. `verb` names the operation in errors.
+/// cannot be planned or would be denied. `verb` names the operation in errors.
 pub async fn update(
     cluster: &Cluster,
     selection: &Selection,
@@ -44,8 +44,15 @@ pub async fn update(
     for name in selection.resolve(cluster, kinds).await? {
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
+    // A denial of the first update changes nothing, so it needs no dry run.
+    let dry_run = patch_params().dry_run();
+    for (update, name) in updates.iter().skip(1) {
+        apply(cluster, name, update.clone(), &dry_run, &plan)
+            .await
+            .with_context(|| failed(name))?;
+    }
     for (update, name) in updates {
-        let summary = apply(cluster, &name, update, &plan)
+        let summary = apply(cluster, &name, update, &patch_params(), &plan)
             .await
             .with_context(|| failed(&name))?;
         let kind = name.kind.to_string().to_lowercase();
@@ -59,11 +66,12 @@ async fn apply(
     cluster: &Cluster,
     name: &ObjectName,
     mut update: Update,
+    params: &PatchParams,
     plan: &impl AsyncFn(&ObjectName) -> Result<Update>,
 ) -> Result<String> {
     let (api, mut retries) = (cluster.sets(name.kind), 0);
     while let Some(patch) = update.patch.take() {
-        match api.patch(&name.name, &patch_params(), &patch).await {
+        match api.patch(&name.name, params, &patch).await {
             Ok(_) => break,
             Err(kube::Error::Api(status)) if status.code == 409 && retries < MAX_RETRIES => {
                 retries += 1;

@@ -172,6 +172,32 @@ async fn impersonated_user_needs_access_to_only_one_kind() -> Result<()> {
 }
 
 #[tokio::test]
+async fn denial_for_one_object_changes_none() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for name in ["a", "b"] {
+            ctx.create_and_wait(LwsBuilder::new(name, 1, 1)).await?;
+        }
+        for line in [
+            "create role a --verb=patch --resource=leaderworkersets --resource-name=a",
+            "create rolebinding a --role=a --user=jo",
+            "create rolebinding view --clusterrole=lws-leaderworkerset-viewer-role --user=jo",
+        ] {
+            ctx.kubectl(&Vec::from_iter(line.split(' '))).await?;
+        }
+        let before = spec(ctx, Kind::Lws, "a").await?;
+        wait_for("only the second object is denied", async || {
+            let expected = "cannot restart LeaderWorkerSet b";
+            let line = "rollout restart lws a b --as jo";
+            Ok(fails(ctx, line, expected).await.is_ok())
+        })
+        .await?;
+        assert_eq!(spec(ctx, Kind::Lws, "a").await?, before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn status_watch_prints_changes_until_the_object_is_deleted() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;

@@ -178,10 +178,25 @@ impl History {
                 Some('-') => Style::Error,
                 _ => Style::Plain,
             };
-            colors.paint(style, line) + "\n"
+            match enclosing_key(&old, line) {
+                Some(key) => format!("{line} {key}\n"),
+                None => colors.paint(style, line) + "\n",
+            }
         });
         Ok(lines.collect())
     }
+}
+
+/// Returns the top-level key of `yaml`, such as a role's name, inside which a hunk starts. Returns
+/// `None` if `header` is not a hunk header, or if the hunk starts with the key.
+fn enclosing_key<'a>(yaml: &'a str, header: &str) -> Option<&'a str> {
+    let (start, _) = header.strip_prefix("@@ -")?.split_once(',')?;
+    let start: usize = start.parse().ok()?;
+    let (number, key) = (1..=start)
+        .zip(yaml.lines())
+        .filter(|(_, line)| !line.is_empty() && !line.starts_with(' '))
+        .last()?;
+    (number < start).then_some(key)
 }
 
 #[cfg(test)]
@@ -250,6 +265,16 @@ mod tests {
                 .summary
                 .ends_with("paused at partition 3")
         );
+    }
+
+    #[test]
+    fn diff_names_the_changed_role() {
+        let role = |image: &str| json!({"a": 1, "b": 1, "c": 1, "d": 1, "image": image});
+        let mut history = history(&[1], 2);
+        history.entries[0].templates = Ok(json!({"decode": role("v1"), "prefill": role("v1")}));
+        history.live = json!({"decode": role("v1"), "prefill": role("v2")});
+        let diff = history.diff(1, None, Colors::default()).unwrap();
+        assert!(diff.contains(" @@ prefill:\n"), "{diff}");
     }
 
     #[test]

@@ -240,6 +240,8 @@ fn restart_annotates_every_template() {
 fn parses_timeouts() {
     assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
     assert_eq!(duration("10m"), Ok(Duration::from_secs(600)));
+    assert_eq!(duration("0"), Ok(Duration::MAX));
+    assert_eq!(duration("0s"), Ok(Duration::MAX));
     assert!(duration("-1s").is_err() && duration("soon").is_err());
 }
 
