@@ -128,7 +128,14 @@ async fn contains_reports_and_undoes(
             .collect();
         history == [(2, Some("bad")), (3, Some("good"))].into()
     })
-    .await
+    .await?;
+
+    // The undo took ownership of the image from Helm.
+    let fixed = ctx
+        .helm_upgrade(version("fixed"), &["--force-conflicts"])
+        .await?;
+    assert!(fixed.status.success(), "{fixed:?}");
+    Ok(())
 }
 
 /// Waits until the first new groups are ready, fails their workers and restarts the manager.
