@@ -10,6 +10,7 @@ use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::history::{Entry, entries};
 use crate::model::Kind;
 use crate::plan::batch::BATCH_SIZE;
+use crate::plan::conditions::find_true;
 use crate::plan::history::{promote, prune};
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Reason, Step};
@@ -44,12 +45,17 @@ impl PlanBuilder<'_> {
                 .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
                 .collect();
             steps.extend(promote(&snapshot.revisions, current, &ds.meta));
-            steps.extend(prune(
-                &snapshot.revisions,
-                &ds.meta.uid,
-                ds.spec.effective_history_limit(),
-                |revision| in_use.contains(&revision.meta.key),
-            ));
+            // An undo needs the last good revision until a rollout has completed.
+            let is_complete = find_true(&ds.status.conditions, "Available")
+                .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
+            if is_complete {
+                steps.extend(prune(
+                    &snapshot.revisions,
+                    &ds.meta.uid,
+                    ds.spec.effective_history_limit(),
+                    |revision| in_use.contains(&revision.meta.key),
+                ));
+            }
         }
         for step in steps.into_iter().take(BATCH_SIZE) {
             self.push(step.on_error(OnError::Continue));

@@ -81,6 +81,25 @@ fn new_and_restored_revisions_get_the_next_number() {
     }
 }
 
+/// Sets the `Available` condition, as observed `age` generations ago.
+fn with_available(mut ds: Ds, status: &str, age: i64) -> Ds {
+    let condition = json!({
+        "type": "Available", "status": status, "observedGeneration": ds.meta.generation - age,
+        "reason": "", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    ds.status.conditions = vec![serde_json::from_value(condition).unwrap()];
+    ds
+}
+
+#[test]
+fn keeps_all_revisions_until_a_rollout_completes() {
+    for (status, age) in [("False", 0), ("True", 1)] {
+        let ds = with_available(version(3), status, age);
+        let observed = recorded(ds, children(&version(2)), &[1, 2, 3].map(version));
+        assert!(writes(&observed).is_empty(), "{status} {age}");
+    }
+}
+
 #[test]
 fn prunes_the_oldest_unused_revisions() {
     for (limit, role_limit, pruned) in [
@@ -89,7 +108,7 @@ fn prunes_the_oldest_unused_revisions() {
         (None, Some(1), vec![2]),
         (Some(2), Some(0), vec![]),
     ] {
-        let mut ds = version(4);
+        let mut ds = with_available(version(4), "True", 0);
         ds.spec.revision_history_limit = limit;
         ds.spec.roles[0]
             .spec
