@@ -24,7 +24,7 @@ mod rollouts;
 
 pub use case::{Case, Scenario};
 
-/// The vocabulary that scenarios are written in.
+/// The imports that all scenarios share.
 mod prelude {
     pub use lws_api::names::{annotation as annotations, label as labels};
     pub use serde_json::{Value, json};

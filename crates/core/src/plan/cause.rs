@@ -41,7 +41,7 @@ pub enum CauseEvent {
     Terminated,
     /// The restart backoff of an earlier failure has expired.
     BackoffEnded,
-    /// The pod is a leader, and one of its workers was deleted unobserved.
+    /// The pod is a leader, and one of its workers was deleted while no manager was watching.
     WorkerLost,
 }
 

@@ -1,4 +1,7 @@
 //! The exact steps of DisaggregatedSet rollouts in which new groups become ready immediately.
+//!
+//! In the step `1/2 0/1`, two roles have 1 and 2 old replicas, and 0 and 1 new replicas. A pair
+//! such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 
 use lws_core::controllers::disaggregatedset::planner;
 use lws_core::controllers::disaggregatedset::planner::Rollout;

@@ -18,7 +18,7 @@ pub struct Shape {
     pub size: u32,
 }
 
-/// The metadata on the pods of a baseline.
+/// The metadata on the pods of the baseline: the plain StatefulSets used for comparison.
 #[derive(Clone, Copy, PartialEq)]
 pub enum PodMetadata {
     /// Only the labels that selectors need.

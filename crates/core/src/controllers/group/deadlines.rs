@@ -40,7 +40,8 @@ pub(super) fn check<'a>(
     due_or_requeue(start, delay, now, plan).then(|| PodFailure::new(pod, kind))
 }
 
-/// Returns whether the group has a lost node that `nodeLost` handles, or that is one of many.
+/// Returns whether the group has a lost node and either `nodeLost` handles it or most of the
+/// cluster's nodes are lost. The deadlines do not apply in either case.
 fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let is_handled = policy
@@ -53,7 +54,8 @@ fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
 
 /// Returns when the last pod was bound, or `None` while one is missing or waits for a node.
 fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
-    // Such a leader gets no workers if it hangs, so it has a period of its own.
+    // With `LeaderReady`, a leader that hangs never gets workers, so its startup deadline runs
+    // without waiting for them.
     let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
         && group.snapshot.worker_sts.is_none();
     if !(starts_alone || is_complete(group)) || group.members().any(|pod| pod.node.is_empty()) {

@@ -76,7 +76,7 @@ pub(super) fn respond(
     Ok(())
 }
 
-/// Deletes a Hash leader in a terminal phase, without charging the restart budget.
+/// Deletes a Hash leader in a terminal phase, without counting against the restart budget.
 ///
 /// Its ReplicaSet creates a replacement but never deletes the old pod. Its workers would keep
 /// running, and the replacement would stay gated.

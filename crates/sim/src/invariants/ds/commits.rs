@@ -370,7 +370,7 @@ fn check_update(
     let falls = groups(child) < groups(before);
     let is_immediate = observed.ds.spec.scale_down_policy()
         == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
-    // A rename may trim its new roles under either policy.
+    // When roles are renamed, the new roles may shrink even with the `Deferred` policy.
     let is_new_role = !observed.children.in_slice(slice(child)).any(|old| {
         old.revision() != observed.target.revision
             && old.role() == label(child, labels::ROLE)

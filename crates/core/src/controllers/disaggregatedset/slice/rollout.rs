@@ -16,13 +16,13 @@ use crate::controllers::disaggregatedset::planner::{Decision, Rollout, Step, Ste
 use crate::controllers::disaggregatedset::sub_roles::{Counts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 
-/// The reason while the readiness of a child is not known.
+/// The message for a rollout that is blocked because a child's readiness is unknown.
 const READINESS_UNKNOWN: &str = "waiting for observation";
 
 /// Rejects a slice that would take too long to plan.
 ///
-/// Planning is quadratic in both numbers, and a user can raise them by creating LeaderWorkerSets
-/// with the set's owner reference. A spec has at most 320 sub-roles.
+/// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
+/// LeaderWorkerSets with the set's owner reference. A spec has at most 320 sub-roles.
 fn check_size(revisions: usize, roles: usize) -> Result<(), SliceError> {
     if revisions > 128 || roles > 1024 || revisions * roles > 16_384 {
         return Err(SliceError::TooLarge { revisions, roles });

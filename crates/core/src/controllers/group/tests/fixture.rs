@@ -22,7 +22,7 @@ use crate::plan::{Intent, Reason, Step};
 const START: i64 = 1_800_000_000;
 /// The default revision key.
 pub const REVISION: &str = "r";
-/// The writes that charge a restart to group 0 and recreate it.
+/// The writes that count a restart of group 0 and recreate it.
 pub const COUNT_AND_DELETE: [&str; 2] = ["patch LeaderWorkerSet x", "delete Pod x-0"];
 
 pub fn time(second: i64) -> Timestamp {

@@ -490,7 +490,7 @@ fn below(replicas: u32, groups: &str) -> GroupStates {
     states
 }
 
-/// Returns the next step for `groups`, and the groups that they release.
+/// Returns the next step for `groups`, and the groups that may be deleted after it.
 fn next(config: &Config, partition: u32, baseline: u32, groups: &str) -> (RolloutStep, Vec<u32>) {
     let (limits, states) = (config.limits(), states(groups));
     let current = StsState {

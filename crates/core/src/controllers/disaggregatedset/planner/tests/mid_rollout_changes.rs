@@ -1,7 +1,8 @@
 //! Scaling, further updates and rollbacks during a rollout.
 //!
 //! Columns: step, old revisions (oldest first), target, kind. `2/4` is the replicas of two roles,
-//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`. `docs/design/disaggregatedset.md`
+//! explains the kinds of step and the active revision.
 
 use super::fixture::{Slice, template_change};
 

@@ -1,7 +1,8 @@
 //! Complete rollouts of a template change, alone or with changed sizes or roles.
 //!
 //! Columns: step, old revision, target, kind. `2/4` is the replicas of two roles, and a pair such
-//! as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//! as `(1, 0)` is `(maxSurge, maxUnavailable)`. `docs/design/disaggregatedset.md` explains the
+//! kinds of step and the active revision.
 
 use super::fixture::{size_change, template_change};
 

@@ -1,4 +1,6 @@
-//! Admission of gated leaders.
+//! Removal of the scheduling gate from leaders.
+//!
+//! Pods are written as one letter each. `pods_from` in the parent module lists the letters.
 
 use std::sync::Arc;
 

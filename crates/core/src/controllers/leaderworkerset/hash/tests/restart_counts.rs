@@ -1,4 +1,6 @@
 //! Inheritance and pruning of restart counts, and removal of exhausted leaders.
+//!
+//! Pods are written as one letter each. `pods_from` in the parent module lists the letters.
 
 use serde_json::Value;
 
