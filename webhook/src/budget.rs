@@ -110,7 +110,7 @@ impl Ledger {
         self.entries.values().map(|entry| entry.amount).sum()
     }
 
-    /// Selects the least recently used entry of the largest namespace of the largest address.
+    /// Selects the least recently used entry of the heaviest user, by address and then namespace.
     ///
     /// The address comes first because a direct client can claim any namespace.
     fn victim(&self) -> Option<u64> {

@@ -42,7 +42,9 @@ enum Action {
     Dequeue(usize, Controller),
     Reconcile(usize, usize),
     Start(usize),
+    /// Activates a manager without leader election.
     Lead(usize),
+    /// Runs one step of a manager's leader election.
     Elect(usize),
     DeliverLease(usize),
     StatefulSet(stateful_set::Write),
@@ -52,6 +54,7 @@ enum Action {
     Kubelet(Key, Event),
     Child(Key, child_lws::Operation),
     Schedule(scheduler::Operation),
+    /// Removes the finalizer of a PodGroup that no pod uses.
     Release(Key, Value),
     Scale(Key, i64),
     Evict(Key),
@@ -110,12 +113,14 @@ pub struct World {
     last_write: Duration,
     wait_until: Duration,
     failed_creates: BTreeMap<Key, (u32, Duration)>,
+    /// The actor that is chosen less often while the `slow` fault is active.
     starved: u64,
+    /// Number of versions by which the next manager's initial LISTs are stale.
     first_lists_behind: u64,
     active_faults: ActiveFaults,
     /// The node whose Ready condition is Unknown.
     unreachable_node: Option<&'static str>,
-    /// Number of candidates started, which keeps their identities unique.
+    /// Number of leader election candidates started, which keeps their identities unique.
     started: u64,
     /// True while exhaustive search chooses the steps.
     exploring: bool,
@@ -295,7 +300,7 @@ impl World {
         if is_converged && self.is_faulty() {
             return Ok(true);
         }
-        // A backoff can outlast the quiet period. Skip to its end instead of using up the steps.
+        // A backoff can outlast `convergence_period`. Skip to its end to stay within the step limit.
         if is_converged && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
             match self.user_actions.front() {
                 None => return Ok(false),

@@ -74,17 +74,17 @@ fn remove_timing_dependent_fields(set: &mut Value) {
     let is_deleting = is_in_foreground_deletion(set);
     let is_leader_sts =
         str_at(set, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
-    let mut leave = |parent: &str, fields: &[&str]| {
+    let mut remove_fields = |parent: &str, fields: &[&str]| {
         if let Some(parent) = set.get_mut(parent).and_then(Value::as_object_mut) {
             parent.retain(|name, _| !fields.contains(&name.as_str()));
         }
     };
     if is_deleting {
-        leave("status", &["currentRevision", "updateRevision"]);
+        remove_fields("status", &["currentRevision", "updateRevision"]);
     }
     if is_leader_sts {
-        leave("metadata", &["generation"]);
-        leave("status", &["observedGeneration"]);
+        remove_fields("metadata", &["generation"]);
+        remove_fields("status", &["observedGeneration"]);
     }
 }
 

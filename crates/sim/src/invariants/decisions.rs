@@ -240,7 +240,7 @@ fn availability(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
         current.partition
     };
     let new = body["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_i64();
-    let before = serving(budget.burst_replicas().into(), old.into());
+    let before = serving(budget.max_replicas().into(), old.into());
     let after = serving(number(body, "/spec/replicas"), new.unwrap_or(i64::MAX));
     let recorded = |name| current.meta.annotation(name).parse().ok();
     let floor =

@@ -22,11 +22,11 @@ pub fn scenarios() -> Vec<Scenario> {
     let ds = overlapping_rollouts();
     let points = run(&ds).requests * 4;
     vec![
-        everywhere("creation", LwsSpec::default(), []),
-        everywhere("rollout", small(), [image("v2")]),
-        everywhere("scaling", small(), [scale(3), Settle, scale(1)]),
-        everywhere("recreation", LwsSpec::default(), [delete_pod("demo-0-1")]),
-        everywhere(
+        at_every_request("creation", LwsSpec::default(), []),
+        at_every_request("rollout", small(), [image("v2")]),
+        at_every_request("scaling", small(), [scale(3), Settle, scale(1)]),
+        at_every_request("recreation", LwsSpec::default(), [delete_pod("demo-0-1")]),
+        at_every_request(
             "hash_recreation",
             small().hash(),
             [Group(0, 1, PodFault::Delete)],
@@ -54,67 +54,67 @@ pub fn more_scenarios() -> Vec<Scenario> {
     let leader_ready = small().with(json!({"startupPolicy": "LeaderReady"}));
     let parallel = small().with(json!({"podTerminationPolicy": "Parallel"}));
     vec![
-        everywhere(
+        at_every_request(
             "hash_eviction",
             small().hash(),
             [Group(1, 0, PodFault::Event(Event::Evict))],
         ),
-        everywhere("hash_rollout", small().hash(), [v2()]),
-        everywhere("hash_surge", small().hash().budget(1, 0), [v2()]),
-        everywhere("hash_scaling", small().hash(), [scale(4), Settle, scale(1)]),
-        everywhere(
+        at_every_request("hash_rollout", small().hash(), [v2()]),
+        at_every_request("hash_surge", small().hash().budget(1, 0), [v2()]),
+        at_every_request("hash_scaling", small().hash(), [scale(4), Settle, scale(1)]),
+        at_every_request(
             "hash_restart_budget",
             small().hash().max_restarts(1),
             [worker(), Settle, worker()],
         ),
-        everywhere("surge", small().budget(1, 0), [v2()]),
-        everywhere(
+        at_every_request("surge", small().budget(1, 0), [v2()]),
+        at_every_request(
             "surge_with_one_replica",
             LwsSpec::new(1, 2).budget(1, 0),
             [v2()],
         ),
-        everywhere("partition", LwsSpec::new(3, 2).partition(1), [v2()]),
-        everywhere("rollback", small(), [v2(), image("v1")]),
-        everywhere("third_image", small(), [v2(), image("v3")]),
-        everywhere(
+        at_every_request("partition", LwsSpec::new(3, 2).partition(1), [v2()]),
+        at_every_request("rollback", small(), [v2(), image("v1")]),
+        at_every_request("third_image", small(), [v2(), image("v3")]),
+        at_every_request(
             "broken_image",
             small(),
             [image(BROKEN), Wait(60), image("v3")],
         ),
-        everywhere("broken_creation", small().image(BROKEN), []),
-        everywhere(
+        at_every_request("broken_creation", small().image(BROKEN), []),
+        at_every_request(
             "unready_group",
             small(),
             [hold, flap, v2(), Wait(60), allow_ready("demo-0")],
         ),
-        everywhere("resize", small(), [resize(1), Settle, resize(3)]),
-        everywhere("scale_during_surge", small().budget(1, 0), [v2(), scale(3)]),
-        everywhere("unique_subdomains", unique, [leader()]),
-        everywhere("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
-        everywhere("parallel_termination", parallel, [leader()]),
-        everywhere(
+        at_every_request("resize", small(), [resize(1), Settle, resize(3)]),
+        at_every_request("scale_during_surge", small().budget(1, 0), [v2(), scale(3)]),
+        at_every_request("unique_subdomains", unique, [leader()]),
+        at_every_request("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
+        at_every_request("parallel_termination", parallel, [leader()]),
+        at_every_request(
             "restart_budget",
             small().max_restarts(1),
             [delete_pod("demo-0-1"), Settle, delete_pod("demo-0-1")],
         ),
-        everywhere(
+        at_every_request(
             "restart_backoff",
             small().backoff(20, 80),
             [delete_pod("demo-0-1"), Wait(25), delete_pod("demo-0-1")],
         ),
-        everywhere("workers_deleted", small(), [delete(sts("demo-0"))]),
-        everywhere(
+        at_every_request("workers_deleted", small(), [delete(sts("demo-0"))]),
+        at_every_request(
             "leaders_orphaned",
             small(),
             [Delete(sts("demo"), Cascade::Orphan, None)],
         ),
-        everywhere("background_deletion", small(), [delete(demo())]),
-        everywhere(
+        at_every_request("background_deletion", small(), [delete(demo())]),
+        at_every_request(
             "foreground_deletion",
             small(),
             [Delete(demo(), Cascade::Foreground, None)],
         ),
-        everywhere(
+        at_every_request(
             "from_zero",
             LwsSpec::new(0, 2),
             [scale(2), Settle, scale(0)],
@@ -123,7 +123,11 @@ pub fn more_scenarios() -> Vec<Scenario> {
 }
 
 /// Tries every crash in a script, and checks that none causes additional group deletions.
-pub fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserAction; N]) -> Scenario {
+pub fn at_every_request<const N: usize>(
+    name: &str,
+    spec: LwsSpec,
+    actions: [UserAction; N],
+) -> Scenario {
     let reference = Case::running(spec).then(actions);
     let seeds = run(&reference).requests * 12;
     let baseline = OnceLock::new();
@@ -141,7 +145,7 @@ pub fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserActio
 }
 
 /// Crashes the manager at every stage of every request of a case, with varying staleness.
-pub fn at_every_request(name: &str, case: Case) -> Scenario {
+pub fn case_at_every_request(name: &str, case: Case) -> Scenario {
     let points = run(&case).requests * 4;
     Scenario::seeded(name, [points, points * 3], move |seed| {
         let staleness = STALENESS[(seed % points + seed / points) as usize % 3];

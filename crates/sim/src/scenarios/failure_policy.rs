@@ -1,6 +1,6 @@
 //! The grace period, rules and deadlines of `failurePolicy`, for both identities.
 
-use super::crashes::at_every_request;
+use super::crashes::case_at_every_request;
 use super::prelude::*;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -31,11 +31,11 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
     };
     let deadlines = json!({"startupDeadlineSeconds": 900, "unreadyDeadlineSeconds": 60});
     vec![
-        at_every_request(
+        case_at_every_request(
             &name("crash"),
             crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),
         ),
-        at_every_request(
+        case_at_every_request(
             &name("fail_group"),
             crashed(on_crash("FailGroup")).check(serving_pods(0)),
         ),

@@ -2,7 +2,7 @@
 
 use lws_api::names::GROUP_READY;
 
-use super::crashes::everywhere;
+use super::crashes::at_every_request;
 use super::generators;
 use super::prelude::*;
 use crate::actors::kubelet::is_condition_true;
@@ -76,7 +76,7 @@ pub fn scenarios() -> Vec<Scenario> {
             ]);
         }
         all.extend([
-            everywhere(&format!("{identity}_crashes"), protected, [outage(1, LONG)]),
+            at_every_request(&format!("{identity}_crashes"), protected, [outage(1, LONG)]),
             Scenario::random(&format!("{identity}_random"), [40, 2_000], move |rng| {
                 let case = Case::lws(with_policy(generators::lws_spec(hash, rng)));
                 let faults = Faults {

@@ -31,7 +31,7 @@ pub struct Group {
     pub is_ready: bool,
     /// The group is not terminating, being scaled away or out of restarts, and the status of its
     /// worker StatefulSet is current.
-    pub is_retained: bool,
+    pub will_remain: bool,
 }
 
 impl Group {
@@ -79,7 +79,7 @@ pub struct Observation {
     /// The groups, by leader name.
     pub groups: Vec<Group>,
     /// The leader StatefulSet or Deployment has observed the child's `spec.replicas`.
-    pub is_acknowledged: bool,
+    pub is_observed: bool,
     /// The child's `spec.replicas`.
     pub replicas: u32,
     /// The cache shows fewer ready groups than the child's status guarantees.
@@ -102,10 +102,10 @@ impl Observation {
 
     /// Counts the [committed](Self::committed) groups that satisfy `predicate`.
     pub fn committed_where(&self, predicate: impl Fn(&Group) -> bool) -> u32 {
-        if !self.is_acknowledged {
+        if !self.is_observed {
             return 0;
         }
-        let stays = |group: &&Group| group.is_ready && group.is_retained && predicate(group);
+        let stays = |group: &&Group| group.is_ready && group.will_remain && predicate(group);
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
@@ -124,7 +124,7 @@ impl Observation {
     ///
     /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders.
     pub fn unready_tail(&self, identity: GroupIdentity) -> u32 {
-        if !self.is_acknowledged {
+        if !self.is_observed {
             return 0;
         }
         let groups = self.groups.iter();
@@ -182,11 +182,11 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         .iter()
         .flat_map(Group::pods)
         .filter_map(|pod| unschedulable_since(pod));
-    let is_acknowledged = !child.meta.is_terminating()
+    let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let mut observation = Observation {
-        is_acknowledged,
+        is_observed,
         unschedulable_since: waiting.chain(exceeds_quota_since(child)).min(),
         groups,
         replicas,
@@ -248,7 +248,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
             u32::try_from(sts.replicas) == Ok(size - 1) && sts.has_one_revision()
         })
         && all(&Pod::is_running_and_ready);
-    let is_retained = all(&|pod| !pod.meta.is_terminating())
+    let will_remain = all(&|pod| !pod.meta.is_terminating())
         && sts_satisfies(&|sts| !sts.meta.is_terminating() && has_observed(sts))
         && leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) != "true";
     Ok(Group {
@@ -256,7 +256,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
         workers,
         ordinal: ordinal(&key.name, &child.key().name),
         is_ready,
-        is_retained,
+        will_remain,
     })
 }
 

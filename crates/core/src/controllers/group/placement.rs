@@ -7,8 +7,8 @@ use crate::plan::Plan;
 
 /// Returns the key and value of the workers' node selector, or `None` without a placement policy.
 ///
-/// Breaks until the leader is bound to a node with that label. An empty value counts as missing,
-/// because it identifies no domain.
+/// Returns `Break` until the leader is bound to a node with that label. An empty value counts as
+/// missing, because it identifies no domain.
 pub(super) fn topology<'a>(
     group: &'a Group<'_>,
     plan: &mut Plan,

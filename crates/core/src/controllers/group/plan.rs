@@ -279,7 +279,7 @@ fn ensure_children(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     }
 }
 
-/// Plans the prerequisites of the workers, and breaks at the first one that is blocked.
+/// Plans the prerequisites of the workers, and returns `Break` at the first one that is blocked.
 fn prepare(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     workers::check_not_a_worker(group, plan)?;
     service::ensure(group, plan)?;

@@ -17,7 +17,7 @@ fn input<'a>(group: &'a Group<'_>) -> GroupInput<'a> {
     }
 }
 
-/// Plans the group's PodGroups, and breaks if they are unusable.
+/// Plans the group's PodGroups, and returns `Break` if they are unusable.
 pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     let planned = group.snapshot.gangs.provider().plan_group(&input(group));
     plan.steps.extend(planned.steps);

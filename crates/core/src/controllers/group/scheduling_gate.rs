@@ -13,7 +13,8 @@ use crate::model::{Pod, StatefulSet};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Plan, scheduling_gate};
 
-/// Removes the leader's scheduling gate, or breaks if it must stay. A gated leader gets no workers.
+/// Removes the leader's scheduling gate, or returns `Break` if it must stay. A gated leader gets no
+/// workers.
 pub(super) fn remove_gate(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     let leader = group.leader;
     if !leader.is_gated() {

@@ -14,8 +14,8 @@ use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Step};
 use crate::resources::service::{repair, replica_selector, replica_service};
 
-/// Creates or repairs the Service. Breaks if it is unusable, because the workers could not resolve
-/// their leader.
+/// Creates or repairs the Service. Returns `Break` if it is unusable, because the workers could not
+/// resolve their leader.
 pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     match group.spec.subdomain_policy() {
         SubdomainPolicy::Shared => return ControlFlow::Continue(()),

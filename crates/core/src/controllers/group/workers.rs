@@ -20,8 +20,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
-/// Breaks if the leader is really a worker. Without support for start ordinals, the first worker
-/// gets index 0, looks like a leader, and would start an endless chain of StatefulSets.
+/// Returns `Break` if the leader is really a worker. Without support for start ordinals, the first
+/// worker gets index 0, looks like a leader, and would start an endless chain of StatefulSets.
 pub(super) fn check_not_a_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     if group
         .leader

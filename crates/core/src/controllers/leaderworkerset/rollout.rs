@@ -95,7 +95,7 @@ impl RolloutLimits {
     }
 
     /// Returns the desired replicas plus `maxSurge`.
-    pub fn burst_replicas(self) -> u32 {
+    pub fn max_replicas(self) -> u32 {
         self.desired_replicas
             .saturating_add(self.max_surge)
             .min(API_MAX)
@@ -106,7 +106,7 @@ impl RolloutLimits {
     /// Towards the end of a rollout, surge shrinks to what `maxUnavailable` does not cover.
     pub fn replicas_for(self, unready: u32) -> u32 {
         if unready > self.max_surge {
-            return self.burst_replicas();
+            return self.max_replicas();
         }
         self.desired_replicas
             .saturating_add(unready.saturating_sub(self.max_unavailable))
@@ -229,7 +229,7 @@ pub fn next_step(
         limits,
         groups,
         floor: limits.floor(Some(baseline)),
-        replicas: current.replicas.min(limits.burst_replicas()),
+        replicas: current.replicas.min(limits.max_replicas()),
     };
     let next = if template_changed {
         rollout.start()

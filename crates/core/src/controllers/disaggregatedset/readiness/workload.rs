@@ -82,7 +82,7 @@ impl<'a> Workload<'a> {
         match self {
             Self::Ordinal(_) => {
                 for group in groups {
-                    group.is_retained &= group.ordinal.is_some_and(|ordinal| ordinal < replicas);
+                    group.will_remain &= group.ordinal.is_some_and(|ordinal| ordinal < replicas);
                 }
             }
             Self::Hash(_, replica_sets) => mark_excess(replica_sets, groups),
@@ -112,9 +112,9 @@ fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [Group]) {
             active.saturating_sub(usize::try_from(replica_set.replicas).unwrap_or_default());
         let relied_on = owned
             .into_iter()
-            .filter(|group| group.is_ready && group.is_retained);
+            .filter(|group| group.is_ready && group.will_remain);
         for group in relied_on.take(excess) {
-            group.is_retained = false;
+            group.will_remain = false;
         }
     }
 }

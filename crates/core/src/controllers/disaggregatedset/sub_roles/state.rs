@@ -48,7 +48,7 @@ pub struct LabeledGroup {
     /// All pods exist and are Running and Ready.
     pub is_ready: bool,
     /// No scale-down or deletion in flight can remove the group.
-    pub is_retained: bool,
+    pub will_remain: bool,
     /// Its leader is terminating or finished.
     pub is_terminating: bool,
 }
@@ -78,7 +78,7 @@ impl SubRoleState {
             current_counts: counts(ds_annotation::SUBROLE_REPLICAS)?,
             baseline: counts(ds_annotation::INITIAL_SUBROLE_REPLICAS)?,
             plan,
-            is_observed: observation.is_acknowledged,
+            is_observed: observation.is_observed,
             ready_floor: ready_floor.flatten(),
             is_hash: child.lws.spec.group_identity() == GroupIdentity::Hash,
             soaking: BTreeSet::new(),
@@ -161,7 +161,7 @@ impl SubRoleState {
             .iter()
             .filter(|(key, _)| !self.soaking.contains(key));
         soaked
-            .map(|(_, group)| u64::from(group.serves(sub_role) && group.is_retained))
+            .map(|(_, group)| u64::from(group.serves(sub_role) && group.will_remain))
             .sum()
     }
 
@@ -171,7 +171,7 @@ impl SubRoleState {
         let groups = self.groups.values();
         let matching = groups.filter(|group| group.serves(sub_role));
         matching.fold((0, 0), |(ready, committed), group| {
-            (ready + 1, committed + u64::from(group.is_retained))
+            (ready + 1, committed + u64::from(group.will_remain))
         })
     }
 }
@@ -183,7 +183,7 @@ impl LabeledGroup {
             sub_role,
             has_consistent_labels: true,
             is_ready: true,
-            is_retained: true,
+            will_remain: true,
             is_terminating: false,
         }
     }
@@ -193,7 +193,7 @@ impl LabeledGroup {
     }
 
     pub(super) fn is_healthy(&self) -> bool {
-        self.is_ready && self.is_retained
+        self.is_ready && self.will_remain
     }
 
     fn new(group: &Group, observation: &Observation) -> Self {
@@ -202,7 +202,7 @@ impl LabeledGroup {
             sub_role: (!label.is_empty()).then(|| label.into()),
             has_consistent_labels: group.has_consistent_labels(),
             is_ready: group.is_ready,
-            is_retained: observation.is_acknowledged && group.is_retained,
+            will_remain: observation.is_observed && group.will_remain,
             is_terminating: !group.is_active(),
         }
     }
@@ -274,7 +274,7 @@ mod tests {
             ..labeled_group("c", 3, &["x"])
         };
         let leaving = Group {
-            is_retained: false,
+            will_remain: false,
             ..labeled_group("c", 2, &["x"])
         };
         let groups = vec![
@@ -296,7 +296,7 @@ mod tests {
             acknowledged.groups[&4].has_consistent_labels
                 && !acknowledged.groups[&1].has_consistent_labels
         );
-        observation.is_acknowledged = false;
+        observation.is_observed = false;
         let lowered = state(&observation);
         assert_eq!(lowered.ready("x"), (2, 0), "any group may be removed");
         assert!(!lowered.is_observed);

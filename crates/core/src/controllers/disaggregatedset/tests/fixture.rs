@@ -239,7 +239,7 @@ pub(crate) fn acknowledged(replicas: u32, groups: Vec<Group>) -> Observation {
     Observation {
         groups,
         replicas,
-        is_acknowledged: true,
+        is_observed: true,
         ..Observation::default()
     }
 }
@@ -268,7 +268,7 @@ pub(crate) fn labeled_group(ds: &str, ordinal: u32, labels: &[&str]) -> Group {
         workers: pods.collect(),
         ordinal: Some(ordinal),
         is_ready: true,
-        is_retained: true,
+        will_remain: true,
     }
 }
 

@@ -271,10 +271,7 @@ fn reports_a_plan_that_waits_for_the_leader_workload() {
     let mut observed = rolling(annotations);
     let old = observed.children.list[0].name().clone();
     let observation = observed.observations.get_mut(&old).expect("an observation");
-    observation
-        .as_mut()
-        .expect("readable groups")
-        .is_acknowledged = false;
+    observation.as_mut().expect("readable groups").is_observed = false;
     let plan = planned(&observed);
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
     let note = plan.plan.events[0].note.clone();

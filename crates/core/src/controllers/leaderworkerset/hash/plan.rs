@@ -119,7 +119,7 @@ impl<'a> HashPlanner<'a> {
             pods: &snapshot.pods,
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(self.limits.desired_replicas),
-            max_groups: groups(self.limits.burst_replicas()),
+            max_groups: groups(self.limits.max_replicas()),
             // The Deployment keeps its minimum in addition to the groups that it cannot count yet.
             min_ready: groups(self.limits.floor(self.baseline)).saturating_add(self.unconfirmed),
             policy: lws.spec.group_replacement_policy(),

@@ -47,7 +47,7 @@ fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
     let number = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
     let (desired, max_groups) = (
         number(limits.desired_replicas),
-        number(limits.burst_replicas()),
+        number(limits.max_replicas()),
     );
     // The ReplicaSet creates a gated leader for each exhausted one. Only the rest can be surge.
     let pending = leader_counts.gated.saturating_sub(leader_counts.exhausted);

@@ -615,7 +615,7 @@ proptest! {
         desired in 1..8i32, unavailable in 0..4i32, surge in 0..4i32, partition in 0..8u32, groups in "[OoNn-]{12}",
     ) {
         let limits = config(desired, unavailable, surge).limits();
-        let current = StsState { replicas: limits.burst_replicas(), partition, desired_replicas: limits.desired_replicas, ..StsState::default() };
+        let current = StsState { replicas: limits.max_replicas(), partition, desired_replicas: limits.desired_replicas, ..StsState::default() };
         let groups = below(current.replicas, &groups);
         prop_assert!(next_step(limits, Some(current), false, &groups).partition <= partition);
     }

@@ -24,7 +24,7 @@ fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
         sub_role: (label != "-").then(|| label.to_lowercase().into()),
         has_consistent_labels: true,
         is_ready: label == label.to_lowercase(),
-        is_retained: true,
+        will_remain: true,
         is_terminating: false,
     };
     (0..).zip(labels.split_whitespace().map(group)).collect()
@@ -215,7 +215,7 @@ fn plan_moves_single_groups_and_is_dropped_on_failure() {
     state.plan = Some(counts(r#"{"a":0,"b":4}"#));
     let request = SyncRequest::default();
     assert_eq!(sync(&state, &request), Ok(relabeled([(0, Some("b"))])));
-    state.groups.get_mut(&3).unwrap().is_retained = false;
+    state.groups.get_mut(&3).unwrap().will_remain = false;
     assert_eq!(
         sync(&state, &request),
         Ok(unchanged(&state).without_plan().into())
