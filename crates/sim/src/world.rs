@@ -300,7 +300,7 @@ impl World {
         if is_converged && self.is_faulty() {
             return Ok(true);
         }
-        // A backoff can outlast `convergence_period`. Skip to its end to stay within the step limit.
+        // A backoff can outlast `convergence_period`. Skip to its end to save steps.
         if is_converged && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
             match self.user_actions.front() {
                 None => return Ok(false),
