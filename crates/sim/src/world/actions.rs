@@ -71,7 +71,12 @@ impl World {
             let is_stopped = self.is_stopped(index);
             for (position, work) in manager.reconciles.iter().enumerate() {
                 if self.can_advance(manager, work, is_stopped) {
-                    actions.push((Action::Reconcile(index, position), self.weight(2, 6)));
+                    // A pause does not hold back a request that was sent under the Lease. Leader
+                    // election assumes that requests arrive before the Lease expires.
+                    let is_in_transit =
+                        self.setup.election && matches!(work.request_state, RequestState::Sent(_));
+                    let weight = self.weight(2, 6).max(is_in_transit.into());
+                    actions.push((Action::Reconcile(index, position), weight));
                 }
             }
             if is_stopped {
