@@ -26,7 +26,7 @@ use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::{events, revision, scalers, targets, timing};
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
-use crate::plan::ownership::ExpectedController;
+use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
 use crate::resources;
 
@@ -111,6 +111,10 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         builder.plan = Plan::default();
     }
     let rejection = builder.check_templates();
+    // The annotation patch has the same precondition.
+    if ds_patch_step.is_none() {
+        builder.require_current_spec();
+    }
     let delays = [
         builder.plan.requeue_after,
         timing::requeue_after(snapshot, now),
@@ -261,6 +265,20 @@ impl<'a> PlanBuilder<'a> {
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
         self.push(Step::new(Reason::HashVersionMissing, intent));
         Some(self.plan.steps.len() - 1)
+    }
+
+    /// Makes a rollout step fail if the cached DisaggregatedSet is stale.
+    ///
+    /// After a failover, the cache can hold the children of a spec that it has not seen yet. They
+    /// would be drained as an old revision.
+    fn require_current_spec(&mut self) {
+        let steps = &mut self.plan.steps;
+        if steps.iter().any(|step| step.reason == Reason::ChildRolled) {
+            steps.insert(
+                0,
+                check_owner(Kind::DisaggregatedSet, &self.snapshot.ds.meta),
+            );
+        }
     }
 
     fn reconcile_budgets(&mut self, desired: &[DesiredRole]) {

@@ -37,7 +37,10 @@ pub fn check_decision(observed: &Snapshot, steps: &[Step], at: Timestamp) -> Res
             of_slice.check_scaling()?;
         }
     }
-    let mut status = steps.iter().filter_map(status_of_set);
+    let mut status = steps
+        .iter()
+        .filter(|step| step.reason != Reason::OwnerCheck)
+        .filter_map(status_of_set);
     status.try_for_each(|body| check_status(observed, body))
 }
 

@@ -368,19 +368,22 @@ fn rollout_starts_with_empty_children() {
 }
 
 #[test]
-fn rollout_step_emits_scaling_events() {
+fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     let ds = nginx(json!({}), json!({"replicas": 2}));
     let plan = planned(&rolling(&ds, [(1, 0), (2, 0)]));
     assert_eq!(
         verbs(&plan.plan.steps),
         [
+            "patch DisaggregatedSet nginx-disagg",
             "patch LeaderWorkerSet nginx-disagg-0-old-prefill",
             "patch LeaderWorkerSet nginx-disagg-0-old-decode"
         ]
     );
-    assert_eq!(body(&plan.plan.steps[1])["spec"]["replicas"], 1);
-    assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalingDown");
-    assert_eq!(plan.plan.steps[0].on_error, OnError::SkipBatch);
+    assert_eq!(plan.plan.steps[0].reason, Reason::OwnerCheck);
+    assert_eq!(plan.plan.steps[0].on_error, OnError::Stop);
+    assert_eq!(body(&plan.plan.steps[2])["spec"]["replicas"], 1);
+    assert_eq!(plan.plan.steps[1].on_success[0].reason, "ScalingDown");
+    assert_eq!(plan.plan.steps[1].on_error, OnError::SkipBatch);
 }
 
 #[test]
