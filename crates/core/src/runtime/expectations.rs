@@ -184,8 +184,10 @@ impl<K: Ord + Clone> Expectations<K> {
             .iter()
             .filter(|(target, _)| target.kind == kind);
         let writers: BTreeSet<K> = writers.flat_map(|(_, keys)| keys).cloned().collect();
+        // The LIST can also reflect a write whose reconcile finished while it was in progress.
         let is_listed = |pending: &PendingWrite| {
-            pending.written.target.kind == kind && pending.recorded_at <= started
+            pending.written.target.kind == kind
+                && (pending.recorded_at <= started || cache.has_observed(&pending.written))
         };
         for key in &writers {
             if let Some(entry) = self.entries.get_mut(key) {
@@ -442,6 +444,16 @@ mod tests {
         state.record("late", vec![version("b", "6")], ms(2));
         state.expectations.list_started(Kind::Pod, ms(1));
         state.cache.apply_pods(Change::relisted(Vec::new()));
+        assert_eq!(state.list(Kind::Pod), ["x"]);
+    }
+
+    /// The pod is created and deleted before the LIST, and its reconcile finishes during the LIST.
+    #[test]
+    fn list_enqueues_a_key_whose_write_is_older_than_the_response() {
+        let mut state = State::default();
+        state.expectations.list_started(Kind::Pod, ms(0));
+        state.record("x", vec![version("a", "5")], ms(1));
+        state.observe("other", "7");
         assert_eq!(state.list(Kind::Pod), ["x"]);
     }
 
