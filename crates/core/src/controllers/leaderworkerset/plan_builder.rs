@@ -13,13 +13,13 @@ use serde_json::Value;
 
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, has_parallel_termination};
 use super::plan::WorkloadWrite;
-use super::revision::RevisionObject;
+use super::revision::{RevisionObject, RevisionReason};
 use super::snapshot::Snapshot;
 use super::{events, revision};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
 use crate::plan::events::{Event, Reference};
-use crate::plan::ownership::controller;
+use crate::plan::ownership::{check_owner, controller};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource};
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
@@ -103,6 +103,11 @@ impl<'a> PlanBuilder<'a> {
         let step = Step::new(Reason::RevisionMissing, intent)
             .event_on_success(event)
             .event_on_failure(events::revision_not_created(self.lws));
+        // After a failover, both the revision and its spec may be missing from the cache. The
+        // outdated template would then be stored under the key of the new one.
+        if new.reason == RevisionReason::Missing {
+            self.push(check_owner(Kind::LeaderWorkerSet, &self.lws.meta));
+        }
         self.push(step.on_error(OnError::SkipToStatus));
     }
 

@@ -45,8 +45,9 @@ fn deleted_revision_is_recreated_without_a_rollout() {
     let key = key_of(&snapshot.lws);
     snapshot.revisions.clear();
     let result = reconcile(&snapshot);
+    assert!(result.writes()[0].ends_with("owner_check"));
     assert_eq!(
-        result.writes()[0],
+        result.writes()[1],
         "create ControllerRevision revision_missing"
     );
     assert_eq!(
