@@ -77,10 +77,11 @@ fn unstable(spec: LwsSpec, rng: &mut Rng) -> Case {
         .check(|world| {
             let stalls = stalls(world);
             equal("stalls", stalls.len(), 1)?;
-            // Neither the crashing group nor the manager's restarts postpone the deadline.
+            // Neither the crashing group nor the manager's restarts postpone the deadline. Its
+            // start is stored in whole seconds, so it can fire up to a second early.
             let seconds = stalls[0].duration_since(first_edit(world)).as_secs();
             ensure(
-                (DEADLINE..DEADLINE + 60).contains(&seconds),
+                (DEADLINE - 1..DEADLINE + 60).contains(&seconds),
                 format!("stalled after {seconds}s"),
             )
         })
