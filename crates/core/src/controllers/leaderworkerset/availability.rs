@@ -40,6 +40,11 @@ impl Availability {
             .collect()
     }
 
+    /// Returns the time at which a leader's group becomes available, or `None` if it is unready.
+    pub(super) fn of(&self, leader: &Pod) -> Option<Timestamp> {
+        *self.0.get(&leader.meta.uid)?
+    }
+
     /// Returns the delay until the next group becomes available. No watch event announces that.
     pub(super) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         until_next(self.0.values().flatten().copied(), now)

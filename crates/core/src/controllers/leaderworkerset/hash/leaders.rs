@@ -75,7 +75,7 @@ impl LeaderCounts {
 
 pub(super) fn in_revision<'a>(
     leaders: &'a [Arc<Pod>],
-    revision: &'a str,
+    revision: &str,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     leaders
         .iter()

@@ -62,8 +62,8 @@ struct HashPlanner<'a> {
     builder: PlanBuilder<'a>,
     limits: RolloutLimits,
     baseline: Option<u32>,
-    /// Number of new groups that have a ready leader but are not available yet.
-    unconfirmed: usize,
+    /// The ready leaders of new groups that are not available yet.
+    unconfirmed: Vec<&'a Pod>,
 }
 
 impl<'a> HashPlanner<'a> {
@@ -102,8 +102,13 @@ impl<'a> HashPlanner<'a> {
         let leaders = self.builder.leader_template(pod_group);
         let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
         apply_baseline(&mut desired, self.limits, self.baseline);
-        let awaits_confirmation = self.baseline.is_some() && self.unconfirmed > 0;
-        min_ready::apply(&mut desired, &self.builder.lws.spec, awaits_confirmation);
+        let is_rolling = self.baseline.is_some();
+        let unconfirmed = if is_rolling {
+            self.unconfirmed.as_slice()
+        } else {
+            &[]
+        };
+        min_ready::apply(&mut desired, self.builder.snapshot, unconfirmed);
         let workload = self.builder.write_workload(desired, Vec::new());
         self.builder.ensure_service();
         workload
@@ -121,7 +126,8 @@ impl<'a> HashPlanner<'a> {
             replicas: groups(self.limits.desired_replicas),
             max_groups: groups(self.limits.max_replicas()),
             // The Deployment keeps its minimum in addition to the groups that it cannot count yet.
-            min_ready: groups(self.limits.floor(self.baseline)).saturating_add(self.unconfirmed),
+            min_ready: groups(self.limits.floor(self.baseline))
+                .saturating_add(self.unconfirmed.len()),
             policy: lws.spec.group_replacement_policy(),
         });
         let mut admitted = Vec::new();

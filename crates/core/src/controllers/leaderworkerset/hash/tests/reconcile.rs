@@ -413,6 +413,17 @@ fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapsh
 }
 
 #[test]
+fn worker_failure_that_the_leader_missed_extends_the_period() {
+    let old = labeled(admitted("other"), label::REVISION, "r0");
+    let mut snapshot = with_new_group(30, 30, vec![old]);
+    for leader in &mut snapshot.leaders {
+        Arc::make_mut(leader).ready_transition = Some(NOW - std::time::Duration::from_secs(140));
+    }
+    let deployment = reconcile(&snapshot).body("Deployment");
+    assert_eq!(deployment["spec"]["minReadySeconds"], 140 + 30 + 120);
+}
+
+#[test]
 fn deployment_waits_until_the_controller_confirms_a_new_group() {
     for (min_ready, seconds, other, expected) in [
         (30, 5, "r0", 150),
