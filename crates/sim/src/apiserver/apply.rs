@@ -4,6 +4,8 @@
 //! enough to compute the fields that a later apply removes, and to model that a create and an apply
 //! own their fields separately even under the same field manager.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::metadata;
@@ -63,28 +65,16 @@ fn remove_omitted(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
             }
         }
         (Value::Array(live), Value::Array(last)) if is_keyed(last) => {
-            live.retain(|item| {
-                let was_applied = find(last, item).is_some();
-                let stays = new.as_array().is_some_and(|new| find(new, item).is_some());
-                let posted = posted
-                    .as_array()
-                    .is_some_and(|posted| find(posted, item).is_some());
-                !was_applied || stays || posted
-            });
-            for item in live {
-                let (old, new) = (
-                    find(last, item).cloned(),
-                    new.as_array().and_then(|new| find(new, item)).cloned(),
-                );
-                if let (Some(old), Some(new)) = (old, new) {
-                    let posted = posted
-                        .as_array()
-                        .and_then(|posted| find(posted, item))
-                        .cloned()
-                        .unwrap_or_default();
-                    remove_omitted(item, &old, &new, &posted);
+            let last = index(last);
+            let [new, posted] =
+                [new, posted].map(|list| index(list.as_array().map_or(&[], Vec::as_slice)));
+            live.retain_mut(|item| {
+                let [last, new, posted] = [&last, &new, &posted].map(|list| find(list, item));
+                if let (Some(last), Some(new)) = (last, new) {
+                    remove_omitted(item, last, new, posted.unwrap_or(&Value::Null));
                 }
-            }
+                last.is_none() || new.is_some() || posted.is_some()
+            });
         }
         _ => {}
     }
@@ -98,14 +88,15 @@ fn merge(live: &mut Value, new: &Value) {
             }
         }
         (Value::Array(live), Value::Array(new)) if is_keyed(new) && is_keyed(live) => {
+            let (live_items, new_items) = (index(live), index(new));
             let others: Vec<Value> = live
                 .iter()
-                .filter(|item| find(new, item).is_none())
+                .filter(|item| find(&new_items, item).is_none())
                 .cloned()
                 .collect();
             let mut merged: Vec<Value> = new
                 .iter()
-                .map(|item| find(live, item).cloned().unwrap_or(Value::Null))
+                .map(|item| find(&live_items, item).cloned().unwrap_or(Value::Null))
                 .collect();
             for (old, item) in merged.iter_mut().zip(new) {
                 merge(old, item);
@@ -128,8 +119,16 @@ fn item_key(item: &Value) -> Option<&str> {
         .and_then(Value::as_str)
 }
 
-fn find<'a>(list: &'a [Value], item: &Value) -> Option<&'a Value> {
-    list.iter().find(|other| item_key(other) == item_key(item))
+/// Maps each key to the first item that has it.
+fn index(list: &[Value]) -> BTreeMap<&str, &Value> {
+    list.iter()
+        .rev()
+        .filter_map(|item| Some((item_key(item)?, item)))
+        .collect()
+}
+
+fn find<'a>(index: &BTreeMap<&str, &'a Value>, item: &Value) -> Option<&'a Value> {
+    index.get(item_key(item)?).copied()
 }
 
 #[cfg(test)]
