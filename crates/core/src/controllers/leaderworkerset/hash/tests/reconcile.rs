@@ -11,7 +11,7 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     NOW, Reconciled, as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting,
     revision, service, without_children,
 };
-use crate::model::{Deployment, Lws};
+use crate::model::{Deployment, Lws, Phase};
 use crate::plan::conditions::find_true;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
@@ -417,7 +417,9 @@ fn worker_failure_that_the_leader_missed_extends_the_period() {
     let old = labeled(admitted("other"), label::REVISION, "r0");
     let mut snapshot = with_new_group(30, 30, vec![old]);
     for leader in &mut snapshot.leaders {
-        Arc::make_mut(leader).ready_transition = Some(NOW - std::time::Duration::from_secs(140));
+        let leader = Arc::make_mut(leader);
+        leader.phase = Phase::Running;
+        leader.ready_transition = Some(NOW - std::time::Duration::from_secs(140));
     }
     let deployment = reconcile(&snapshot).body("Deployment");
     assert_eq!(deployment["spec"]["minReadySeconds"], 140 + 30 + 120);
