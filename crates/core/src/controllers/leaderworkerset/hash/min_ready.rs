@@ -35,18 +35,26 @@ pub(super) fn unconfirmed<'a>(
         .collect()
 }
 
-/// Returns the seconds by which a group became ready later than its leader.
+/// Returns the seconds by which a group became ready later than its leader, up to `now`.
 ///
 /// A worker can fail and recover before the readiness gate closes. That restarts the period of the
 /// group, but not the period that the Deployment measures.
-fn worker_delay(snapshot: &Snapshot, leader: &Pod) -> Option<i32> {
-    let group = snapshot.availability.of(leader)?;
-    let leader = available_at([leader], snapshot.lws.spec.min_ready_seconds)?;
-    group.duration_since(leader).as_secs().try_into().ok()
+fn worker_delay(snapshot: &Snapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
+    let period = snapshot.lws.spec.min_ready_seconds;
+    let delay = match snapshot.availability.of(leader) {
+        Some(group) => group.duration_since(available_at([leader], period)?),
+        None => now.duration_since(leader.ready_transition?),
+    };
+    delay.as_secs().max(0).try_into().ok()
 }
 
 /// Sets `minReadySeconds` of the desired Deployment, so that it counts no `unconfirmed` leader.
-pub(super) fn apply(deployment: &mut Value, snapshot: &Snapshot, unconfirmed: &[&Pod]) {
+pub(super) fn apply(
+    deployment: &mut Value,
+    snapshot: &Snapshot,
+    unconfirmed: &[&Pod],
+    now: Timestamp,
+) {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
     if seconds == 0 {
@@ -55,7 +63,7 @@ pub(super) fn apply(deployment: &mut Value, snapshot: &Snapshot, unconfirmed: &[
     if !unconfirmed.is_empty() && group_size(spec) > 1 {
         let delays = unconfirmed
             .iter()
-            .filter_map(|leader| worker_delay(snapshot, leader));
+            .filter_map(|leader| worker_delay(snapshot, leader, now));
         seconds = seconds
             .saturating_add(CONFIRMATION_SECONDS)
             .saturating_add(delays.max().unwrap_or(0));

@@ -79,7 +79,7 @@ impl<'a> HashPlanner<'a> {
         self.builder.create_revision();
         let (readiness, scheduling) = self.builder.prepare_gangs(None, now);
         let workload = match readiness {
-            GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref())),
+            GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref(), now)),
             GangReadiness::Blocked => None,
         };
         let group_input = HashStatusInput {
@@ -98,7 +98,7 @@ impl<'a> HashPlanner<'a> {
     }
 
     /// Writes the Deployment and the shared Service.
-    fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
+    fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>, now: Timestamp) -> WorkloadWrite {
         let leaders = self.builder.leader_template(pod_group);
         let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
         apply_baseline(&mut desired, self.limits, self.baseline);
@@ -108,7 +108,7 @@ impl<'a> HashPlanner<'a> {
         } else {
             &[]
         };
-        min_ready::apply(&mut desired, self.builder.snapshot, unconfirmed);
+        min_ready::apply(&mut desired, self.builder.snapshot, unconfirmed, now);
         let workload = self.builder.write_workload(desired, Vec::new());
         self.builder.ensure_service();
         workload

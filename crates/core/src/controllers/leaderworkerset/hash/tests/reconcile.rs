@@ -421,8 +421,12 @@ fn worker_failure_that_the_leader_missed_extends_the_period() {
         leader.phase = Phase::Running;
         leader.ready_transition = Some(NOW - std::time::Duration::from_secs(140));
     }
-    let deployment = reconcile(&snapshot).body("Deployment");
-    assert_eq!(deployment["spec"]["minReadySeconds"], 140 + 30 + 120);
+    let mut still_unready = snapshot.clone();
+    still_unready.availability.0.insert("new".into(), None);
+    for snapshot in [snapshot, still_unready] {
+        let deployment = reconcile(&snapshot).body("Deployment");
+        assert_eq!(deployment["spec"]["minReadySeconds"], 140 + 30 + 120);
+    }
 }
 
 #[test]
