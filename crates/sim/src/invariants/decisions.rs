@@ -63,14 +63,20 @@ fn not_while_pending(
     leader: &Pod,
     steps: &[Step],
 ) -> Result<(), Violation> {
-    let terminates = |step: &Step| {
-        step.reason == Reason::GroupFailed && matches!(step.intent, Intent::Delete { .. })
+    // With a failure policy, the decision is recorded first. Deadlines apply to pending groups too.
+    let terminates = |step: &Step| match (step.reason, &step.intent) {
+        (Reason::GroupFailed, Intent::Delete { .. }) => true,
+        (Reason::FailureRecorded, Intent::Patch { body, .. }) => {
+            !body.to_string().contains("Deadline")
+        }
+        _ => false,
     };
     let policy = snapshot
         .revision
         .as_ref()
         .and_then(|r| str_at(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
     let is_decided = leader.is_recreate_pending()
+        || !leader.meta.annotation(annotation::GROUP_FAILURE).is_empty()
         || leader
             .meta
             .annotation(annotation::WORKER_UIDS)
