@@ -4,11 +4,13 @@
 //! Nothing is deleted while most nodes are lost: the likely cause is then the control plane or the
 //! network, and the pods are still serving.
 
+use std::time::Duration;
+
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::NodeLostPolicy;
 
 use super::snapshot::was_worker_of;
-use super::{Group, GroupSnapshot, due_or_requeue, restart, steps};
+use super::{Group, GroupSnapshot, due_or_requeue, requeue, restart, steps};
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, Target};
 use crate::plan::events::{Action, Event};
@@ -66,6 +68,10 @@ pub(super) fn recreate(
     let Some(pod) = lost else {
         return false;
     };
+    // If the node turns out to have returned, its event triggers only groups that still use it.
+    if snapshot.pods().all(|other| other.node != pod.node) {
+        requeue(plan, Duration::from_secs(1));
+    }
     let cause = Cause {
         pod: pod.key().name.clone(),
         node: pod.node.clone(),
