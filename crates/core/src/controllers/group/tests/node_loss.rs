@@ -124,6 +124,16 @@ fn delay_restarts_after_a_cluster_wide_outage() {
 }
 
 #[test]
+fn check_of_a_deleted_workers_node_requeues_the_group() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.remove(Kind::Pod, "x-0-1");
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.writes()[0], "verify Node x-0-1");
+    assert_eq!(result.requeue_seconds(), Some(1));
+}
+
+#[test]
 fn workers_of_a_stuck_leader_are_deleted_without_a_policy() {
     let mut fixture = spread(json!({}));
     set_node(&mut fixture, "x-0", "Unknown", 0);
