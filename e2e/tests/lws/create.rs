@@ -1,7 +1,6 @@
 //! Objects created for a new LeaderWorkerSet.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -146,49 +145,6 @@ async fn name_of_fifty_characters_works() -> Result<()> {
         );
         state.all(Kind::Pod).for_each(assert_has_all_labels);
         Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let name = "demo".to_owned();
-        let log = ctx.env().audit_log();
-        let position = log.position()?;
-        let pod = json!({"spec": {"priorityClassName": "missing"}});
-        ctx.create(LwsBuilder::new(&name, 1, 2).pod(pod)).await?;
-        ctx.wait_for("the API server rejects the leader", |state| {
-            state.has_event(
-                "Warning",
-                "FailedCreate",
-                "no PriorityClass with name missing",
-            )
-        })
-        .await?;
-        ctx.sleep(Duration::from_secs(20)).await;
-        {
-            let state = ctx.state();
-            assert!(state.has(Kind::StatefulSet, &name));
-            let set = state.lws(&name);
-            assert_eq!(set.int_at("/status/readyReplicas"), 0);
-            assert_eq!(
-                set.true_conditions(),
-                ["Progressing", "Reconciling", "ReplicaFailure"]
-            );
-        }
-        let requests = log.since(position)?;
-        let writes = requests
-            .iter()
-            .filter(|request| request.namespace == ctx.namespace())
-            .filter(|request| request.is_from_manager() && request.is_write());
-        assert!(
-            writes.clone().count() < 12,
-            "{:?}",
-            writes.collect::<Vec<_>>()
-        );
-        ctx.delete(Kind::Lws, &name).await?;
-        ctx.wait_for_deletion(&name).await
     })
     .await
 }

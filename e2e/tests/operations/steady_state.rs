@@ -1,4 +1,4 @@
-//! The manager sends no requests for converged objects.
+//! The manager sends no requests for converged objects, and few for stuck ones.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
-use lws_e2e::{LwsBuilder, TestContext, on_own_cluster};
+use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster};
 use serde_json::json;
 
 #[tokio::test]
@@ -61,4 +61,48 @@ async fn assert_no_requests_for(ctx: &TestContext, time: Duration) -> Result<()>
         .collect();
     assert!(others.is_empty(), "{others:?}");
     Ok(())
+}
+
+/// Needs an event from the StatefulSet controller, which a busy cluster can delay or drop.
+#[tokio::test]
+async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
+    on_own_cluster("rejected-leaders", async |ctx| {
+        let name = "demo".to_owned();
+        let log = ctx.env().audit_log();
+        let position = log.position()?;
+        let pod = json!({"spec": {"priorityClassName": "missing"}});
+        ctx.create(LwsBuilder::new(&name, 1, 2).pod(pod)).await?;
+        ctx.wait_for("the API server rejects the leader", |state| {
+            state.has_event(
+                "Warning",
+                "FailedCreate",
+                "no PriorityClass with name missing",
+            )
+        })
+        .await?;
+        ctx.sleep(Duration::from_secs(20)).await;
+        {
+            let state = ctx.state();
+            assert!(state.has(Kind::StatefulSet, &name));
+            let set = state.lws(&name);
+            assert_eq!(set.int_at("/status/readyReplicas"), 0);
+            assert_eq!(
+                set.true_conditions(),
+                ["Progressing", "Reconciling", "ReplicaFailure"]
+            );
+        }
+        let requests = log.since(position)?;
+        let writes = requests
+            .iter()
+            .filter(|request| request.namespace == ctx.namespace())
+            .filter(|request| request.is_from_manager() && request.is_write());
+        assert!(
+            writes.clone().count() < 12,
+            "{:?}",
+            writes.collect::<Vec<_>>()
+        );
+        ctx.delete(Kind::Lws, &name).await?;
+        ctx.wait_for_deletion(&name).await
+    })
+    .await
 }
