@@ -159,7 +159,13 @@ impl<K: Ord + Clone> Expectations<K> {
     /// Returns the blocked keys that a cached change of `target` unblocks.
     pub fn observe_event(&mut self, target: &Target, cache: &Cache) -> Vec<K> {
         let writers = self.writers.get(target).cloned().unwrap_or_default();
-        self.release(writers, |pending| cache.has_observed(&pending.written))
+        writers
+            .into_iter()
+            .filter(|key| {
+                let is_blocked = self.entries.get(key).is_some_and(|entry| entry.blocked);
+                self.prune(key, |pending| cache.has_observed(&pending.written)) && is_blocked
+            })
+            .collect()
     }
 
     /// Records the start of a LIST, whose response reflects all earlier writes.
@@ -169,8 +175,9 @@ impl<K: Ord + Clone> Expectations<K> {
 
     /// Returns the keys to enqueue after the cache has applied a LIST.
     ///
-    /// The LIST satisfies every earlier write, whatever it contains. The writer is enqueued even if
-    /// it was not blocked, because its object may have been deleted without a watch event.
+    /// The LIST satisfies every earlier write, whatever it contains. Every writer is enqueued,
+    /// because its object may have been deleted without a watch event. That includes a write
+    /// recorded during the LIST, whose expectation can expire only if the key is waiting for it.
     pub fn observe_list(&mut self, kind: Kind, cache: &Cache) -> Vec<K> {
         let Some(started) = self.listing.remove(&kind) else {
             return Vec::new();
@@ -184,38 +191,20 @@ impl<K: Ord + Clone> Expectations<K> {
             .iter()
             .filter(|(target, _)| target.kind == kind);
         let writers: BTreeSet<K> = writers.flat_map(|(_, keys)| keys).cloned().collect();
-        // The LIST can also reflect a write whose reconcile finished while it was in progress.
-        let is_listed = |pending: &PendingWrite| {
-            pending.written.target.kind == kind
-                && (pending.recorded_at <= started || cache.has_observed(&pending.written))
+        let is_satisfied = |pending: &PendingWrite| {
+            cache.has_observed(&pending.written)
+                || (pending.written.target.kind == kind && pending.recorded_at <= started)
         };
         for key in &writers {
-            if let Some(entry) = self.entries.get_mut(key) {
-                entry.blocked |= entry.pending.iter().any(is_listed);
-            }
+            self.prune(key, is_satisfied);
         }
-        self.release(writers, |pending| {
-            cache.has_observed(&pending.written) || is_listed(pending)
-        })
+        writers.into_iter().collect()
     }
 
     /// Discards all state of `key`.
     pub fn remove(&mut self, key: &K) {
         self.running.remove(key);
         self.prune(key, |_| true);
-    }
-
-    fn release(
-        &mut self,
-        keys: BTreeSet<K>,
-        is_satisfied: impl Fn(&PendingWrite) -> bool,
-    ) -> Vec<K> {
-        keys.into_iter()
-            .filter(|key| {
-                let is_blocked = self.entries.get(key).is_some_and(|entry| entry.blocked);
-                self.prune(key, &is_satisfied) && is_blocked
-            })
-            .collect()
     }
 
     /// Removes the satisfied writes of `key`, and returns whether none remain.
@@ -427,7 +416,12 @@ mod tests {
         state.expectations.list_started(Kind::Pod, ms(0));
         state.record("x", vec![version("a", "5")], ms(1));
         state.start("x", ms(1));
-        assert_eq!(state.list(Kind::Pod), [""; 0], "it started before");
+        assert_eq!(state.list(Kind::Pod), ["x"]);
+        assert_eq!(
+            state.start("x", ms(1)),
+            pending(30_001),
+            "it started before"
+        );
         state.expectations.list_started(Kind::Service, ms(2));
         assert_eq!(state.list(Kind::Service), [""; 0], "another kind");
         assert_eq!(state.list(Kind::Pod), [""; 0], "no list");
@@ -438,23 +432,13 @@ mod tests {
 
     /// The pod is created and deleted before the LIST, so the cache does not change.
     #[test]
-    fn list_enqueues_the_keys_that_it_satisfies() {
+    fn list_enqueues_all_writers_of_its_kind() {
         let mut state = State::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("late", vec![version("b", "6")], ms(2));
         state.expectations.list_started(Kind::Pod, ms(1));
         state.cache.apply_pods(Change::relisted(Vec::new()));
-        assert_eq!(state.list(Kind::Pod), ["x"]);
-    }
-
-    /// The pod is created and deleted before the LIST, and its reconcile finishes during the LIST.
-    #[test]
-    fn list_enqueues_a_key_whose_write_is_older_than_the_response() {
-        let mut state = State::default();
-        state.expectations.list_started(Kind::Pod, ms(0));
-        state.record("x", vec![version("a", "5")], ms(1));
-        state.observe("other", "7");
-        assert_eq!(state.list(Kind::Pod), ["x"]);
+        assert_eq!(state.list(Kind::Pod), ["late", "x"]);
     }
 
     #[test]
