@@ -63,8 +63,8 @@ fn node(index: usize) -> Value {
     let pool = format!("pool-{index}");
     let resources = json!({
         "cpu": "1000",
-        "memory": "4Ti",
-        "ephemeral-storage": "4Ti",
+        "memory": "16Ti",
+        "ephemeral-storage": "16Ti",
         "pods": "10000",
         "nvidia.com/gpu": "1000",
         "google.com/tpu": "1000",
