@@ -203,6 +203,12 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
         for set in &sets {
             ctx.replace_spec(set.after.clone()).await?;
         }
+        ctx.wait_for("the new specs are observed", |state| {
+            state
+                .all(Kind::Lws)
+                .all(|lws| lws.int_at("/status/observedGeneration") > 1)
+        })
+        .await?;
         let points = drive_lws_rollouts(ctx, &sets, |_| None).await?;
         let state = ctx.state();
         let mut steps = 0;
