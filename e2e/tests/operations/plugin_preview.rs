@@ -203,10 +203,11 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
         for set in &sets {
             ctx.replace_spec(set.after.clone()).await?;
         }
-        ctx.wait_for("the new specs are observed", |state| {
+        // Some cases leave the spec unchanged.
+        ctx.wait_for("the controller observes a new spec", |state| {
             state
                 .all(Kind::Lws)
-                .all(|lws| lws.int_at("/status/observedGeneration") > 1)
+                .any(|lws| lws.int_at("/status/observedGeneration") > 1)
         })
         .await?;
         let points = drive_lws_rollouts(ctx, &sets, |_| None).await?;
