@@ -19275,7 +19275,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.1.0
+        image: localhost/lws:v0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
