@@ -6,7 +6,7 @@ mod fixture;
 use criterion::{Criterion, criterion_group, criterion_main};
 use lws_core::admission::pod;
 use lws_core::model::{Capabilities, ObjectKey};
-use lws_core::runtime::Controller;
+use lws_core::runtime::Controller::{self, DisaggregatedSet, Group, LeaderWorkerSet};
 use lws_sim::{Cluster, Kind, direct};
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ fn bench_reconcile(
         groups,
     }
     .list_into(&mut runtime);
-    let name = if controller == Controller::Group {
+    let name = if controller == Group {
         "vllm-0"
     } else {
         "vllm"
@@ -66,14 +66,8 @@ fn bench_reconcile(
 fn leaderworkerset(criterion: &mut Criterion) {
     let cluster = converged(&vllm(8));
     for groups in [10, 100, 1000] {
-        bench_reconcile(
-            criterion,
-            "lws",
-            &cluster,
-            groups,
-            Controller::LeaderWorkerSet,
-        );
-        bench_reconcile(criterion, "group", &cluster, groups, Controller::Group);
+        bench_reconcile(criterion, "lws", &cluster, groups, LeaderWorkerSet);
+        bench_reconcile(criterion, "group", &cluster, groups, Group);
     }
 }
 
@@ -90,25 +84,14 @@ fn disaggregatedset(criterion: &mut Criterion) {
         })
     };
     let mut cluster = converged(&manifest(1));
-    bench_reconcile(
-        criterion,
-        "ds/steady",
-        &cluster,
-        100,
-        Controller::DisaggregatedSet,
-    );
+    bench_reconcile(criterion, "ds/steady", &cluster, 100, DisaggregatedSet);
 
     cluster.apply(&manifest(2)).unwrap();
+    // Wait until each of the 40 children has a successor.
     while cluster.list(Kind::LeaderWorkerSet).count() < 80 {
         assert!(!cluster.run(1), "the rollout did not start");
     }
-    bench_reconcile(
-        criterion,
-        "ds/rollout",
-        &cluster,
-        100,
-        Controller::DisaggregatedSet,
-    );
+    bench_reconcile(criterion, "ds/rollout", &cluster, 100, DisaggregatedSet);
 }
 
 criterion_group!(benches, pod_admission, leaderworkerset, disaggregatedset);

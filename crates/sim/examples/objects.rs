@@ -13,13 +13,13 @@ fn main() -> Result<(), String> {
     };
     let (world, outcome) = runner::simulate(&setup);
     outcome.map_err(|violation| format!("{violation:?}"))?;
-    let around = [Kind::Node, Kind::Namespace, Kind::Lease];
+    let infrastructure = [Kind::Node, Kind::Namespace, Kind::Lease];
     let objects = world
         .store
         .all()
-        .filter(|(key, _)| !around.contains(&key.kind));
+        .filter(|(key, _)| !infrastructure.contains(&key.kind));
     let objects = objects.map(|(key, object)| {
-        let owner = |member: &str| str_at(object, &format!("/metadata/ownerReferences/0/{member}"));
+        let owner = |field: &str| str_at(object, &format!("/metadata/ownerReferences/0/{field}"));
         json!({"kind": key.kind.name(), "name": key.name.as_ref(), "owner": [owner("kind"), owner("name")]})
     });
     println!("{}", Value::from_iter(objects));

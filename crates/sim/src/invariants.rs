@@ -1,6 +1,10 @@
 //! The invariants that are checked for every plan, after every write and on convergence.
 //!
 //! These checks are independent oracles: they deliberately recompute what the planners compute.
+//!
+//! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
+//! cluster has converged when faults have ended and no more writes occur. The glossary in
+//! `docs/README.md` defines the API's terms.
 
 mod claims;
 mod commits;
@@ -9,7 +13,8 @@ mod decisions;
 pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
-mod placement;
+pub(crate) mod objects;
+mod status;
 pub(crate) mod updated;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +24,7 @@ pub use convergence::{check_converged, check_deletions};
 pub use decisions::check_decision;
 use serde_json::Value;
 
+use crate::actors::{is_leader, uid};
 use crate::apiserver::Kind;
 
 /// A property that must hold in every run.
@@ -108,6 +114,13 @@ pub enum Invariant {
     LeaderStopsFirst,
 }
 
+impl Invariant {
+    /// Returns a violation of this invariant as an error.
+    pub(crate) fn fail<T>(self, message: impl Into<String>) -> Result<T, Violation> {
+        Err(violated(self, message))
+    }
+}
+
 /// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -170,33 +183,34 @@ pub struct History {
 impl History {
     /// Returns the UID of a pod's leader by following controller references. A leader is its own.
     pub fn leader_of(&self, pod: &Value) -> Option<String> {
-        self.leader_by(crate::actors::controller(pod)?["uid"].as_str()?, pod)
+        self.leader_via(objects::controller_uid(pod)?, pod)
     }
 
     /// Returns the leader that a pod had before it was orphaned.
     fn former_leader_of(&self, pod: &Value) -> Option<String> {
-        let known = self.known.get(crate::actors::uid(pod))?;
-        self.leader_by(known.controller.as_ref()?, pod)
+        let known = self.known.get(uid(pod))?;
+        self.leader_via(known.controller.as_ref()?, pod)
     }
 
-    fn leader_by(&self, owner: &str, pod: &Value) -> Option<String> {
-        let set = self.known.get(owner)?;
-        match &set.controller {
-            Some(above) if self.known.get(above).is_some_and(|k| k.kind == Kind::Pod) => {
-                Some(above.clone())
-            }
-            _ if crate::actors::label(pod, lws_api::names::label::WORKER_INDEX) == "0" => {
-                Some(crate::actors::uid(pod).to_owned())
-            }
-            _ => None,
+    /// Returns the leader of a pod that the StatefulSet or ReplicaSet `workload_uid` controls.
+    fn leader_via(&self, workload_uid: &str, pod: &Value) -> Option<String> {
+        match &self.known.get(workload_uid)?.controller {
+            Some(owner) if self.is_pod(owner) => Some(owner.clone()),
+            _ => is_leader(pod).then(|| uid(pod).to_owned()),
         }
+    }
+
+    fn is_pod(&self, uid: &str) -> bool {
+        self.known.get(uid).map(|record| record.kind) == Some(Kind::Pod)
     }
 
     /// Moves a recreation count to the Hash group that replaces another.
     fn inherit(&mut self, from: &str, to: &str) {
-        let slots = self.recreations.keys();
-        let is_from = |slot: &&(String, String, String)| format!("{}/{}", slot.1, slot.2) == from;
-        let found = slots.clone().find(is_from).cloned();
+        let found = self
+            .recreations
+            .keys()
+            .find(|(_, revision, group)| format!("{revision}/{group}") == from)
+            .cloned();
         if let (Some(old), Some((revision, group))) = (found, to.rsplit_once('/')) {
             let count = self.recreations.remove(&old).unwrap_or_default();
             let new = (old.0, revision.to_owned(), group.to_owned());
@@ -207,19 +221,20 @@ impl History {
     /// Returns whether an object's controller references lead to a LeaderWorkerSet.
     pub fn is_managed(&self, uid: &str) -> bool {
         let mut uid = uid.to_owned();
+        // The longest chain is worker, StatefulSet, leader, ReplicaSet, Deployment and LWS.
         for _ in 0..6 {
             match self.known.get(&uid) {
                 Some(known) if known.kind == Kind::LeaderWorkerSet => return true,
                 Some(ObjectRecord {
-                    controller: Some(above),
+                    controller: Some(owner),
                     ..
-                }) => uid.clone_from(above),
+                }) => uid.clone_from(owner),
                 // A restored leader workload has pods before its set adopts it.
                 Some(known) if matches!(known.kind, Kind::StatefulSet | Kind::Deployment) => {
                     return self
                         .known
                         .values()
-                        .any(|set| set.kind == Kind::LeaderWorkerSet && set.name == known.name);
+                        .any(|lws| lws.kind == Kind::LeaderWorkerSet && lws.name == known.name);
                 }
                 Some(_) | None => return false,
             }

@@ -2,6 +2,9 @@
 //!
 //! Most mutants falsify the snapshot that a planner reads or alter the steps that it returns, so
 //! the production code needs no test hooks.
+//!
+//! A snapshot is the cached state that one reconcile reads, and a [`Step`] is one write that it
+//! plans. The glossary in `docs/README.md` defines Hash identity, exhausted groups and slices.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

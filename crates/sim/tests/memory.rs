@@ -34,6 +34,7 @@ fn memory_per_pod_is_within_the_target_even_during_a_relist() {
     cluster.list_into(&mut runtime);
 
     let (_, peak) = resident_mib();
+    // The cluster has 10,000 pods, and the target is 500 MiB for 15 times as many.
     let projected = (peak - baseline) * 15.0;
     println!("150,000 pods would need {projected:.0} MiB");
     assert!(projected < 500.0);

@@ -12,7 +12,8 @@ pub fn drain(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
     while let Some(Dequeued::Item(item)) = runtime.get(controller, Duration::ZERO) {
         let start = Instant::now();
         let (outcome, requests) = reconcile(runtime, controller, &item.key);
-        runtime.done(controller, &item.key, &outcome, Duration::ZERO, 0.5);
+        let jitter = 0.5;
+        runtime.done(controller, &item.key, &outcome, Duration::ZERO, jitter);
         durations.push(start.elapsed());
         // A new manager applies each leader StatefulSet once, but healthy groups need no writes.
         assert!(

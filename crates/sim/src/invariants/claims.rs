@@ -6,18 +6,14 @@
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;
 
-use super::{Invariant, Violation, violated};
+use super::objects::{elements, is_by_manager, starts_deletion};
+use super::{Invariant, Violation};
 use crate::actors::{label, number, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
 
 pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Violation> {
-    let is_automatic = commit.by.starts_with("lws") || commit.by == "garbage-collector";
-    let was_live = commit
-        .before
-        .as_ref()
-        .is_some_and(|claim| !is_terminating(claim));
-    let is_deleted = commit.change == Change::Deleted || is_terminating(&commit.object);
-    if !(is_automatic && was_live && is_deleted) {
+    let is_automatic = is_by_manager(commit) || commit.by == "garbage-collector";
+    if !is_automatic || !starts_deletion(commit) {
         return Ok(());
     }
     let claim = &commit.object;
@@ -36,22 +32,24 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
     let (mut exists, mut is_allowed, mut desired_by) = (false, false, None);
     for entry in store.log().iter() {
         exists |= uid(&entry.object) == uid(claim);
-        let set = &entry.object;
+        let resource = &entry.object;
         let spec = match (entry.key.kind, child) {
-            (Kind::LeaderWorkerSet, None) if &*entry.key.name == lws_name => &set["spec"],
-            (Kind::DisaggregatedSet, Some(child)) => role_spec(set, label(child, ds_label::ROLE)),
+            (Kind::LeaderWorkerSet, None) if &*entry.key.name == lws_name => &resource["spec"],
+            (Kind::DisaggregatedSet, Some(child)) => {
+                role_spec(resource, label(child, ds_label::ROLE))
+            }
             _ => continue,
         };
         let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
         let has_slice = child.is_none_or(|child| {
-            label(child, ds_label::SLICE).parse().unwrap_or(0) < number(set, "/spec/slices")
+            label(child, ds_label::SLICE).parse().unwrap_or(0) < number(resource, "/spec/slices")
         });
         let is_desired = has_slice && group < number(spec, "/replicas");
         if is_desired {
-            desired_by = Some(uid(set));
+            desired_by = Some(uid(resource));
         }
-        let is_deleted = entry.change == Change::Deleted || is_terminating(set);
-        let is_scaled_down = !is_desired && desired_by == Some(uid(set));
+        let is_deleted = entry.change == Change::Deleted || is_terminating(resource);
+        let is_scaled_down = !is_desired && desired_by == Some(uid(resource));
         // A deletion that was due at some time in the claim's life may still be in flight.
         is_allowed = (is_allowed && exists)
             || (is_deleted && policy["whenDeleted"] == "Delete")
@@ -60,15 +58,14 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
     if is_allowed {
         return Ok(());
     }
-    Err(violated(
-        Invariant::ClaimRetention,
-        format!("{} was deleted against the policy of its set", commit.key),
+    Invariant::ClaimRetention.fail(format!(
+        "{} was deleted against the policy of its set",
+        commit.key
     ))
 }
 
 fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {
-    let mut roles = ds["spec"]["roles"].as_array().into_iter().flatten();
-    roles
+    elements(&ds["spec"]["roles"])
         .find(|role| role["name"] == name)
         .map_or(&Value::Null, |role| &role["spec"])
 }

@@ -10,4 +10,4 @@ mod read;
 pub use commits::check_commit;
 pub use convergence::check_converged;
 pub use decisions::check_decision;
-pub use history::{History, Row};
+pub use history::{History, ReplicaCounts};

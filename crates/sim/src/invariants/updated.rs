@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::{annotation as names, label as labels};
+use lws_api::names::{annotation as annotations, label as labels};
 use serde_json::Value;
 
-use super::{Invariant, Violation, violated};
+use super::{Invariant, Violation};
 use crate::actors::user::key;
-use crate::actors::{annotation, is_ready, label, number};
-use crate::apiserver::{Kind, Store, is_terminating, str_at};
+use crate::actors::{annotation, is_leader, label, number};
+use crate::apiserver::{Kind, Store, str_at};
 
 pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub(crate) const IMAGE: &str = "/spec/containers/0/image";
@@ -25,7 +25,7 @@ pub(crate) fn check_updated(store: &Store, lws: &Value) -> Result<(), Violation>
     if is_current && usize::try_from(updated).is_ok_and(|updated| updated > matching) {
         let message =
             format!("{updated} groups are reported as updated, {matching} match the spec");
-        return Err(violated(Invariant::UpdatedReplicas, message));
+        return Invariant::UpdatedReplicas.fail(message);
     }
     Ok(())
 }
@@ -41,20 +41,14 @@ pub(crate) fn awaits_restart(store: &Store, pod: &Value) -> bool {
         .into_iter()
         .filter_map(|kind| store.get(&key(kind, label(pod, labels::NAME))))
         .any(|workload| is_restarted(&workload["spec"]["template"]));
-    is_requested && label(pod, labels::WORKER_INDEX) == "0" && !is_restarted(pod)
+    is_requested && is_leader(pod) && !is_restarted(pod)
 }
 
 pub(crate) fn matches_spec(pod: &Value, lws: &Value) -> bool {
     let group = &lws["spec"]["leaderWorkerTemplate"];
-    let own = group
-        .get("leaderTemplate")
-        .filter(|_| label(pod, labels::WORKER_INDEX) == "0");
-    str_at(pod, IMAGE) == str_at(own.unwrap_or(&group["workerTemplate"]), IMAGE)
-        && annotation(pod, names::SIZE).parse() == Ok(number(group, "/size"))
-}
-
-pub(crate) fn serves(pod: &Value) -> bool {
-    is_ready(pod) && !is_terminating(pod)
+    let leader_template = group.get("leaderTemplate").filter(|_| is_leader(pod));
+    str_at(pod, IMAGE) == str_at(leader_template.unwrap_or(&group["workerTemplate"]), IMAGE)
+        && annotation(pod, annotations::SIZE).parse() == Ok(number(group, "/size"))
 }
 
 fn groups<'a>(pods: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = Vec<&'a Value>> {
@@ -69,14 +63,15 @@ fn groups<'a>(pods: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = Vec
     groups.into_values()
 }
 
-/// Counts the groups whose pods all exist and satisfy `holds`.
+/// Counts the groups whose pods all exist and satisfy `predicate`.
 pub(crate) fn whole_groups<'a>(
     pods: impl Iterator<Item = &'a Value>,
-    holds: impl Fn(&Value) -> bool,
+    predicate: impl Fn(&Value) -> bool,
 ) -> i64 {
     let whole = groups(pods).filter(|pods| {
-        pods.iter()
-            .all(|pod| holds(pod) && annotation(pod, names::SIZE).parse() == Ok(pods.len()))
+        pods.iter().all(|pod| {
+            predicate(pod) && annotation(pod, annotations::SIZE).parse() == Ok(pods.len())
+        })
     });
     i64::try_from(whole.count()).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,6 @@
 //! Rollout budgets on full clusters, checked from the pods alone and without the planners.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +29,7 @@ impl Pool {
         }
     }
 
-    fn floor(&self) -> i64 {
+    fn min_available(&self) -> i64 {
         self.replicas - self.unavailable
     }
 }
@@ -56,8 +58,8 @@ impl Rollout {
     /// Builds a set with the roles `a` and `b`. Some run the real controllers below the children.
     fn disaggregated_set(rng: &mut Rng, pools: [Pool; 2]) -> Self {
         let roles = ["a", "b"].into_iter().zip(pools);
-        let roles =
-            roles.map(|(name, of)| Role::new(name, of.replicas, (of.surge, of.unavailable)));
+        let roles = roles
+            .map(|(name, pool)| Role::new(name, pool.replicas, (pool.surge, pool.unavailable)));
         let mut manifest = DsSpec::new(roles.collect::<Vec<_>>()).manifest();
         let (children, size, identity) = match rng.below(6) {
             0 => (ChildMode::Real, 2, "Ordinal"),
@@ -86,7 +88,11 @@ impl Rollout {
 
     /// Limits the nodes or the quota to exactly replicas plus maxSurge.
     fn on_full_cluster(mut self, rng: &mut Rng) -> Self {
-        let groups: i64 = self.pools.iter().map(|of| of.replicas + of.surge).sum();
+        let groups: i64 = self
+            .pools
+            .iter()
+            .map(|pool| pool.replicas + pool.surge)
+            .sum();
         let pods = usize::try_from(groups * self.size).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
         self
@@ -135,40 +141,37 @@ impl Rollout {
     /// below their number at that edit.
     fn keeps_budget(&self, world: &World) -> Result<(), String> {
         let mut pods = BTreeMap::new();
-        let mut floors: Option<Vec<i64>> = None;
+        let mut minimums: Option<Vec<i64>> = None;
         for commit in world.store.log() {
             let object = &*commit.object;
             if commit.key.kind != Kind::Pod {
-                if commit.by == "user" && commit.before.is_some() && floors.is_none() {
+                if commit.by == "user" && commit.before.is_some() && minimums.is_none() {
                     let pools = self.pools.iter().zip(self.serving(&pods));
-                    floors = Some(
+                    minimums = Some(
                         pools
-                            .map(|(pool, groups)| pool.floor().min(groups))
+                            .map(|(pool, groups)| pool.min_available().min(groups))
                             .collect(),
                     );
                 }
-            } else if commit.change != Change::Deleted
-                && is_ready(object)
-                && !is_terminating(object)
-            {
+            } else if commit.change != Change::Deleted && serves(object) {
                 pods.insert(uid(object), object);
             } else if pods.remove(uid(object)).is_some()
-                && let Some(floors) = &floors
+                && let Some(minimums) = &minimums
             {
                 let serving = self.serving(&pods);
                 if serving
                     .iter()
-                    .zip(floors)
-                    .any(|(groups, floor)| groups < floor)
+                    .zip(minimums)
+                    .any(|(groups, minimum)| groups < minimum)
                 {
                     return Err(format!(
-                        "{serving:?} of {floors:?} groups serve without {} at version {}",
+                        "{serving:?} of {minimums:?} groups serve without {} at version {}",
                         commit.key, commit.version
                     ));
                 }
             }
         }
-        floors.map(drop).ok_or("the set was never edited".into())
+        minimums.map(drop).ok_or("the set was never edited".into())
     }
 
     /// Counts whole ready groups per pool. They serve only together with the other role of their
@@ -188,7 +191,7 @@ impl Rollout {
                 revision.or_insert_with(|| vec![0; self.pools.len()])[pool] += 1;
             }
         }
-        let allows_outage = self.pools.iter().any(|pool| pool.floor() <= 0);
+        let allows_outage = self.pools.iter().any(|pool| pool.min_available() <= 0);
         revisions.retain(|_, groups| allows_outage || !groups.contains(&0));
         let sum = |pool: usize| revisions.values().map(|groups| groups[pool]).sum();
         (0..self.pools.len()).map(sum).collect()
@@ -253,7 +256,7 @@ pub fn scenarios() -> Vec<Scenario> {
             let mut rollout = Rollout::disaggregated_set(rng, pools);
             rollout.case.setup.capacity =
                 Capacity::Nodes(((1 + decode) * rollout.size).try_into().unwrap());
-            // The broken group uses up the budget, so the fallback has to remove one more.
+            // The broken group uses up the budget, so freeing a node takes one more.
             rollout.pools[1].unavailable += 1;
             let broken = Group(rng.choose(&[0, 1, 2]), 0, PodFault::StayUnready);
             rollout.then([broken, Wait(30), images("v2")])

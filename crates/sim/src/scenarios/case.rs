@@ -8,7 +8,7 @@ use crate::actors::user::{LwsSpec, UserAction, delete, delete_pod};
 use crate::actors::{ds_user, namespace};
 use crate::apiserver::{Key, Kind};
 use crate::random::Rng;
-use crate::world::{DsConfig, Faults, GangConfig, Setup, World};
+use crate::world::{ChildMode, DsConfig, Faults, GangConfig, Setup, World};
 
 /// A named test that generates one case per seed.
 pub struct Scenario {
@@ -89,6 +89,11 @@ impl Case {
             .then([UserAction::Create(ds_user::key(), manifest)])
     }
 
+    /// Creates a DisaggregatedSet whose LeaderWorkerSets are run by the real controllers.
+    pub fn ds_with_real_children(manifest: Value) -> Self {
+        Self::ds(manifest).with_ds(|ds| ds.children = ChildMode::Real)
+    }
+
     /// Appends actions to the script.
     pub fn then(self, actions: impl IntoIterator<Item = UserAction>) -> Self {
         self.with(|setup| setup.user_actions.extend(actions))
@@ -99,7 +104,8 @@ impl Case {
         self.then((0..times).flat_map(|_| actions.to_vec()))
     }
 
-    /// Creates a foreign object before the script starts, and deletes it `seconds` after it ends.
+    /// Occupies a name with an object of another owner, from before the script starts until
+    /// `seconds` after it ends.
     pub fn blocked_by(mut self, key: Key, object: Value, seconds: u64) -> Self {
         let create = UserAction::Create(key.clone(), object);
         self.setup.user_actions.insert(0, create);
@@ -158,7 +164,8 @@ impl Case {
         self.checks.iter().try_for_each(|check| check(world))
     }
 
-    /// Turns a fixed script into a scenario. Odd seeds start with unreliable watches.
+    /// Turns a fixed script into a scenario with 8 standard and 12 full seeds. Odd seeds start with
+    /// unreliable watches, at the rates in thousandths that [`Faults`] describes.
     pub fn named(self, name: &str) -> Scenario {
         Scenario::seeded(name, [8, 12], move |seed| {
             let mut case = self.clone().seed(seed);

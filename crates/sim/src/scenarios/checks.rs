@@ -1,4 +1,6 @@
 //! Checks that several suites use.
+//!
+//! A [`Commit`] is a stored write, and a pod serves while it is ready and not terminating.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -9,7 +11,8 @@ use super::case::Check;
 pub use crate::actors::is_leader;
 use crate::actors::{number, uid};
 use crate::apiserver::{Change, Commit, Kind, str_at};
-use crate::invariants::updated::{IMAGE, serves};
+use crate::invariants::objects::serves;
+use crate::invariants::updated::IMAGE;
 use crate::world::World;
 
 pub fn ensure(condition: bool, message: impl Into<String>) -> Result<(), String> {

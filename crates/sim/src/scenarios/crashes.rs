@@ -1,4 +1,6 @@
 //! A manager crash at every stage of every request, followed by fresh or stale initial LISTs.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::sync::OnceLock;
 
@@ -12,6 +14,8 @@ const POINTS: [CrashPoint; 4] = [
     CrashPoint::Committed,
     CrashPoint::Answered,
 ];
+const STAGES: u64 = POINTS.len() as u64;
+/// The numbers of resource versions by which the next manager's initial LISTs are behind.
 const STALENESS: [u64; 3] = [0, 1, 3];
 
 fn small() -> LwsSpec {
@@ -20,7 +24,7 @@ fn small() -> LwsSpec {
 
 pub fn scenarios() -> Vec<Scenario> {
     let ds = overlapping_rollouts();
-    let points = run(&ds).requests * 4;
+    let points = run(&ds).requests * STAGES;
     vec![
         at_every_request("creation", LwsSpec::default(), []),
         at_every_request("rollout", small(), [image("v2")]),
@@ -46,8 +50,8 @@ pub fn scenarios() -> Vec<Scenario> {
 
 pub fn more_scenarios() -> Vec<Scenario> {
     let v2 = || image("v2");
-    let worker = || Group(0, 1, PodFault::Delete);
-    let leader = || delete_pod("demo-0");
+    let delete_worker = || Group(0, 1, PodFault::Delete);
+    let delete_leader = || delete_pod("demo-0");
     let sts = |name| key(Kind::StatefulSet, name);
     let [hold, flap] = hold_unready("demo-0");
     let unique = small().with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
@@ -65,7 +69,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
         at_every_request(
             "hash_restart_budget",
             small().hash().max_restarts(1),
-            [worker(), Settle, worker()],
+            [delete_worker(), Settle, delete_worker()],
         ),
         at_every_request("surge", small().budget(1, 0), [v2()]),
         at_every_request(
@@ -89,9 +93,9 @@ pub fn more_scenarios() -> Vec<Scenario> {
         ),
         at_every_request("resize", small(), [resize(1), Settle, resize(3)]),
         at_every_request("scale_during_surge", small().budget(1, 0), [v2(), scale(3)]),
-        at_every_request("unique_subdomains", unique, [leader()]),
+        at_every_request("unique_subdomains", unique, [delete_leader()]),
         at_every_request("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
-        at_every_request("parallel_termination", parallel, [leader()]),
+        at_every_request("parallel_termination", parallel, [delete_leader()]),
         at_every_request(
             "restart_budget",
             small().max_restarts(1),
@@ -129,7 +133,7 @@ pub fn at_every_request<const N: usize>(
     actions: [UserAction; N],
 ) -> Scenario {
     let reference = Case::running(spec).then(actions);
-    let seeds = run(&reference).requests * 12;
+    let seeds = run(&reference).requests * STAGES * STALENESS.len() as u64;
     let baseline = OnceLock::new();
     let case = reference.clone().check(move |world| {
         // After a stale LIST, the manager may briefly recreate the children of a deleted resource.
@@ -146,17 +150,18 @@ pub fn at_every_request<const N: usize>(
 
 /// Crashes the manager at every stage of every request of a case, with varying staleness.
 pub fn case_at_every_request(name: &str, case: Case) -> Scenario {
-    let points = run(&case).requests * 4;
+    let points = run(&case).requests * STAGES;
     Scenario::seeded(name, [points, points * 3], move |seed| {
         let staleness = STALENESS[(seed % points + seed / points) as usize % 3];
         crash_at(&case, seed % points, staleness)
     })
 }
 
+/// Crashes the manager at `point`, which numbers the stages of all requests consecutively.
 fn crash_at(case: &Case, point: u64, behind: u64) -> Case {
     let crash = Crash {
-        request: point / 4,
-        point: POINTS[point as usize % 4],
+        request: point / STAGES,
+        point: POINTS[(point % STAGES) as usize],
         behind,
     };
     case.clone()

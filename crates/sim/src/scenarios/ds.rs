@@ -1,4 +1,6 @@
 //! DisaggregatedSets.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +12,7 @@ use serde::Deserialize;
 
 use super::generators;
 use super::prelude::*;
-use crate::invariants::ds::Row;
+use crate::invariants::ds::ReplicaCounts;
 
 pub fn scenarios() -> Vec<Scenario> {
     [rollouts(), scaling(), sub_roles(), lifecycle(), random()]
@@ -19,6 +21,7 @@ pub fn scenarios() -> Vec<Scenario> {
         .collect()
 }
 
+/// Builds roles with these replicas, `maxSurge: 1` and `maxUnavailable: 0`.
 fn surging(sizes: &[i64]) -> DsSpec {
     DsSpec::uniform(sizes, (1, 0))
 }
@@ -40,15 +43,15 @@ fn rollouts() -> Vec<Scenario> {
     vec![
         strict(&[2, 3], (0, 1))
             .then([images("v2"), Wait(2), images("v3")])
-            .check(at_every_step(|row| {
-                row.len() <= 1 || row.values().filter(|groups| **groups > 0).count() != 1
+            .check(at_every_step(|counts| {
+                counts.len() <= 1 || counts.values().filter(|groups| **groups > 0).count() != 1
             }))
             .named("no_role_is_left_alone"),
         overlapping_rollouts().named("overlapping_rollouts"),
         strict(&[2, 4], (0, 1))
             .then([images("v2")])
-            .check(at_every_step(|row| {
-                total(row, "a") <= 2 && total(row, "b") <= 4
+            .check(at_every_step(|counts| {
+                total(counts, "a") <= 2 && total(counts, "b") <= 4
             }))
             .named("rollout_without_surge"),
         strict(&[2, 2], (1, 0))
@@ -97,13 +100,13 @@ fn scaling() -> Vec<Scenario> {
             .then([scale(0), Settle, images("v3")])
             .check(move |world| {
                 let mut steps = world.ds_history.steps.iter();
-                let row = steps
-                    .find(|row| revisions(row).len() == 3)
+                let counts = steps
+                    .find(|counts| revisions(counts).len() == 3)
                     .ok_or("three revisions never coexisted")?;
-                let serves = |role: &str| row.get(&(first.clone(), role.to_owned())) > Some(&0);
+                let serves = |role: &str| counts.get(&(first.clone(), role.to_owned())) > Some(&0);
                 ensure(
                     serves("a") && serves("b"),
-                    format!("drained early: {row:?}"),
+                    format!("drained early: {counts:?}"),
                 )
             })
             .named("broken_role_scaled_to_zero"),
@@ -117,6 +120,7 @@ fn scaling() -> Vec<Scenario> {
 }
 
 fn sub_roles() -> Vec<Scenario> {
+    // Splits the first role into the sub-roles `l` and `s`, for long and short prompts.
     let split = |mut spec: DsSpec, long, short| {
         spec.roles[0].sub_roles = vec![("l", long), ("s", short)];
         spec
@@ -130,19 +134,19 @@ fn sub_roles() -> Vec<Scenario> {
     };
     let hash = |long, short| {
         let fields = json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"size": 2}});
-        patched(&split(surging(&[2]), long, short), fields)
+        with_first_role(&split(surging(&[2]), long, short), fields)
     };
-    let with_image = |spec, image| apply(patched(&spec, LwsSpec(json!({})).image(image).0));
+    let with_image =
+        |spec, image| apply_spec(with_first_role(&spec, LwsSpec(json!({})).image(image).0));
     vec![
         started(&split(surging(&[2, 2]), 2, 1))
             .then([EditDs(DsEdit::Replicas(0, 1)), Settle, images("v2")])
             .named("sub_roles_shrink_and_roll"),
         with_broken_group((0, 1)).named("sub_roles_roll_past_a_broken_group"),
         with_broken_group((1, 0)).named("sub_roles_surge_past_a_broken_group"),
-        Case::ds(hash(2, 2))
-            .with_ds(|ds| ds.children = ChildMode::Real)
-            .then([Settle, apply(hash(1, 2)), Settle])
-            .then([Group(0, 0, PodFault::StayUnready), apply(hash(2, 1))])
+        Case::ds_with_real_children(hash(2, 2))
+            .then([Settle, apply_spec(hash(1, 2)), Settle])
+            .then([Group(0, 0, PodFault::StayUnready), apply_spec(hash(2, 1))])
             .then([Wait(30), images("v2"), Settle])
             .then([EditDs(DsEdit::Replicas(0, 1))])
             .named("hash_sub_roles_shrink_move_and_roll"),
@@ -160,7 +164,9 @@ fn lifecycle() -> Vec<Scenario> {
         slices: 2,
         ..surging(&[1])
     };
-    let as_upstream = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: null}}});
+    // Children that the upstream controller created lack this annotation.
+    let remove_content_hash =
+        json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: null}}});
     let no_token = json!({"workerTemplate": {"spec": {"automountServiceAccountToken": false}}});
     let mut foreign = LwsSpec::new(3, 1).image("other").manifest();
     foreign["metadata"] = json!({
@@ -193,17 +199,16 @@ fn lifecycle() -> Vec<Scenario> {
             .then([delete(ds_user::key()), delete(first_child(&pair)), Wait(30)])
             .then([set_finalizers(ds_user::key(), &[])])
             .named("terminating_ds_gets_no_children"),
-        Case::ds(patched(
+        Case::ds_with_real_children(with_first_role(
             &two_slices,
             json!({"leaderWorkerTemplate": {"size": 2}}),
         ))
-        .with_ds(|ds| ds.children = ChildMode::Real)
         .then([Settle, EditDs(DsEdit::Slices(1)), Settle, images("v2")])
         .named("removal_stops_the_leader_first"),
         Case::ds(single.manifest())
             .then([Settle, images(BROKEN), Settle])
-            .then([Patch(first_child(&single), as_upstream), Settle])
-            .then([apply(patched(
+            .then([Patch(first_child(&single), remove_content_hash), Settle])
+            .then([apply_spec(with_first_role(
                 &single,
                 json!({"leaderWorkerTemplate": no_token}),
             ))])
@@ -220,13 +225,13 @@ fn random() -> Vec<Scenario> {
 }
 
 /// Returns the manifest with `fields` merged into the spec of the first role.
-fn patched(spec: &DsSpec, fields: Value) -> Value {
+pub fn with_first_role(spec: &DsSpec, fields: Value) -> Value {
     let mut manifest = spec.manifest();
     json_patch::merge(&mut manifest["spec"]["roles"][0]["spec"], &fields);
     manifest
 }
 
-fn apply(manifest: Value) -> UserAction {
+pub fn apply_spec(manifest: Value) -> UserAction {
     Patch(ds_user::key(), json!({"spec": manifest["spec"]}))
 }
 
@@ -247,21 +252,24 @@ pub fn first_child(spec: &DsSpec) -> Key {
     )
 }
 
-fn revisions(row: &Row) -> BTreeSet<&String> {
-    row.keys().map(|(revision, _)| revision).collect()
+fn revisions(counts: &ReplicaCounts) -> BTreeSet<&String> {
+    counts.keys().map(|(revision, _)| revision).collect()
 }
 
-fn total(row: &Row, role: &str) -> i64 {
-    row.iter()
+fn total(counts: &ReplicaCounts, role: &str) -> i64 {
+    counts
+        .iter()
         .filter(|(key, _)| key.1 == role)
         .map(|(_, replicas)| replicas)
         .sum()
 }
 
-fn at_every_step(predicate: fn(&Row) -> bool) -> impl Check {
+fn at_every_step(predicate: fn(&ReplicaCounts) -> bool) -> impl Check {
     move |world: &World| {
         let mut steps = world.ds_history.steps.iter();
-        steps.try_for_each(|row| ensure(predicate(row), format!("unexpected replicas {row:?}")))
+        steps.try_for_each(|counts| {
+            ensure(predicate(counts), format!("unexpected replicas {counts:?}"))
+        })
     }
 }
 
@@ -269,23 +277,25 @@ fn at_every_step(predicate: fn(&Row) -> bool) -> impl Check {
 ///
 /// In `1/2 0/1`, the two roles have 1 and 2 old replicas, and 0 and 1 new replicas.
 pub fn steps(world: &World, roles: &[&str]) -> Vec<String> {
-    let rows = &world.ds_history.steps;
+    let observed = &world.ds_history.steps;
     let mut known = BTreeSet::new();
-    let order: Vec<_> = rows
+    let order: Vec<_> = observed
         .iter()
         .flat_map(revisions)
         .filter(|revision| known.insert(*revision))
         .collect();
-    let cell = |row: &Row, revision: &str| {
+    let cell = |counts: &ReplicaCounts, revision: &str| {
         let replicas = |role: &&str| {
-            row.get(&(revision.into(), (*role).into()))
+            counts
+                .get(&(revision.into(), (*role).into()))
                 .unwrap_or(&0)
                 .to_string()
         };
         Vec::from_iter(roles.iter().map(replicas)).join("/")
     };
-    let line = |row| Vec::from_iter(order.iter().map(|revision| cell(row, revision))).join(" ");
-    let mut steps: Vec<_> = rows.iter().map(line).collect();
+    let line =
+        |counts| Vec::from_iter(order.iter().map(|revision| cell(counts, revision))).join(" ");
+    let mut steps: Vec<_> = observed.iter().map(line).collect();
     steps.dedup();
     steps
 }

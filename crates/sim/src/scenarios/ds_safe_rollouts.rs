@@ -1,11 +1,12 @@
 //! `minReadySeconds`, the progress deadline and the revision history of DisaggregatedSets.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::names::ds_label;
 
 use super::prelude::*;
-use crate::actors::is_leader;
 use crate::actors::kubelet::{UNSTABLE, UNSTABLE_WORKERS, is_condition_true};
 use crate::invariants::updated::IMAGE;
 
@@ -18,19 +19,20 @@ pub fn scenarios() -> Vec<Scenario> {
         ..single.clone()
     };
     let mut sub_roles = single.clone();
+    // The sub-roles stand for long and short prompts.
     sub_roles.roles[0].sub_roles = vec![("l", 2), ("s", 2)];
     let with_workers = |identity| {
-        let mut manifest = timed(&single);
+        let mut manifest = with_deadline(&single);
         let role = &mut manifest["spec"]["roles"][0]["spec"];
         role["groupIdentity"] = json!(identity);
         role["leaderWorkerTemplate"]["size"] = json!(2);
         manifest
     };
     vec![
-        late_failure("roles", timed(&pair), UNSTABLE, 1),
-        late_failure("surge", timed(&surging), UNSTABLE, 0),
-        late_failure("slices", timed(&slices), UNSTABLE, 1),
-        late_failure("sub_roles", timed(&sub_roles), UNSTABLE, 2),
+        late_failure("roles", with_deadline(&pair), UNSTABLE, 1),
+        late_failure("surge", with_deadline(&surging), UNSTABLE, 0),
+        late_failure("slices", with_deadline(&slices), UNSTABLE, 1),
+        late_failure("sub_roles", with_deadline(&sub_roles), UNSTABLE, 2),
         late_failure("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
         late_failure("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
         slow_rollout("roles", &pair),
@@ -47,7 +49,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn timed(spec: &DsSpec) -> Value {
+fn with_deadline(spec: &DsSpec) -> Value {
     let mut manifest = spec.manifest();
     manifest["spec"]["minReadySeconds"] = json!(30);
     manifest["spec"]["progressDeadlineSeconds"] = json!(60);
@@ -55,9 +57,7 @@ fn timed(spec: &DsSpec) -> Value {
 }
 
 fn running(manifest: Value) -> Case {
-    Case::ds(manifest)
-        .with_ds(|ds| ds.children = ChildMode::Real)
-        .then([Settle])
+    Case::ds_with_real_children(manifest).then([Settle])
 }
 
 /// Rolls out an image that fails 20 seconds after it is ready, and undoes that. Each role may lose
@@ -67,19 +67,10 @@ fn late_failure(name: &str, manifest: Value, image: &'static str, max_lost: usiz
         // A longer stall would hide the failure until the group seems to be available.
         let stall = StallWatch(rng.choose(&[Kind::Pod, Kind::LeaderWorkerSet]), 5);
         running(manifest.clone())
-            .then([
-                images(image),
-                Wait(rng.below(30)),
-                stall,
-                Wait(rng.below(30)),
-            ])
-            .then([
-                CrashManager,
-                Wait(50),
-                CrashManager,
-                Wait(50),
-                EditDs(DsEdit::Undo),
-            ])
+            .then([images(image), Wait(rng.below(30)), stall])
+            .then([Wait(rng.below(30))])
+            .repeat(2, &[CrashManager, Wait(50)])
+            .then([EditDs(DsEdit::Undo)])
             .check(|world| ensure(was_stalled(world), "the deadline did not pass"))
             .check(loses_at_most(max_lost))
             .check(history(&["v1"]))
@@ -88,7 +79,7 @@ fn late_failure(name: &str, manifest: Value, image: &'static str, max_lost: usiz
 
 /// Rolls out a good image, which takes longer than the deadline but keeps making progress.
 fn slow_rollout(name: &str, spec: &DsSpec) -> Scenario {
-    let case = running(timed(spec))
+    let case = running(with_deadline(spec))
         .then([images("v2"), Wait(15), CrashManager])
         .check(|world| ensure(!was_stalled(world), "the rollout stalled"))
         .check(history(&["v2"]));

@@ -2,6 +2,8 @@
 //!
 //! In the step `1/2 0/1`, two roles have 1 and 2 old replicas, and 0 and 1 new replicas. A pair
 //! such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_core::controllers::disaggregatedset::planner;
 use lws_core::controllers::disaggregatedset::planner::Rollout;
@@ -13,123 +15,119 @@ use super::prelude::*;
 pub fn scenarios() -> Vec<Scenario> {
     use DsEdit::*;
     vec![
-        table(
+        two_role_steps(
             "single_replicas_in_place",
             rollout(&[1, 1], (0, 1)),
-            &["a", "b"],
             "1/1 0/0, 0/0 0/0, 0/0 1/1",
         ),
-        table(
+        two_role_steps(
             "single_replicas_with_surge",
             rollout(&[1, 1], (1, 0)),
-            &["a", "b"],
             "1/1 0/0, 1/1 1/1, 0/0 1/1",
         ),
-        table(
+        two_role_steps(
             "one_and_two_in_place",
             rollout(&[1, 2], (0, 1)),
-            &["a", "b"],
             "1/2 0/0, 0/1 0/0, 0/1 1/1, 0/0 1/1, 0/0 1/2",
         ),
-        table(
+        two_role_steps(
             "uneven_roles",
             rollout(&[3, 7], (1, 1)),
-            &["a", "b"],
             "3/7 0/0, 2/6 1/1, 2/5 1/2, 1/4 2/3, 1/3 2/4, 1/2 3/5, 1/1 3/6, 0/0 3/7",
         ),
-        table(
+        two_role_steps(
             "one_and_five_in_place",
             rollout(&[1, 5], (0, 1)),
-            &["a", "b"],
             "1/5 0/0, 0/4 0/0, 0/4 1/1, 0/3 1/1, 0/3 1/2, 0/2 1/2, 0/2 1/3, 0/1 1/3, \
              0/1 1/4, 0/0 1/4, 0/0 1/5",
         ),
-        table(
+        expect_steps(
             "single_role",
             rollout(&[3], (0, 1)),
             &["a"],
             "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3",
         ),
-        table(
+        two_role_steps(
             "large_budgets",
             rollout(&[8, 4], (2, 2)),
-            &["a", "b"],
             "8/4 0/0, 6/2 2/2, 4/1 4/3, 2/1 6/4, 0/0 8/4",
         ),
-        table(
+        two_role_steps(
             "surge_of_two",
             rollout(&[4, 4], (2, 0)),
-            &["a", "b"],
             "4/4 0/0, 4/4 2/2, 2/2 2/2, 2/2 4/4, 0/0 4/4",
         ),
-        table(
+        two_role_steps(
             "scale_up_with_new_image",
             edited(&[2, 4], [Images("v2"), Replicas(0, 4), Replicas(1, 8)]),
-            &["a", "b"],
             "2/4 0/0, 2/4 1/1, 2/4 2/2, 2/4 2/3, 2/4 3/4, 1/4 3/5, 1/3 3/5, 1/3 4/6, \
              1/2 4/6, 1/2 4/7, 1/1 4/7, 1/1 4/8, 0/0 4/8",
         ),
-        table(
+        two_role_steps(
             "scale_down_with_new_image",
             edited(&[4, 8], [Images("v2"), Replicas(0, 2), Replicas(1, 4)]),
-            &["a", "b"],
             "4/8 0/0, 2/4 1/1, 1/3 2/2, 1/2 2/3, 1/1 2/4, 0/0 2/4",
         ),
-        table(
+        expect_steps(
             "role_added",
             edited(&[2, 2], [Add("c", 2)]),
             &["a", "b", "c"],
             "2/2/0 0/0/0, 2/2/0 1/1/2, 1/1/0 1/1/2, 1/1/0 2/2/2, 0/0/0 2/2/2",
         ),
-        table(
+        expect_steps(
             "role_removed",
             edited(&[2, 2, 2], [Remove(2)]),
             &["a", "b", "c"],
             "2/2/2 0/0/0, 2/2/1 1/1/0, 1/1/1 1/1/0, 1/1/1 2/2/0, 0/0/0 2/2/0",
         ),
-        table(
+        expect_steps(
             "role_renamed",
             edited(&[2, 2], [Rename(1, "c")]),
             &["a", "c", "b"],
             "2/0/2 0/0/0, 2/0/2 1/1/0, 1/0/1 1/1/0, 1/0/1 2/2/0, 0/0/0 2/2/0",
         ),
-        table(
+        expect_steps(
             "all_roles_renamed",
             edited(&[2, 2], [Rename(0, "c"), Rename(1, "e")]),
             &["c", "e", "a", "b"],
             "0/0/2/2 0/0/0/0, 0/0/2/2 1/1/0/0, 0/0/1/1 2/2/0/0, 0/0/0/0 2/2/0/0",
         ),
-        table(
+        two_role_steps(
             "third_image",
             interrupted("Deferred", 5, Images("v3")),
-            &["a", "b"],
             "3/3 2/2 0/0, 3/3 1/1 0/0, 3/3 1/1 1/1, 3/3 0/0 1/1, 3/3 0/0 2/2, \
              2/2 0/0 2/2, 2/2 0/0 3/3, 1/1 0/0 3/3, 1/1 0/0 4/4, 0/0 0/0 4/4",
         ),
-        table(
+        two_role_steps(
             "rollback",
             interrupted("Deferred", 5, Images("v1")),
-            &["a", "b"],
             "3/3 2/2, 3/3 1/1, 4/4 1/1, 4/4 0/0",
         ),
-        table(
+        two_role_steps(
             "deferred_scale_down",
             interrupted("Deferred", 7, All(1)),
-            &["a", "b"],
             "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
         ),
-        table(
+        two_role_steps(
             "immediate_scale_down",
             interrupted("Immediate", 7, All(1)),
-            &["a", "b"],
             "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
         ),
         Scenario::random("matches_preview", [100, 1_500], matches_preview),
     ]
 }
 
+fn two_role_steps(name: &str, case: Case, expected: &'static str) -> Scenario {
+    expect_steps(name, case, &["a", "b"], expected)
+}
+
 /// Expects a run to include the comma-separated steps, written as [`steps`] formats them.
-fn table(name: &str, case: Case, roles: &'static [&str], expected: &'static str) -> Scenario {
+fn expect_steps(
+    name: &str,
+    case: Case,
+    roles: &'static [&str],
+    expected: &'static str,
+) -> Scenario {
     let expected: Vec<_> = expected.split(", ").collect();
     let case = case.check(move |world| {
         let actual = steps(world, roles)
@@ -144,6 +142,7 @@ fn table(name: &str, case: Case, roles: &'static [&str], expected: &'static str)
     Scenario::random(name, [2, 2], move |_| case.clone())
 }
 
+/// Starts a DisaggregatedSet that is reconciled only while the rest of the cluster is idle.
 fn lockstep(spec: &DsSpec) -> Case {
     Case::ds(spec.manifest())
         .with_ds(|ds| ds.lockstep = true)
@@ -158,6 +157,7 @@ fn edited<const N: usize>(sizes: &[i64], edits: [DsEdit; N]) -> Case {
     lockstep(&DsSpec::uniform(sizes, (1, 0))).then(edits.map(EditDs))
 }
 
+/// Makes an edit at the given step of a rollout, under a `scaleDownDuringRollout` policy.
 fn interrupted(policy: &'static str, step: usize, edit: DsEdit) -> Case {
     let mut spec = DsSpec::uniform(&[4, 4], (1, 0));
     spec.policy = policy;

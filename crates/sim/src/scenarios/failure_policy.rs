@@ -1,7 +1,10 @@
 //! The grace period, rules and deadlines of `failurePolicy`, for both identities.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::crashes::case_at_every_request;
 use super::prelude::*;
+use crate::invariants::objects::starts_deletion;
 
 pub fn scenarios() -> Vec<Scenario> {
     let identities = [
@@ -87,12 +90,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
 fn grace_periods(expected: i64) -> impl Check {
     move |world: &World| {
         commits(world, Kind::Pod)
-            .filter(|commit| {
-                commit
-                    .before
-                    .as_deref()
-                    .is_some_and(|pod| !is_terminating(pod))
-            })
+            .filter(|commit| starts_deletion(commit))
             .map(|commit| &*commit.object)
             .filter(|pod| is_terminating(pod) && pod["spec"]["nodeName"].is_string())
             .try_for_each(|pod| {

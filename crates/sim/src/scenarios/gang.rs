@@ -1,17 +1,19 @@
 //! LeaderWorkerSets with native gang scheduling.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::generators;
 use super::prelude::*;
 use crate::actors::scheduler::{min_count, node_name, pod_group_name};
 
 pub fn scenarios() -> Vec<Scenario> {
-    let rng = Scenario::random("random", [100, 10_000], generators::gang);
+    let random = Scenario::random("random", [100, 10_000], generators::gang);
     [
         capacity(),
         changes(),
         external_edits(),
         deletion(),
-        vec![rng],
+        vec![random],
     ]
     .into_iter()
     .flatten()
@@ -31,6 +33,7 @@ fn single_gang() -> LwsSpec {
 }
 
 fn capacity() -> Vec<Scenario> {
+    // `capacity` is the number of pods that each of the three nodes can hold.
     let on_nodes = |capacity: NodeCapacity, spec| {
         Case::running(spec).with(|setup| setup.gangs.get_or_insert_default().capacity = capacity)
     };
@@ -187,6 +190,7 @@ fn workload() -> Key {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     });
     let digits = hash.to_string();
+    // Kubernetes encodes decimal digits as these characters in generated names.
     let letter = |digit: u8| char::from(b"456789bcdf"[usize::from(digit - b'0')]);
     let suffix: String = digits.bytes().map(letter).collect();
     key(Kind::Workload, &format!("demo-{suffix}"))
@@ -219,10 +223,7 @@ fn waited_for_foreign(kind: Kind) -> impl Check {
         let first = commits(world, kind).next().ok_or("no foreign object")?;
         let first_pod = commits(world, Kind::Pod).next().ok_or("no pod")?;
         for commit in commits(world, kind).filter(|c| uid(&c.object) == uid(&first.object)) {
-            ensure(
-                !commit.by.starts_with("lws"),
-                "the foreign object was changed",
-            )?;
+            ensure(!is_by_manager(commit), "the foreign object was changed")?;
             ensure(
                 commit.version < first_pod.version,
                 "a pod was created too early",

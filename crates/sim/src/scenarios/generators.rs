@@ -1,4 +1,6 @@
 //! Generators of random cases.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::prelude::*;
 
@@ -12,6 +14,17 @@ pub fn add_faults(faults: Faults, case: Case, rng: &mut Rng) -> Case {
             setup.max_unavailable_gate = rng.chance(700);
             setup.election = !is_ds && setup.processes > 1 && rng.chance(500);
         })
+}
+
+/// Returns faults that crash the manager and fail its requests, but do not delay its watches.
+pub fn unreliable_manager() -> Faults {
+    Faults {
+        crash: 2,
+        error: 20,
+        lost_response: 15,
+        coalesce: 300,
+        ..Faults::default()
+    }
 }
 
 /// Deletes an object after a random delay, and creates it again in half of the cases.
@@ -74,17 +87,26 @@ pub fn rollout(spec: LwsSpec, delay: u64, rng: &mut Rng) -> Case {
 
 /// Draws a gang-scheduled LeaderWorkerSet on nodes with limited capacity.
 pub fn gang(rng: &mut Rng) -> Case {
-    let family = rng.choose(&[
-        "group", "role", "set", "basic", "rack", "alone", "crowded", "deleted", "rollout", "budget",
+    let variant = rng.choose(&[
+        "per_group",
+        "per_role",
+        "per_lws",
+        "basic",
+        "rack",
+        "leader_only",
+        "full_cluster",
+        "deleted",
+        "rollout",
+        "max_restarts",
     ]);
     let replicas = rng.between(1, 3);
-    let size = if family == "alone" {
+    let size = if variant == "leader_only" {
         1
     } else {
         rng.between(2, 3)
     };
     let surge = i64::from(rng.chance(300));
-    let scheduling = scheduling(family, size, rng);
+    let scheduling = scheduling(variant, size, rng);
     let mut spec = LwsSpec::new(replicas, size)
         .budget(surge, 1 - surge * i64::from(rng.chance(500)))
         .partition(rng.chance(100).into())
@@ -98,7 +120,7 @@ pub fn gang(rng: &mut Rng) -> Case {
     if rng.chance(150) {
         spec = spec.with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     }
-    if family == "budget" {
+    if variant == "max_restarts" {
         spec = spec.max_restarts(2);
     } else if rng.chance(300) {
         let policy = rng.choose(&["None", "RecreateGroupAfterStart"]);
@@ -106,8 +128,8 @@ pub fn gang(rng: &mut Rng) -> Case {
     }
     let mut faults = Faults::random_subset(rng);
     let mut case = Case::lws(spec.clone());
-    match family {
-        "crowded" => faults.edit = 0,
+    match variant {
+        "full_cluster" => faults.edit = 0,
         "deleted" => case = case.then(delete_and_recreate(demo(), spec.manifest(), rng)),
         "rollout" => {
             case = case.then([Wait(rng.below(10)), image("v2")]);
@@ -123,9 +145,9 @@ pub fn gang(rng: &mut Rng) -> Case {
         } else {
             [(); 3].map(|()| rng.between(0, 6))
         },
-        final_capacity: Some(match (family, rng.below(10)) {
-            ("crowded", _) | (_, 0) => spread(rng.between(0, replicas * size - 1), rng),
-            (_, 1 | 2) if family != "rack" => spread((replicas + surge) * size, rng),
+        final_capacity: Some(match (variant, rng.below(10)) {
+            ("full_cluster", _) | (_, 0) => spread(rng.between(0, replicas * size - 1), rng),
+            (_, 1 | 2) if variant != "rack" => spread((replicas + surge) * size, rng),
             _ => GangConfig::AMPLE,
         }),
         capacity_changes: rng.chance(500),
@@ -138,7 +160,7 @@ pub fn gang(rng: &mut Rng) -> Case {
 }
 
 /// Draws `spec.scheduling` for groups of `size` pods.
-fn scheduling(family: &str, size: i64, rng: &mut Rng) -> Value {
+fn scheduling(variant: &str, size: i64, rng: &mut Rng) -> Value {
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let groups = [
         json!({}),
@@ -146,10 +168,10 @@ fn scheduling(family: &str, size: i64, rng: &mut Rng) -> Value {
         json!({"replica": gang}),
         json!({"replica": {"disruptionMode": {"all": {}}}}),
     ];
-    let counted = json!({"schedulingPolicy": {"gang": {"minCount": size - 1}}});
+    let with_min_count = json!({"schedulingPolicy": {"gang": {"minCount": size - 1}}});
     let roles = [
         json!({"replica": {"worker": gang}}),
-        json!({"replica": {"worker": counted}}),
+        json!({"replica": {"worker": with_min_count}}),
         json!({"replica": {"leader": gang, "worker": gang}}),
         json!({"replica": {"leader": {}}}),
     ];
@@ -167,10 +189,10 @@ fn scheduling(family: &str, size: i64, rng: &mut Rng) -> Value {
         json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}, "schedulingConstraints": rack}}}),
         json!({"schedulingPolicy": {"gang": {}}, "schedulingConstraints": rack}),
     ];
-    let list: &[Value] = match family {
-        "group" | "alone" => &groups,
-        "role" => &roles,
-        "set" => &sets,
+    let list: &[Value] = match variant {
+        "per_group" | "leader_only" => &groups,
+        "per_role" => &roles,
+        "per_lws" => &sets,
         "basic" => &basics,
         "rack" => &racks,
         _ => match rng.below(5) {
@@ -185,7 +207,7 @@ fn scheduling(family: &str, size: i64, rng: &mut Rng) -> Value {
 
 /// Returns whether leaders can be scheduled without their workers, as `LeaderReady` requires.
 fn allows_leader_ready(scheduling: &Value) -> bool {
-    let has_basic = |of: &Value| of["schedulingPolicy"].get("basic").is_some();
+    let has_basic = |block: &Value| block["schedulingPolicy"].get("basic").is_some();
     let replica = &scheduling["replica"];
     replica.get("leader").is_some()
         || replica.get("worker").is_some()
@@ -211,19 +233,19 @@ fn role(name: &'static str, max_replicas: i64, rng: &mut Rng) -> Role {
 
 /// Draws a DisaggregatedSet, a rollout, further edits and a subset of all faults.
 pub fn ds(rng: &mut Rng) -> Case {
-    let family = rng.choose(&[
-        "pair",
-        "three",
+    let variant = rng.choose(&[
+        "two_roles",
+        "three_roles",
         "slices",
         "external",
         "immediate",
         "sub-roles",
-        "crowded",
+        "full_cluster",
         "deleted",
     ]);
     let mut spec = DsSpec::new([role("a", 4, rng), role("b", 4, rng)]);
-    match family {
-        "three" => spec.roles.push(role("d", 3, rng)),
+    match variant {
+        "three_roles" => spec.roles.push(role("d", 3, rng)),
         "slices" => spec.slices = 2,
         "external" => {
             for role in &mut spec.roles {
@@ -232,14 +254,15 @@ pub fn ds(rng: &mut Rng) -> Case {
         }
         "immediate" => spec.policy = "Immediate",
         "sub-roles" => {
+            // The sub-roles stand for short and long prompts.
             spec.roles[0].sub_roles = vec![("s", rng.between(1, 2)), ("l", rng.between(1, 2))]
         }
         _ => {}
     }
     let mut faults = Faults::random_subset(rng);
     let mut case = Case::ds(spec.manifest()).then([Wait(2), images("v2")]);
-    match family {
-        "crowded" => {
+    match variant {
+        "full_cluster" => {
             let groups: i64 = spec.roles.iter().map(|role| role.replicas).sum();
             case.setup.capacity = Capacity::Nodes((groups + rng.between(0, 1)) as usize);
             case = case.with_ds(|ds| ds.may_stall = true);
@@ -283,8 +306,6 @@ pub fn ds_full_stack(rng: &mut Rng) -> Case {
         reject_pods: 0,
         ..Faults::random_subset(rng)
     };
-    let case = Case::ds(manifest)
-        .with_ds(|ds| ds.children = ChildMode::Real)
-        .then([Wait(5), images("v2")]);
+    let case = Case::ds_with_real_children(manifest).then([Wait(5), images("v2")]);
     add_faults(faults, case, rng)
 }

@@ -1,4 +1,6 @@
 //! LeaderWorkerSets with Hash identity.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,7 +161,11 @@ fn failures() -> Vec<Scenario> {
                 let deletion = commits(world, Kind::Pod)
                     .find(|commit| is_leader(&commit.object) && is_terminating(&commit.object));
                 let before = deletion.and_then(|commit| commit.before.as_deref());
-                equal("victim was ready", before.map(is_ready), Some(false))
+                equal(
+                    "removed leader was ready",
+                    before.map(is_ready),
+                    Some(false),
+                )
             })
             .named("scale_down_removes_the_broken_group"),
         running(2, 3)
@@ -187,8 +193,7 @@ fn failures() -> Vec<Scenario> {
         fail(3)
             .check(deleted_leaders(2))
             .check(leaders_where(1, |pod| {
-                is_terminating(pod)
-                    && annotation(pod, annotations::RESTART_BUDGET_EXHAUSTED) == "true"
+                is_terminating(pod) && is_exhausted(pod)
             }))
             .named("replacement_inherits_restart_count"),
         fail(2)

@@ -1,4 +1,6 @@
 //! Manager crashes, failovers, outages and upgrades.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::prelude::*;
 
@@ -56,9 +58,12 @@ pub fn scenarios() -> Vec<Scenario> {
             .check(deletions_per_group([1, 0]))
             .named("requests_fail_during_recreation"),
         running()
-            .then([CrashManager, mark(Kind::Service, "demo")])
-            .then(["demo", "demo-0", "demo-1"].map(|name| mark(Kind::StatefulSet, name)))
-            .then(["demo-0", "demo-1", "demo-0-1"].map(|name| mark(Kind::Pod, name)))
+            .then([CrashManager, add_unknown_fields(Kind::Service, "demo")])
+            .then(
+                ["demo", "demo-0", "demo-1"]
+                    .map(|name| add_unknown_fields(Kind::StatefulSet, name)),
+            )
+            .then(["demo-0", "demo-1", "demo-0-1"].map(|name| add_unknown_fields(Kind::Pod, name)))
             .check(no_pod_deleted)
             .named("objects_written_by_another_version"),
     ]
@@ -69,7 +74,7 @@ fn recreated_within(seconds: i64) -> impl Check {
         deletions_per_group([1, 0])(world)?;
         let failure = commits(world, Kind::Pod).find(|commit| commit.by == "user");
         let reaction = commits(world, Kind::Pod)
-            .find(|commit| commit.by.starts_with("lws") && is_terminating(&commit.object));
+            .find(|commit| is_by_manager(commit) && is_terminating(&commit.object));
         let (failure, reaction) = failure.zip(reaction).ok_or("no manager took over")?;
         let delay = reaction.at.duration_since(failure.at).as_secs();
         at_most("seconds until recreation", delay, seconds)
@@ -77,7 +82,7 @@ fn recreated_within(seconds: i64) -> impl Check {
 }
 
 /// Adds metadata and a field that this version does not know.
-fn mark(kind: Kind, name: &str) -> UserAction {
+fn add_unknown_fields(kind: Kind, name: &str) -> UserAction {
     let extra = json!({"example.com/version": "0"});
     let patch =
         json!({"metadata": {"annotations": extra, "labels": extra}, "unknown": {"field": 1}});

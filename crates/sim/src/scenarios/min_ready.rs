@@ -1,17 +1,20 @@
 //! LeaderWorkerSet rollouts with `minReadySeconds`, a progress deadline and a revision history.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::generators::unreliable_manager;
 use super::prelude::*;
 use crate::actors::kubelet::{UNSTABLE, UNSTABLE_WORKERS, is_condition_true};
 use crate::invariants::updated::IMAGE;
 
 const SEEDS: [u64; 2] = [24, 240];
 const REPLICAS: i64 = 4;
-const MIN_READY: i64 = 30;
-const DEADLINE: i64 = 120;
+const MIN_READY_SECONDS: i64 = 30;
+const DEADLINE_SECONDS: i64 = 120;
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
@@ -38,18 +41,9 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 fn spec() -> LwsSpec {
-    LwsSpec::new(REPLICAS, 2)
-        .with(json!({"minReadySeconds": MIN_READY, "progressDeadlineSeconds": DEADLINE}))
-}
-
-fn unreliable_manager() -> Faults {
-    Faults {
-        crash: 2,
-        error: 20,
-        lost_response: 15,
-        coalesce: 300,
-        ..Faults::default()
-    }
+    LwsSpec::new(REPLICAS, 2).with(
+        json!({"minReadySeconds": MIN_READY_SECONDS, "progressDeadlineSeconds": DEADLINE_SECONDS}),
+    )
 }
 
 /// Rolls out a revision that fails 20 s after it is ready, and reverts it after the deadline.
@@ -81,7 +75,7 @@ fn unstable(spec: LwsSpec, rng: &mut Rng) -> Case {
             // start is stored in whole seconds, so it can fire up to a second early.
             let seconds = stalls[0].duration_since(first_edit(world)).as_secs();
             ensure(
-                (DEADLINE - 1..DEADLINE + 60).contains(&seconds),
+                (DEADLINE_SECONDS - 1..DEADLINE_SECONDS + 60).contains(&seconds),
                 format!("stalled after {seconds}s"),
             )
         })
@@ -98,8 +92,9 @@ fn healthy(spec: LwsSpec) -> Case {
         .check(|world| {
             old_leader_deletions(world).windows(2).try_for_each(|pair| {
                 let gap = pair[1].duration_since(pair[0]);
-                let is_late = world.setup().fault_steps == 0 && gap.as_secs() > MIN_READY + 10;
-                let is_early = gap < SignedDuration::from_secs(MIN_READY);
+                let is_late =
+                    world.setup().fault_steps == 0 && gap.as_secs() > MIN_READY_SECONDS + 10;
+                let is_early = gap < SignedDuration::from_secs(MIN_READY_SECONDS);
                 ensure(!is_early && !is_late, format!("{gap:#} between two groups"))
             })
         })

@@ -1,4 +1,6 @@
 //! The `group-ready` readiness gate, and groups that lose a node.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_api::names::GROUP_READY;
 
@@ -8,20 +10,20 @@ use super::prelude::*;
 use crate::actors::kubelet::is_condition_true;
 
 /// The length of an outage that outlasts the eviction of its pods, in seconds.
-const LONG: u64 = 1200;
+const LONG_OUTAGE: u64 = 1200;
 
-fn gated(spec: LwsSpec) -> LwsSpec {
+fn with_readiness_gate(spec: LwsSpec) -> LwsSpec {
     let gates = json!([{"conditionType": GROUP_READY}]);
     spec.template(json!({"workerTemplate": {"spec": {"readinessGates": gates}}}))
 }
 
 fn with_policy(spec: LwsSpec) -> LwsSpec {
     let policy = json!({"afterSeconds": 30, "forceDeleteAfterSeconds": 30});
-    gated(spec).with(json!({"failurePolicy": {"nodeLost": policy}}))
+    with_readiness_gate(spec).with(json!({"failurePolicy": {"nodeLost": policy}}))
 }
 
-fn outage(member: usize, seconds: u64) -> UserAction {
-    Group(0, member, PodFault::NodeOutage(seconds))
+fn outage(pod_index: usize, seconds: u64) -> UserAction {
+    Group(0, pod_index, PodFault::NodeOutage(seconds))
 }
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -32,12 +34,12 @@ pub fn scenarios() -> Vec<Scenario> {
     ] {
         let hash = identity == "hash";
         let protected = with_policy(spec.clone()).max_restarts(0);
-        for (member, role) in ["leader", "worker"].into_iter().enumerate() {
+        for (pod_index, role) in ["leader", "worker"].into_iter().enumerate() {
             let name = |name: &str| format!("{identity}_{role}_{name}");
             all.extend([
                 Case::running(protected.clone())
                     .then([
-                        outage(member, LONG),
+                        outage(pod_index, LONG_OUTAGE),
                         Wait(20),
                         CrashManager,
                         Wait(50),
@@ -48,11 +50,11 @@ pub fn scenarios() -> Vec<Scenario> {
                     .check(|world| equal("deletions", world.group_deletions(), 1))
                     .named(&name("is_replaced")),
                 Case::running(protected.clone())
-                    .then([outage(member, 20), Wait(10), StallWatch(Kind::Node, 300)])
+                    .then([outage(pod_index, 20), Wait(10), StallWatch(Kind::Node, 300)])
                     .check(no_pod_deleted)
                     .named(&name("returns_unobserved")),
-                Case::running(gated(spec.clone()))
-                    .then([outage(member, LONG)])
+                Case::running(with_readiness_gate(spec.clone()))
+                    .then([outage(pod_index, LONG_OUTAGE)])
                     .check(serving_after(5, 0))
                     // Only a Hash group can be replaced while its old pods exist.
                     .check(serving_after(400, if hash { 2 } else { 0 }))
@@ -76,7 +78,11 @@ pub fn scenarios() -> Vec<Scenario> {
             ]);
         }
         all.extend([
-            at_every_request(&format!("{identity}_crashes"), protected, [outage(1, LONG)]),
+            at_every_request(
+                &format!("{identity}_crashes"),
+                protected,
+                [outage(1, LONG_OUTAGE)],
+            ),
             Scenario::random(&format!("{identity}_random"), [40, 2_000], move |rng| {
                 let case = Case::lws(with_policy(generators::lws_spec(hash, rng)));
                 let faults = Faults {
@@ -89,7 +95,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 &format!("{identity}_gated_rollout"),
                 [20, 1_000],
                 move |rng| {
-                    let spec = gated(generators::lws_spec(hash, rng));
+                    let spec = with_readiness_gate(generators::lws_spec(hash, rng));
                     generators::rollout(spec.with(json!({"startupPolicy": "LeaderReady"})), 30, rng)
                 },
             ),
@@ -116,8 +122,7 @@ fn pods_after(world: &World, seconds: i64) -> impl Iterator<Item = &Value> {
 
 fn serving_after(seconds: i64, expected: usize) -> impl Check {
     move |world: &World| {
-        let serving =
-            pods_after(world, seconds).filter(|pod| is_ready(pod) && !is_terminating(pod));
+        let serving = pods_after(world, seconds).filter(|pod| serves(pod));
         equal(
             &format!("serving pods after {seconds} s"),
             serving.count(),

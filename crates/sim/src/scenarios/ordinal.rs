@@ -1,4 +1,6 @@
 //! LeaderWorkerSets with Ordinal identity.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -185,9 +187,7 @@ fn failures() -> Vec<Scenario> {
             .named("exhausted_group_is_retained"),
         exhausted()
             .then([Settle, Delete(sts("demo"), Cascade::Foreground, None)])
-            .check(leader_is("demo-1", |pod| {
-                is_ready(pod) && !is_terminating(pod)
-            }))
+            .check(leader_is("demo-1", serves))
             .named("exhausted_group_does_not_block_foreground_deletion"),
         Case::running(spec().backoff(20, 80))
             .repeat(3, &[delete_pod("demo-0-1"), Wait(30)])
@@ -279,8 +279,7 @@ fn one_group_per_node(groups: usize) -> impl Check {
 /// Checks that no leader of group 0 is on a node while a worker older than itself exists.
 fn leader_never_runs_with_old_workers(world: &World) -> Result<(), String> {
     let (mut workers, mut older) = (BTreeSet::new(), BTreeSet::new());
-    let log = world.store.log().iter();
-    for commit in log.filter(|c| c.key.kind == Kind::Pod && c.key.name.starts_with("demo-0")) {
+    for commit in commits(world, Kind::Pod).filter(|commit| commit.key.name.starts_with("demo-0")) {
         let pod = &commit.object;
         match (&*commit.key.name, commit.change) {
             ("demo-0", Change::Added) => older.clone_from(&workers),

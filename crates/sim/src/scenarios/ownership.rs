@@ -1,4 +1,6 @@
-//! Claim retention, restores from a backup, and orphaning deletions.
+//! PersistentVolumeClaim retention, restores from a backup, and orphaning deletions.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeSet;
 
@@ -85,8 +87,7 @@ fn ds_with_claims(when_deleted: &str, when_scaled: &str, slices: i64) -> Value {
 
 /// Starts a DisaggregatedSet and rolls out a second revision.
 fn updated_ds(manifest: Value) -> Case {
-    Case::ds(manifest)
-        .with_ds(|ds| ds.children = ChildMode::Real)
+    Case::ds_with_real_children(manifest)
         .with(|setup| setup.claims = true)
         .then([Settle, images("v2"), Settle])
 }
@@ -160,7 +161,7 @@ fn variants() -> [(&'static str, Case); 8] {
     let mut ds = DsSpec::uniform(&[1, 3], (1, 0));
     ds.roles[0].external = true;
     ds.roles[1].sub_roles = vec![("x", 1), ("y", 2)];
-    let ds = Case::ds(ds.manifest()).with_ds(|ds| ds.children = ChildMode::Real);
+    let ds = Case::ds_with_real_children(ds.manifest());
     [
         (
             "claims",
@@ -179,6 +180,7 @@ fn variants() -> [(&'static str, Case); 8] {
     ]
 }
 
+/// Returns the key of the LeaderWorkerSet or DisaggregatedSet that the user created.
 fn root(setup: &Setup) -> Key {
     setup.ds.map_or_else(demo, |_| ds_user::key())
 }

@@ -1,14 +1,15 @@
 //! Edits of a random LeaderWorkerSet that may have one permanently broken group.
 //!
 //! The checks read only the spec and the pods, and share no code with the controller.
+//!
+//! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeMap;
 
+use super::generators::unreliable_manager;
 use super::prelude::*;
 use crate::apiserver::Store;
-use crate::invariants::updated::{
-    IMAGE, RESTARTED_AT, awaits_restart, matches_spec, serves, whole_groups,
-};
+use crate::invariants::updated::{IMAGE, RESTARTED_AT, awaits_restart, matches_spec, whole_groups};
 
 const SEEDS: [u64; 2] = [19, 375];
 
@@ -82,15 +83,8 @@ fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
             }
             _ => None,
         };
-        let faults = Faults {
-            crash: 2,
-            error: 20,
-            lost_response: 15,
-            coalesce: 300,
-            ..Faults::default()
-        };
         let case = start(spec.clone(), rng)
-            .faults(faults, rng.choose(&[0, 3000]))
+            .faults(unreliable_manager(), rng.choose(&[0, 3000]))
             .then(broken)
             .then([Wait(600)]);
         edit(case, spec, rng)

@@ -1,9 +1,11 @@
 //! Checks that conformance traces are independent of timing and detect API server bugs.
+//!
+//! A [`Trace`] is a generated sequence of API operations that runs on simulated and real clusters.
 
 use lws_sim::conformance::{ApiServerBug, Simulated, Trace, differences};
 
 /// Number of traces that are compared with a real cluster in CI.
-const CI: u64 = 50;
+const CI_TRACES: u64 = 50;
 
 /// Returns the first difference between two clusters that execute the same trace.
 fn difference(trace: &Trace, mut clusters: [Simulated; 2]) -> Option<String> {
@@ -21,8 +23,8 @@ fn difference(trace: &Trace, mut clusters: [Simulated; 2]) -> Option<String> {
                 (Err(error), _) | (_, Err(error)) => error.clone(),
             };
             let is_same = first.0 == second.0 && lines.is_empty();
-            let place = format!("trace {}, {number}. {operation:?}", trace.seed);
-            (!is_same).then(|| format!("{place}: {} and {}\n{lines}", first.0, second.0))
+            let location = format!("trace {}, {number}. {operation:?}", trace.seed);
+            (!is_same).then(|| format!("{location}: {} and {}\n{lines}", first.0, second.0))
         })
 }
 
@@ -42,14 +44,14 @@ fn traces_are_independent_of_interleaving() {
 
 #[test]
 fn traces_detect_every_api_server_bug() {
-    for rule in ApiServerBug::ALL {
-        let found = (0..CI).map(Trace::generate).find_map(|trace| {
+    for bug in ApiServerBug::ALL {
+        let found = (0..CI_TRACES).map(Trace::generate).find_map(|trace| {
             difference(
                 &trace,
-                [cluster(1, &trace), cluster(1, &trace).with_bug(rule)],
+                [cluster(1, &trace), cluster(1, &trace).with_bug(bug)],
             )
         });
-        println!("{rule:?}: {}", found.as_deref().unwrap_or("not noticed"));
-        assert!(found.is_some(), "{rule:?}");
+        println!("{bug:?}: {}", found.as_deref().unwrap_or("not noticed"));
+        assert!(found.is_some(), "{bug:?}");
     }
 }

@@ -1,4 +1,6 @@
 //! Every interleaving in small clusters, up to a depth that depends on the test level.
+//!
+//! [`lws_sim::scenarios`] explains the fixtures and pod names.
 
 use lws_sim::actors::user::UserAction::{Apply, Delete};
 use lws_sim::actors::user::*;
@@ -8,6 +10,8 @@ use lws_sim::level::Level;
 use lws_sim::world::Setup;
 use serde_json::json;
 
+/// Explores `actions` with up to `crashes` manager crashes, after `running` has converged. The last
+/// argument is the search depth, in steps, at the standard and the full test level.
 fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standard, full]: [u8; 2]) {
     let setup = Setup {
         user_actions: running.into_iter().map(Apply).collect(),

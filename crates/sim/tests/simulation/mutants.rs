@@ -1,4 +1,4 @@
-//! Shows that every invariant can fail.
+//! Shows that every invariant can fail, by injecting deliberate controller bugs (mutants).
 
 use std::collections::BTreeSet;
 

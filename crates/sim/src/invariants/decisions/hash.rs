@@ -1,4 +1,8 @@
 //! Plan checks for Hash identity.
+//!
+//! With Hash identity, a Deployment runs the leaders, and each new leader waits at a scheduling
+//! gate until the controller ungates it. A group is exhausted when it is stopped for exceeding
+//! `maxGroupRestarts`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,31 +15,28 @@ use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
 use lws_core::model::{Kind, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 
-use super::{Invariant, Violation, leader_sts, violated};
+use super::{Invariant, Violation, leader_workload};
 use crate::actors::number;
 
 /// Checks a LeaderWorkerSet plan.
-pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+pub(super) fn check_lws_plan(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
-    for body in steps.iter().filter_map(leader_sts) {
+    for body in steps.iter().filter_map(leader_workload) {
         let replicas = number(body, "/spec/replicas");
         if replicas != desired {
-            return Err(violated(
-                Invariant::MaxSurge,
-                format!("{replicas} groups of {desired}"),
-            ));
+            return Invariant::MaxSurge.fail(format!("{replicas} groups of {desired}"));
         }
     }
-    let is_end = |step: &&Step| {
-        let is_of_pod = step.intent.target().kind == Kind::Pod;
+    let deletes_pod = |step: &&Step| {
+        let is_pod = step.intent.target().kind == Kind::Pod;
         // The commit check verifies that an obsolete orphan is an ownerless worker.
-        is_of_pod
+        is_pod
             && step.reason != Reason::OrphanObsolete
             && matches!(step.intent, Intent::Delete { .. })
     };
-    if let Some(step) = steps.iter().find(is_end) {
+    if let Some(step) = steps.iter().find(deletes_pod) {
         let message = format!("the plan deletes pod {}", step.intent.target().key.name);
-        return Err(violated(Invariant::JustifiedPodDeletion, message));
+        return Invariant::JustifiedPodDeletion.fail(message);
     }
     let ungated: Vec<&Arc<Pod>> = steps
         .iter()
@@ -48,8 +49,8 @@ pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> 
     if ungated.is_empty() {
         return Ok(());
     }
-    admission(snapshot, &ungated)?;
-    hand_over(snapshot, steps, &ungated)
+    check_ungating(snapshot, &ungated)?;
+    check_count_inherited(snapshot, steps, &ungated)
 }
 
 fn is_live(pod: &Pod) -> bool {
@@ -58,23 +59,23 @@ fn is_live(pod: &Pod) -> bool {
 
 /// Identifies a leader's ReplicaSet by revision and template hash.
 fn replica_set_id(pod: &Pod) -> (&str, &str) {
-    let of = |name| pod.meta.label(name);
-    (of(label::REVISION), of(label::POD_TEMPLATE_HASH))
+    let get = |name| pod.meta.label(name);
+    (get(label::REVISION), get(label::POD_TEMPLATE_HASH))
 }
 
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
-fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
+fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
     let desired_replicas = snapshot.lws.spec.replicas();
-    let reject = |message: String| Err(violated(Invariant::ReplacementGate, message));
+    let reject = |message: String| Invariant::ReplacementGate.fail(message);
     let desired = snapshot.deployment.as_ref();
     let desired = desired.map_or("", |deployment| deployment.meta.label(label::REVISION));
-    let mut filled: BTreeMap<(&str, &str), i32> = BTreeMap::new();
+    let mut groups: BTreeMap<(&str, &str), i32> = BTreeMap::new();
     for pod in snapshot.pods.iter().filter(|pod| pod.is_leader()) {
-        let is_free = is_live(pod) && !pod.is_gated();
-        let is_affected = ungated.iter().any(|other| other.key() == pod.key());
-        *filled.entry(replica_set_id(pod)).or_default() +=
-            i32::from(is_free || pod.is_exhausted() || is_affected);
+        let was_ungated = is_live(pod) && !pod.is_gated();
+        let gets_ungated = ungated.iter().any(|other| other.key() == pod.key());
+        *groups.entry(replica_set_id(pod)).or_default() +=
+            i32::from(was_ungated || pod.is_exhausted() || gets_ungated);
     }
     for pod in ungated {
         let name = &pod.key().name;
@@ -84,10 +85,7 @@ fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation
                 "{name} is ungated but does not have revision {desired:?}"
             ));
         }
-        let count = filled
-            .get(&replica_set_id(pod))
-            .copied()
-            .unwrap_or_default();
+        let count = groups.get(&replica_set_id(pod)).copied().unwrap_or(0);
         if count > desired_replicas {
             return reject(format!(
                 "{name} is ungated as one of {count} groups of {desired_replicas}"
@@ -118,12 +116,11 @@ fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation
 fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str) -> bool {
     let spec = &snapshot.lws.spec;
     let budget = RolloutLimits::from_spec(spec).ok();
-    let may_be_missing = budget.map_or(0, |budget| i64::from(budget.max_unavailable));
+    let max_unavailable = budget.map_or(0, |budget| i64::from(budget.max_unavailable));
     let live = || snapshot.pods.iter().filter(|pod| is_live(pod));
     let starts = |pod: &&Arc<Pod>| pod.meta.label(label::REVISION) == desired && !pod.ready;
     let (all, starting) = (live().count(), live().filter(starts).count());
-    let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-    count(all) - count(starting) > (i64::from(spec.replicas()) - may_be_missing).max(0)
+    (all - starting) as i64 > (i64::from(spec.replicas()) - max_unavailable).max(0)
 }
 
 /// Counts the groups that have pods but no live leader.
@@ -135,7 +132,11 @@ fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
 }
 
 /// Checks that an ungated group inherits an unowned restart count of its revision.
-fn hand_over(snapshot: &Snapshot, steps: &[Step], ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
+fn check_count_inherited(
+    snapshot: &Snapshot,
+    steps: &[Step],
+    ungated: &[&Arc<Pod>],
+) -> Result<(), Violation> {
     let template = &snapshot.lws.spec.leader_worker_template;
     let counts = snapshot
         .lws
@@ -148,41 +149,33 @@ fn hand_over(snapshot: &Snapshot, steps: &[Step], ungated: &[&Arc<Pod>]) -> Resu
         return Ok(());
     }
     let key = |pod: &Pod| {
-        let of = |name| pod.meta.label(name);
-        format!("{}/{}", of(label::REVISION), of(label::GROUP_INDEX))
+        let get = |name| pod.meta.label(name);
+        format!("{}/{}", get(label::REVISION), get(label::GROUP_INDEX))
     };
     let leaders = snapshot.leaders.iter();
     let owned: BTreeSet<String> = leaders
         .filter(|pod| !pod.meta.is_terminating() || pod.is_exhausted())
         .map(|pod| key(pod))
         .collect();
-    let is_handed_over = steps
+    // The same plan may have pruned the count instead.
+    let is_handled = steps
         .iter()
-        .any(|step| step.reason == Reason::CountInherited);
+        .any(|step| matches!(step.reason, Reason::CountInherited | Reason::CountsObsolete));
     let waiting = ungated.iter().find(|pod| {
-        let of = format!("{}/", pod.meta.label(label::REVISION));
-        let is_free = |one: &&String| one.starts_with(&of) && !owned.contains(*one);
-        !counts.contains_key(&key(pod)) && counts.keys().any(|one| is_free(&one))
+        let prefix = format!("{}/", pod.meta.label(label::REVISION));
+        let is_unowned = |key: &String| key.starts_with(&prefix) && !owned.contains(key);
+        !counts.contains_key(&key(pod)) && counts.keys().any(is_unowned)
     });
     match waiting {
-        // The same plan may have pruned the count.
-        Some(_)
-            if steps
-                .iter()
-                .any(|step| step.reason == Reason::CountsObsolete) =>
-        {
-            Ok(())
+        Some(pod) if !is_handled => {
+            Invariant::RestartBudget.fail(format!("{} inherits none of {counts:?}", pod.key().name))
         }
-        Some(pod) if !is_handed_over => Err(violated(
-            Invariant::RestartBudget,
-            format!("{} inherits none of {counts:?}", pod.key().name),
-        )),
         Some(_) | None => Ok(()),
     }
 }
 
 /// Checks that a gated leader gets no workers and that group readiness requires available workers.
-pub(super) fn group(
+pub(super) fn check_group_plan(
     snapshot: &GroupSnapshot,
     leader: &Pod,
     steps: &[Step],
@@ -190,27 +183,27 @@ pub(super) fn group(
     for step in steps {
         if step.reason == Reason::WorkerStsMissing && leader.is_hash() && leader.is_gated() {
             let message = format!("workers for {}, which is gated", leader.key());
-            return Err(violated(Invariant::ReplacementGate, message));
+            return Invariant::ReplacementGate.fail(message);
         }
         let Intent::SetCondition { condition, .. } = &step.intent else {
             continue;
         };
         let workers = snapshot.worker_sts.as_ref();
-        let workers = workers.filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
-        let serve = leader.group_size() == Some(1)
-            || workers.is_some_and(|set| {
+        let workers = workers.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
+        let workers_ready = leader.group_size() == Some(1)
+            || workers.is_some_and(|sts| {
                 // A worker with the gate becomes Ready only after this write.
                 let gated = snapshot.workers.iter().filter(|pod| {
                     pod.has_group_gate
                         && pod.containers_ready
-                        && pod.meta.is_controlled_by(&set.meta.uid)
+                        && pod.meta.is_controlled_by(&sts.meta.uid)
                 });
-                set.replicas == set.status.available
-                    || i32::try_from(gated.count()).is_ok_and(|count| count >= set.replicas)
+                sts.replicas == sts.status.available
+                    || i32::try_from(gated.count()).is_ok_and(|count| count >= sts.replicas)
             });
-        if condition["status"] == "True" && !serve {
+        if condition["status"] == "True" && !workers_ready {
             let message = format!("{} is marked ready without its workers", leader.key());
-            return Err(violated(Invariant::GroupReadiness, message));
+            return Invariant::GroupReadiness.fail(message);
         }
     }
     Ok(())
@@ -218,21 +211,17 @@ pub(super) fn group(
 
 /// Checks that no group is exhausted and that all share one revision. Counts are not checked,
 /// because they come from the Deployment's status, which may be ahead of the pod cache.
-pub(super) fn available(snapshot: &Snapshot) -> Result<(), Violation> {
-    let leaders = || {
-        snapshot
-            .leaders
-            .iter()
-            .filter(|pod| !pod.meta.is_terminating())
-    };
-    let revisions: BTreeSet<&str> = leaders()
+pub(super) fn check_available(snapshot: &Snapshot) -> Result<(), Violation> {
+    let revisions: BTreeSet<&str> = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| !pod.meta.is_terminating())
         .map(|pod| pod.meta.label(label::REVISION))
         .collect();
     let is_exhausted = snapshot.leaders.iter().any(|pod| pod.is_exhausted());
     if is_exhausted || revisions.len() > 1 {
-        return Err(violated(
-            Invariant::AccurateStatus,
-            format!("Available with groups of {revisions:?}, exhausted: {is_exhausted}"),
+        return Invariant::AccurateStatus.fail(format!(
+            "Available with groups of {revisions:?}, exhausted: {is_exhausted}"
         ));
     }
     Ok(())

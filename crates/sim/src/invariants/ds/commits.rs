@@ -1,19 +1,24 @@
 //! DisaggregatedSet invariants that are checked after every write.
+//!
+//! A [`Commit`] is a write that the API server has stored. A child is the LeaderWorkerSet of one
+//! role, slice and revision. `docs/design/disaggregatedset.md` defines the rollout terms.
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::Snapshot;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
-use super::decisions::is_condition_true;
 use super::history::History;
 use super::read;
+use crate::actors::kubelet::is_condition_true;
 use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::{Invariant, Violation, WriteContext, violated};
+use crate::invariants::objects::{controller_uid, is_by_manager, serves, starts_deletion};
+use crate::invariants::status::check_status_update;
+use crate::invariants::{Invariant, Violation, WriteContext};
 
 /// Annotations of children that the controller writes.
-const WRITTEN: [&str; 6] = [
+const MANAGED_ANNOTATIONS: [&str; 6] = [
     annotations::INITIAL_REPLICAS,
     annotations::CONTENT_HASH,
     annotations::SUBROLE_REPLICAS,
@@ -31,16 +36,16 @@ pub fn check_commit(
     context: &WriteContext,
     strict_budgets: bool,
 ) -> Result<(), Violation> {
-    let by_manager = commit.by.starts_with("lws");
+    let by_manager = is_by_manager(commit);
     if commit.key.kind == Kind::DisaggregatedSet {
-        set(history, commit, by_manager)?;
+        check_ds(history, commit, by_manager)?;
     }
     if commit.key.kind == Kind::PersistentVolumeClaim {
         crate::invariants::claims::check_deletion(store, commit)?;
     }
-    leader_stops_first(store, history, commit)?;
+    check_leader_stops_first(store, history, commit)?;
     let Some(observed) = context.ds_snapshot.as_deref().filter(|_| by_manager) else {
-        record(history, commit, by_manager);
+        record(history, commit);
         return Ok(());
     };
     let is_adoption = commit.before.as_ref().is_some_and(|before| {
@@ -52,12 +57,11 @@ pub fn check_commit(
     if is_adoption {
         return Ok(());
     }
-    owned(observed, commit, context)?;
+    check_ownership(observed, commit, context)?;
     match (commit.key.kind, &commit.before) {
         (Kind::LeaderWorkerSet, None) => check_creation(store, history, commit, observed)?,
         (Kind::LeaderWorkerSet, Some(before))
-            if commit.change == Change::Deleted
-                || (is_terminating(&commit.object) && !is_terminating(before)) =>
+            if commit.change == Change::Deleted || starts_deletion(commit) =>
         {
             check_deletion(history, before, context, observed)?;
         }
@@ -68,10 +72,7 @@ pub fn check_commit(
             }
         }
         (Kind::RoleScaler, Some(before)) if before["spec"] != commit.object["spec"] => {
-            return Err(violated(
-                Invariant::RoleReplicas,
-                "a scaler's replicas were overwritten",
-            ));
+            return Invariant::RoleReplicas.fail("a scaler's replicas were overwritten");
         }
         _ => {}
     }
@@ -79,7 +80,11 @@ pub fn check_commit(
 }
 
 /// Checks that no worker stops while its leader can still have requests, unless something failed.
-fn leader_stops_first(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+fn check_leader_stops_first(
+    store: &Store,
+    history: &History,
+    commit: &Commit,
+) -> Result<(), Violation> {
     let pod = &commit.object;
     let is_collected =
         commit.key.kind == Kind::Pod && commit.by == "garbage-collector" && is_terminating(pod);
@@ -93,26 +98,23 @@ fn leader_stops_first(store: &Store, history: &History, commit: &Commit) -> Resu
             .find(|(_, owner)| reference["uid"] == uid(owner))
     };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
-        Some((leader, _)) => Err(violated(
-            Invariant::LeaderStopsFirst,
-            format!("{} stops while {leader} exists", commit.key),
-        )),
+        Some((leader, _)) => {
+            Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))
+        }
         None => Ok(()),
     }
 }
 
 /// Records disruptions by other actors, which relax some checks.
-fn record(history: &mut History, commit: &Commit, by_manager: bool) {
+fn record(history: &mut History, commit: &Commit) {
     let is_child = commit.key.kind == Kind::LeaderWorkerSet;
+    // `chaos` is the author of injected faults.
     let by_user = matches!(commit.by, "user" | "chaos");
-    let is_below = matches!(
-        commit.key.kind,
-        Kind::Pod | Kind::StatefulSet | Kind::LeaderWorkerSet
-    );
-    if by_user && is_below {
+    let is_descendant = is_child || matches!(commit.key.kind, Kind::Pod | Kind::StatefulSet);
+    if by_user && is_descendant {
         history.disturbed = true;
     }
-    if by_user && is_child && !by_manager {
+    if by_user && is_child {
         history.tampered.insert(uid(&commit.object).to_owned());
     }
     if let Some(before) = &commit.before
@@ -126,7 +128,7 @@ fn record(history: &mut History, commit: &Commit, by_manager: bool) {
 }
 
 /// Checks a write to the DisaggregatedSet itself.
-fn set(history: &mut History, commit: &Commit, by_manager: bool) -> Result<(), Violation> {
+fn check_ds(history: &mut History, commit: &Commit, by_manager: bool) -> Result<(), Violation> {
     let new = &commit.object;
     history.record(new);
     history.was_available |= is_condition_true(new, "Available");
@@ -136,80 +138,39 @@ fn set(history: &mut History, commit: &Commit, by_manager: bool) -> Result<(), V
     if by_manager
         && (old["spec"] != new["spec"] || old["metadata"]["labels"] != new["metadata"]["labels"])
     {
-        return Err(violated(
-            Invariant::SpecUnchanged,
-            "the manager changed the spec or labels",
-        ));
+        return Invariant::SpecUnchanged.fail("the manager changed the spec or labels");
     }
-    let observed = |set: &Value| number(set, "/status/observedGeneration");
-    if observed(new) > number(new, "/metadata/generation") || observed(new) < observed(old) {
-        return Err(violated(
-            Invariant::AccurateStatus,
-            format!(
-                "observedGeneration changed from {} to {}",
-                observed(old),
-                observed(new)
-            ),
-        ));
-    }
-    let conditions = |set: &Value| {
-        set["status"]["conditions"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default()
-    };
-    for condition in conditions(new) {
-        let before = conditions(old);
-        let before = before
-            .iter()
-            .find(|before| before["type"] == condition["type"]);
-        let Some(before) = before else { continue };
-        let is_same = before["status"] == condition["status"];
-        if is_same != (before["lastTransitionTime"] == condition["lastTransitionTime"]) && is_same {
-            return Err(violated(
-                Invariant::AccurateStatus,
-                format!("{before} becomes {condition}"),
-            ));
-        }
-    }
-    if is_condition_true(new, "Available") && is_condition_true(new, "Progressing") {
-        return Err(violated(
-            Invariant::AccurateStatus,
-            "both Available and Progressing",
-        ));
-    }
-    Ok(())
+    check_status_update(old, new)
 }
 
 /// Checks that the manager writes only to owned objects, with the planned UID.
-fn owned(observed: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
+fn check_ownership(
+    observed: &Snapshot,
+    commit: &Commit,
+    context: &WriteContext,
+) -> Result<(), Violation> {
     let object = commit.before.as_ref().unwrap_or(&commit.object);
-    let set = observed.ds.meta.uid.as_str();
+    let ds_uid = observed.ds.meta.uid.as_str();
     if let Some(planned_uid) = context
         .planned_uid
         .as_deref()
         .filter(|planned_uid| *planned_uid != uid(object))
     {
-        return Err(violated(
-            Invariant::Preconditions,
-            format!("{} was deleted as {planned_uid}", commit.key),
-        ));
+        return Invariant::Preconditions
+            .fail(format!("{} was deleted as {planned_uid}", commit.key));
     }
     let is_owned = match commit.key.kind {
-        Kind::DisaggregatedSet => uid(object) == set,
+        Kind::DisaggregatedSet => uid(object) == ds_uid,
         Kind::Pod => child_lws::is_descendant(object),
         Kind::PersistentVolumeClaim if controller(object).is_none() => {
             child_lws::is_descendant(object)
         }
-        _ => controller(object).is_some_and(|owner| owner["uid"] == set),
+        _ => controller_uid(object) == Some(ds_uid),
     };
     if is_owned {
         Ok(())
     } else {
-        Err(violated(
-            Invariant::Ownership,
-            format!("{} is not owned by the controller", commit.key),
-        ))
+        Invariant::Ownership.fail(format!("{} is not owned by the controller", commit.key))
     }
 }
 
@@ -228,37 +189,25 @@ fn check_creation(
     commit: &Commit,
     observed: &Snapshot,
 ) -> Result<(), Violation> {
-    let (child, set) = (&commit.object, &observed.ds);
-    let part = |name: &str| label(child, name).to_owned();
-    let role = part(labels::ROLE);
-    let name = format!(
-        "{}-{}-{}-{role}",
-        set.key().name,
-        part(labels::SLICE),
-        revision(child)
-    );
-    let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
-    let is_role = set.spec.roles.iter().any(|desired| desired.name == role);
+    let (child, ds) = (&commit.object, &observed.ds);
+    let [slice_label, role] = [labels::SLICE, labels::ROLE].map(|name| label(child, name));
+    let name = format!("{}-{slice_label}-{}-{role}", ds.key().name, revision(child));
+    let slices = u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let is_role = ds.spec.roles.iter().any(|desired| desired.name == role);
     if *commit.key.name != *name || !is_role || slice(child) >= slices {
-        return Err(violated(
-            Invariant::ChildCreation,
-            format!("{} should be {name}", commit.key),
-        ));
+        return Invariant::ChildCreation.fail(format!("{} should be {name}", commit.key));
     }
     let is_same = |other: &Value| {
         [labels::ROLE, labels::SLICE, labels::REVISION]
             .iter()
             .all(|name| label(other, name) == label(child, name))
-            && controller(other).map(|by| &by["uid"]) == controller(child).map(|by| &by["uid"])
+            && controller_uid(other) == controller_uid(child)
     };
     let duplicates = store
         .list(Kind::LeaderWorkerSet)
         .filter(|(_, other)| is_same(other));
     if duplicates.count() > 1 {
-        return Err(violated(
-            Invariant::ChildCreation,
-            format!("{} is a duplicate", commit.key),
-        ));
+        return Invariant::ChildCreation.fail(format!("{} is a duplicate", commit.key));
     }
     check_revision(history, child, observed)
 }
@@ -271,42 +220,35 @@ fn check_revision(
     observed: &Snapshot,
 ) -> Result<(), Violation> {
     let (name, role) = (revision(child), label(child, labels::ROLE));
-    let (set, target) = (observed.ds.meta.uid.as_str().to_owned(), &observed.target);
-    let id = (set.clone(), observed.ds.meta.generation);
+    let (ds_uid, target) = (observed.ds.meta.uid.as_str().to_owned(), &observed.target);
+    let id = (ds_uid.clone(), observed.ds.meta.generation);
     let content = history.contents.get(&id).cloned().unwrap_or_default();
     history
         .created_from
         .insert(uid(child).to_owned(), content.clone());
-    let mut there = observed.children.list.iter();
-    let is_known = name == target.hash || there.any(|child| child.revision() == name);
+    let mut existing = observed.children.list.iter();
+    let is_known = name == target.hash || existing.any(|child| child.revision() == name);
     if name != target.revision || !is_known {
-        return Err(violated(
-            Invariant::ChildCreation,
-            format!("{name} is not the target revision"),
-        ));
+        return Invariant::ChildCreation.fail(format!("{name} is not the target revision"));
     }
     let expected: Vec<(String, Value)> = serde_json::from_str(&content).unwrap_or_default();
     let template = expected.into_iter().find(|(desired, _)| desired == role);
-    let of_name = (set.clone(), name.to_owned(), role.to_owned());
+    let template_key = (ds_uid.clone(), name.to_owned(), role.to_owned());
     let template = template.map_or(Value::Null, |(_, template)| template);
-    let first = history.templates.entry(of_name);
+    let first = history.templates.entry(template_key);
     if *first.or_insert_with(|| template.clone()) != template {
-        return Err(violated(
-            Invariant::ChildCreation,
-            format!("{name} has two templates of {role}"),
-        ));
+        return Invariant::ChildCreation.fail(format!("{name} has two templates of {role}"));
     }
-    let hash = history.hashes.entry((set.clone(), content.clone()));
+    let hash = history.hashes.entry((ds_uid.clone(), content.clone()));
     let hash = hash.or_insert_with(|| target.hash.clone()).clone();
-    let of_hash = |((of, _), other): (&(String, String), &String)| *of == set && *other == hash;
     let templates_with_hash = history
         .hashes
         .iter()
-        .filter(|entry| of_hash(*entry))
+        .filter(|((owner, _), other)| *owner == ds_uid && **other == hash)
         .count();
     if hash != target.hash || templates_with_hash > 1 {
         let message = format!("{} and {hash} both identify {content}", target.hash);
-        return Err(violated(Invariant::ChildCreation, message));
+        return Invariant::ChildCreation.fail(message);
     }
     Ok(())
 }
@@ -324,26 +266,19 @@ fn check_deletion(
             let is_tampered = history.tampered.contains(uid(before));
             let groups = number(before, "/spec/replicas");
             if revision(before) == observed.target.revision || (groups > 0 && !is_tampered) {
-                return Err(violated(
-                    Invariant::DrainBeforeDelete,
-                    format!("{name} is deleted with {groups} groups"),
-                ));
+                return Invariant::DrainBeforeDelete
+                    .fail(format!("{name} is deleted with {groups} groups"));
             }
         }
         Some(Reason::SliceRemoved) => {
             let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
             if slice(before) < slices {
-                return Err(violated(
-                    Invariant::SliceIsolation,
-                    format!("{name} is deleted with its slice"),
-                ));
+                return Invariant::SliceIsolation.fail(format!("{name} is deleted with its slice"));
             }
         }
         reason => {
-            return Err(violated(
-                Invariant::DrainBeforeDelete,
-                format!("{name} is deleted because of {reason:?}"),
-            ));
+            return Invariant::DrainBeforeDelete
+                .fail(format!("{name} is deleted because of {reason:?}"));
         }
     }
     Ok(())
@@ -358,16 +293,12 @@ fn check_update(
 ) -> Result<(), Violation> {
     let (key, child) = (&commit.key, &*commit.object);
     if immutable_fields(before) != immutable_fields(child) {
-        return Err(violated(
-            Invariant::ChildTemplateUnchanged,
-            format!("an immutable field of {key} changed"),
-        ));
+        return Invariant::ChildTemplateUnchanged
+            .fail(format!("an immutable field of {key} changed"));
     }
-    let groups = |child: &Value| number(child, "/spec/replicas");
+    let [from, to] = [before, child].map(|lws| number(lws, "/spec/replicas"));
     let is_old = revision(child) != observed.target.revision;
-    let rolls = read::is_rolling(observed, slice(child));
-    let rises = groups(child) > groups(before);
-    let falls = groups(child) < groups(before);
+    let is_rolling = read::is_rolling(observed, slice(child));
     let is_immediate = observed.ds.spec.scale_down_policy()
         == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
     // When roles are renamed, the new roles may shrink even with the `Deferred` policy.
@@ -377,23 +308,19 @@ fn check_update(
             && old.replicas() > 0
             && !old.is_terminating()
     });
-    let was_seen = observed.children.list.iter().any(|observed| {
+    let was_observed = observed.children.list.iter().any(|observed| {
         *observed.lws.meta.resource_version
             == *str_at(before, "/metadata/resourceVersion").unwrap_or_default()
     });
-    if !was_seen {
+    if !was_observed {
         let message = format!("{key} was patched from a stale snapshot");
-        return Err(violated(Invariant::Preconditions, message));
+        return Invariant::Preconditions.fail(message);
     }
-    if (is_old && rises)
-        || (!is_old && rolls && falls && !is_immediate && !is_new_role && !has_sub_roles(child))
-    {
-        return Err(violated(
-            Invariant::RolesAdvanceTogether,
-            format!("{key} changed from {} to {}", groups(before), groups(child)),
-        ));
+    let may_shrink = is_old || !is_rolling || is_immediate || is_new_role || has_sub_roles(child);
+    if (to > from && is_old) || (to < from && !may_shrink) {
+        return Invariant::RolesAdvanceTogether.fail(format!("{key} changed from {from} to {to}"));
     }
-    baseline(history, key, before, child, observed)?;
+    check_initial_replicas(history, key, before, child, observed)?;
     check_sub_role_sum(key, child)
 }
 
@@ -403,8 +330,8 @@ fn has_sub_roles(child: &Value) -> bool {
 
 /// Returns a child without the fields that may change.
 fn immutable_fields(child: &Value) -> Value {
-    let mut bare = child.clone();
-    if let Some(spec) = bare["spec"].as_object_mut() {
+    let mut stripped = child.clone();
+    if let Some(spec) = stripped["spec"].as_object_mut() {
         spec.remove("replicas");
         spec.remove("rolloutStrategy");
         // The limit may change, but adding or removing the policy can change the leaders.
@@ -412,22 +339,22 @@ fn immutable_fields(child: &Value) -> Value {
             policy.take();
         }
     }
-    if let Some(members) = bare.as_object_mut() {
-        members.remove("status");
+    if let Some(fields) = stripped.as_object_mut() {
+        fields.remove("status");
     }
-    if let Some(meta) = bare["metadata"].as_object_mut() {
+    if let Some(meta) = stripped["metadata"].as_object_mut() {
         for name in ["resourceVersion", "generation", "managedFields"] {
             meta.remove(name);
         }
         if let Some(all) = meta.get_mut("annotations").and_then(Value::as_object_mut) {
-            all.retain(|name, _| !WRITTEN.contains(&name.as_str()));
+            all.retain(|name, _| !MANAGED_ANNOTATIONS.contains(&name.as_str()));
         }
     }
-    bare
+    stripped
 }
 
 /// Checks that an old child's initial size is unchanged and was once the role's desired size.
-fn baseline(
+fn check_initial_replicas(
     history: &History,
     key: &Key,
     before: &Value,
@@ -435,35 +362,33 @@ fn baseline(
     observed: &Snapshot,
 ) -> Result<(), Violation> {
     let size = |child: &Value| {
-        let message = annotation(child, annotations::INITIAL_REPLICAS);
-        message.parse::<u32>().ok().map(i64::from)
+        let value = annotation(child, annotations::INITIAL_REPLICAS);
+        value.parse::<u32>().ok().map(i64::from)
     };
     let is_old = revision(child) != observed.target.revision;
     let role = label(child, labels::ROLE);
     if is_old && size(before).is_some() && size(before) != size(child) && !has_sub_roles(child) {
-        return Err(violated(
-            Invariant::InitialReplicas,
-            format!(
-                "the baseline of {key} changed from {:?} to {:?}",
-                size(before),
-                size(child)
-            ),
+        return Invariant::InitialReplicas.fail(format!(
+            "the initial size of {key} changed from {:?} to {:?}",
+            size(before),
+            size(child)
         ));
     }
     let is_scaled = history.scaled.contains(role);
-    let of_set = observed.ds.meta.uid.as_str().to_owned();
+    let ds_uid = observed.ds.meta.uid.as_str().to_owned();
     let content = history
         .created_from
         .get(uid(child))
         .cloned()
         .unwrap_or_default();
-    let known = history.sizes.get(&(of_set, content, role.to_owned()));
+    let known = history.sizes.get(&(ds_uid, content, role.to_owned()));
     let is_known = known.is_none_or(|known| size(child).is_none_or(|size| known.contains(&size)));
-    let is_plain = !history.tampered.contains(uid(child)) && !is_scaled && !has_sub_roles(child);
-    if is_old && is_plain && !history.disturbed && !is_known {
-        return Err(violated(
-            Invariant::InitialReplicas,
-            format!("{key} never had a desired size of {:?} groups", size(child)),
+    let follows_spec =
+        !history.tampered.contains(uid(child)) && !is_scaled && !has_sub_roles(child);
+    if is_old && follows_spec && !history.disturbed && !is_known {
+        return Invariant::InitialReplicas.fail(format!(
+            "{key} never had a desired size of {:?} groups",
+            size(child)
         ));
     }
     Ok(())
@@ -471,24 +396,23 @@ fn baseline(
 
 /// Checks that the sub-role counts add up to the replicas.
 fn check_sub_role_sum(key: &Key, child: &Value) -> Result<(), Violation> {
-    let message = annotation(child, annotations::SUBROLE_REPLICAS);
-    let Ok(counts) = serde_json::from_str::<std::collections::BTreeMap<String, i64>>(message)
-    else {
+    let value = annotation(child, annotations::SUBROLE_REPLICAS);
+    let Ok(counts) = serde_json::from_str::<std::collections::BTreeMap<String, i64>>(value) else {
         return Ok(());
     };
     let groups = number(child, "/spec/replicas");
     if counts.values().sum::<i64>() != groups {
-        return Err(violated(
-            Invariant::RoleReplicas,
-            format!("{key} has {groups} groups, divided as {message}"),
-        ));
+        return Invariant::RoleReplicas
+            .fail(format!("{key} has {groups} groups, divided as {value}"));
     }
     Ok(())
 }
 
 /// Checks `maxUnavailable` against the stored pods instead of the snapshot.
 fn check_ready_groups(store: &Store, observed: &Snapshot) -> Result<(), Violation> {
-    for (role, unavailable) in read::budgets(observed) {
+    for role in &observed.ds.spec.roles {
+        let desired = read::desired(observed, role).unwrap_or(0);
+        let (_, unavailable) = read::limits(role, desired);
         for slice in 0..observed.ds.spec.slices() {
             let slice = slice.to_string();
             let children = store.list(Kind::LeaderWorkerSet).filter(|(_, child)| {
@@ -499,20 +423,14 @@ fn check_ready_groups(store: &Store, observed: &Snapshot) -> Result<(), Violatio
                     let groups = number(child, "/spec/replicas");
                     let leaders = child_lws::leaders(store, key);
                     leaders
-                        .filter(|(ordinal, _, pod)| {
-                            *ordinal < groups && is_ready(pod) && !is_terminating(pod)
-                        })
+                        .filter(|(ordinal, _, pod)| *ordinal < groups && serves(pod))
                         .count()
                 })
                 .sum();
-            let desired = read::desired(observed, role).unwrap_or(0);
             if i64::try_from(ready).unwrap_or(0) < desired - unavailable {
-                return Err(violated(
-                    Invariant::RoleBudgets,
-                    format!(
-                        "{ready} ready groups of {} in slice {slice}, desired {desired}, budget {unavailable}",
-                        role.name
-                    ),
+                return Invariant::RoleBudgets.fail(format!(
+                    "{}, slice {slice}: {ready} of {desired} ready, maxUnavailable {unavailable}",
+                    role.name
                 ));
             }
         }

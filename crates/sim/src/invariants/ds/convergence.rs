@@ -1,18 +1,21 @@
 //! DisaggregatedSet invariants that are checked on convergence.
+//!
+//! A cluster has converged when faults have ended and no more writes occur. A child is the
+//! LeaderWorkerSet of one role, slice and revision. The glossary in `docs/README.md` defines
+//! slices, sub-roles and scalers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as names};
+use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as lws_labels};
 use serde_json::Value;
 
-use super::decisions::is_condition_true;
 use super::history::{self, History};
-use crate::actors::ds_user;
-use crate::actors::kubelet::BROKEN;
-use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::actors::kubelet::{BROKEN, is_condition_true};
+use crate::actors::{annotation, controller, ds_user, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::{Invariant, Violation, violated};
+use crate::invariants::objects::{controller_uid, elements, serves};
+use crate::invariants::{Invariant, Violation};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
 
@@ -22,17 +25,12 @@ const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0
 /// The first violation.
 pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
     match store.get(&ds_user::key()) {
-        Some(set) => Converged {
-            store,
-            history,
-            set,
-        }
-        .check(may_stall),
-        None => nothing_left_behind(store),
+        Some(ds) => Converged { store, history, ds }.check(may_stall),
+        None => check_nothing_left_behind(store),
     }
 }
 
-fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
+fn check_nothing_left_behind(store: &Store) -> Result<(), Violation> {
     let left = store.all().find(|(key, object)| {
         let is_child = matches!(
             key.kind,
@@ -41,10 +39,7 @@ fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
         is_child && controller(object).is_some_and(|owner| owner["kind"] == "DisaggregatedSet")
     });
     match left {
-        Some((key, _)) => Err(violated(
-            Invariant::DeletionCompletes,
-            format!("{key} is left behind"),
-        )),
+        Some((key, _)) => Invariant::DeletionCompletes.fail(format!("{key} is left behind")),
         None => Ok(()),
     }
 }
@@ -65,7 +60,7 @@ fn contains(found: &Value, desired: &Value) -> bool {
 struct Converged<'a> {
     store: &'a Store,
     history: &'a History,
-    set: &'a Value,
+    ds: &'a Value,
 }
 
 struct Child<'a> {
@@ -75,64 +70,65 @@ struct Child<'a> {
 
 impl Converged<'_> {
     fn check(&self, may_stall: bool) -> Result<(), Violation> {
-        if is_terminating(self.set) {
-            return Err(violated(
-                Invariant::DeletionCompletes,
-                "the resource is still terminating",
-            ));
+        if is_terminating(self.ds) {
+            return Invariant::DeletionCompletes.fail("the resource is still terminating");
         }
-        self.updated_pods_match_the_spec()?;
-        self.whole_revisions()?;
-        let is_stopped = self.is_broken();
-        if is_stopped || (may_stall && !is_condition_true(self.set, "Available")) {
-            return self.check_stalled();
+        self.check_updated_replicas()?;
+        self.check_whole_revisions()?;
+        let is_available = is_condition_true(self.ds, "Available");
+        if is_available && self.is_broken() {
+            return Invariant::AccurateStatus.fail("Available without a ready group");
+        }
+        if !is_available && (may_stall || self.is_broken()) {
+            // The limits of a stalled rollout were checked at each step.
+            return Ok(());
         }
         for slice in self.slices() {
             for role in self.roles() {
-                self.role(&slice, role)?;
+                self.check_role(&slice, role)?;
             }
         }
-        self.no_others()?;
-        self.scalers()?;
-        self.status()
+        self.check_no_extra_children()?;
+        self.check_scalers()?;
+        self.check_status()
     }
 
     /// Checks that no role reports more updated groups than it has leaders with its pod spec.
-    fn updated_pods_match_the_spec(&self) -> Result<(), Violation> {
-        let statuses = self.set["status"]["roleStatuses"].as_array();
-        for (role, status) in self.roles().zip(statuses.into_iter().flatten()) {
+    fn check_updated_replicas(&self) -> Result<(), Violation> {
+        let statuses = elements(&self.ds["status"]["roleStatuses"]);
+        for (role, status) in self.roles().zip(statuses) {
             let desired = &role["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
             let matching: i64 = self
                 .children()
-                .flat_map(|child| self.pods(child.key))
+                .flat_map(|child| self.leaders(child.key))
                 .filter(|pod| role["name"] == label(pod, labels::ROLE))
                 .map(|pod| i64::from(contains(&pod["spec"], desired)))
                 .sum();
             if number(status, "/updatedReplicas") > matching {
                 let message =
                     format!("{matching} leaders match the spec, but the status is {status}");
-                return Err(violated(Invariant::UpdatedReplicas, message));
+                return Invariant::UpdatedReplicas.fail(message);
             }
         }
         Ok(())
     }
 
     fn roles(&self) -> impl Iterator<Item = &Value> {
-        self.set["spec"]["roles"].as_array().into_iter().flatten()
+        elements(&self.ds["spec"]["roles"])
     }
 
     fn slices(&self) -> impl Iterator<Item = String> {
-        let slices = number(self.set, "/spec/slices").max(1);
+        let slices = number(self.ds, "/spec/slices").max(1);
         (0..slices).map(|slice| slice.to_string())
     }
 
     fn children(&self) -> impl Iterator<Item = Child<'_>> {
         let all = self.store.list(Kind::LeaderWorkerSet);
-        all.filter(|(_, child)| controller(child).is_some_and(|by| by["uid"] == uid(self.set)))
+        all.filter(|(_, child)| controller_uid(child) == Some(uid(self.ds)))
             .map(|(key, object)| Child { key, object })
     }
 
-    fn of_role(&self, slice: &str, role: &Value) -> Vec<Child<'_>> {
+    fn children_of(&self, slice: &str, role: &Value) -> Vec<Child<'_>> {
         let name = str_at(role, "/name").unwrap_or_default();
         let is_of_role = |child: &Child<'_>| {
             label(child.object, labels::ROLE) == name && label(child.object, labels::SLICE) == slice
@@ -143,7 +139,7 @@ impl Converged<'_> {
     /// Returns whether a child was created from the current templates.
     fn has_target_revision(&self, child: &Child<'_>) -> bool {
         let created_from = self.history.created_from.get(uid(child.object));
-        created_from.is_some_and(|content| *content == history::content(self.set))
+        created_from.is_some_and(|content| *content == history::content(self.ds))
     }
 
     /// Returns whether a role with replicas has an image that never becomes ready.
@@ -163,16 +159,15 @@ impl Converged<'_> {
     fn effective_replicas(&self, slice: &str, role: &Value) -> i64 {
         let desired = self.desired_replicas(role);
         let is_external = role["scaling"]["mode"] == "External";
-        if !is_external
-            || self.set["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
+        if !is_external || self.ds["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
         {
             return desired;
         }
         let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
-        let role_children = self.of_role(slice, role);
+        let role_children = self.children_of(slice, role);
         let (new, old): (Vec<_>, Vec<_>) = role_children
             .iter()
-            .partition(|of| self.has_target_revision(of));
+            .partition(|child| self.has_target_revision(child));
         if old.into_iter().map(groups).sum::<i64>() > 0 {
             desired.max(new.into_iter().map(groups).sum())
         } else {
@@ -180,11 +175,9 @@ impl Converged<'_> {
         }
     }
 
-    fn pods(&self, child: &Key) -> Vec<&Arc<Value>> {
+    fn leaders(&self, child: &Key) -> Vec<&Arc<Value>> {
         let pods = self.store.list(Kind::Pod).map(|(_, pod)| pod);
-        let of_child = pods.filter(|pod| label(pod, names::NAME) == &*child.name);
-        of_child
-            .filter(|pod| label(pod, names::WORKER_INDEX) == "0")
+        pods.filter(|pod| label(pod, lws_labels::NAME) == &*child.name && is_leader(pod))
             .collect()
     }
 
@@ -207,61 +200,48 @@ impl Converged<'_> {
     }
 
     /// Checks that a role has one up-to-date child whose desired groups are all ready.
-    fn role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
+    fn check_role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
         let name = str_at(role, "/name").unwrap_or_default();
         let desired = self.desired_replicas(role);
-        let role_children = self.of_role(slice, role);
+        let role_children = self.children_of(slice, role);
         let [child] = role_children.as_slice() else {
-            return Err(violated(
-                Invariant::Converges,
-                format!(
-                    "{} children of {name} in slice {slice}",
-                    role_children.len()
-                ),
+            return Invariant::Converges.fail(format!(
+                "{} children of {name} in slice {slice}",
+                role_children.len()
             ));
         };
         let groups = number(child.object, "/spec/replicas");
-        let intended = annotation(child.object, annotations::INITIAL_REPLICAS);
-        let pods = self.pods(child.key);
-        let ready = pods
-            .iter()
-            .filter(|pod| is_ready(pod) && !is_terminating(pod))
-            .count();
+        let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
+        let pods = self.leaders(child.key);
+        let ready = pods.iter().filter(|pod| serves(pod)).count();
         let is_expected = i64::try_from(ready) == Ok(groups)
             && pods.len() == ready
-            && intended == groups.to_string();
+            && initial == groups.to_string();
         if groups != desired || !is_expected {
-            return Err(violated(
-                Invariant::Converges,
-                format!(
-                    "{} has {groups} groups, {ready} of {} ready, initial {intended}, desired {desired}",
-                    child.key,
-                    pods.len()
-                ),
+            return Invariant::Converges.fail(format!(
+                "{} has {groups} groups, {ready} of {} ready, initial {initial}, desired {desired}",
+                child.key,
+                pods.len()
             ));
         }
         if str_at(role, IMAGE) != str_at(child.object, IMAGE) {
-            return Err(violated(
-                Invariant::Converges,
-                format!("{} has an outdated template", child.key),
-            ));
+            return Invariant::Converges.fail(format!("{} has an outdated template", child.key));
         }
-        self.sub_roles(role, child)
+        self.check_sub_roles(role, child)
     }
 
     /// Checks that each sub-role has its desired groups.
-    fn sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
-        let pods = self.pods(child.key);
-        let is_marked = pods
+    fn check_sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
+        let pods = self.leaders(child.key);
+        let is_marked_for_removal = pods
             .iter()
             .any(|pod| !annotation(pod, annotations::ORIGINAL_DELETION_COST).is_empty());
-        if is_marked || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty() {
-            return Err(violated(
-                Invariant::RoleReplicas,
-                format!("{} has an unfinished plan", child.key),
-            ));
+        if is_marked_for_removal || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty()
+        {
+            return Invariant::RoleReplicas
+                .fail(format!("{} has an unfinished sub-role change", child.key));
         }
-        for sub_role in role["subRoles"].as_array().into_iter().flatten() {
+        for sub_role in elements(&role["subRoles"]) {
             let name = str_at(sub_role, "/name").unwrap_or_default();
             let desired = sub_role["replicas"].as_i64().unwrap_or(1);
             let found = pods
@@ -269,12 +249,9 @@ impl Converged<'_> {
                 .filter(|pod| label(pod, labels::SUBROLE) == name)
                 .count();
             if i64::try_from(found) != Ok(desired) {
-                return Err(violated(
-                    Invariant::RoleReplicas,
-                    format!(
-                        "{found} groups of {} belong to {name}, expected {desired}",
-                        child.key
-                    ),
+                return Invariant::RoleReplicas.fail(format!(
+                    "{found} groups of {} belong to {name}, expected {desired}",
+                    child.key
                 ));
             }
         }
@@ -282,47 +259,43 @@ impl Converged<'_> {
     }
 
     /// Checks that no child of another revision, role or slice remains.
-    fn no_others(&self) -> Result<(), Violation> {
+    fn check_no_extra_children(&self) -> Result<(), Violation> {
         let revisions: BTreeSet<&str> = self
             .children()
             .map(|child| label(child.object, labels::REVISION))
             .collect();
-        let desired = self.roles().count()
-            * usize::try_from(number(self.set, "/spec/slices").max(1)).unwrap_or(0);
+        let desired = self.roles().count() * self.slices().count();
         let found = self.children().count();
         if revisions.len() > 1 || found != desired {
-            return Err(violated(
-                Invariant::Converges,
-                format!("{found} children of {desired}, revisions {revisions:?}"),
+            return Invariant::Converges.fail(format!(
+                "{found} children of {desired}, revisions {revisions:?}"
             ));
         }
         Ok(())
     }
 
     /// Checks that an old revision has all of its roles or none.
-    fn whole_revisions(&self) -> Result<(), Violation> {
+    fn check_whole_revisions(&self) -> Result<(), Violation> {
         if self.history.disturbed {
             return Ok(());
         }
-        let mut kinds = BTreeSet::new();
+        let mut states = BTreeSet::new();
         for child in self.children() {
             let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
             let slice = label(child.object, labels::SLICE);
-            let current_replicas = number(child.object, "/spec/replicas") > 0;
+            let has_replicas = number(child.object, "/spec/replicas") > 0;
             if initial == "0" || self.has_target_revision(&child) {
                 continue;
             }
-            let of = (label(child.object, labels::REVISION), slice);
+            let revision_and_slice = (label(child.object, labels::REVISION), slice);
             // Ready groups count for their own role, so they may outlive the other roles.
-            if self.has_ready_group(of) {
+            if self.has_ready_group(revision_and_slice) {
                 continue;
             }
-            kinds.insert((of, current_replicas));
-            if kinds.contains(&(of, !current_replicas)) {
-                return Err(violated(
-                    Invariant::WholeRevisions,
-                    format!("{} has only some of its roles", child.key),
-                ));
+            states.insert((revision_and_slice, has_replicas));
+            if states.contains(&(revision_and_slice, !has_replicas)) {
+                return Invariant::WholeRevisions
+                    .fail(format!("{} has only some of its roles", child.key));
             }
         }
         Ok(())
@@ -335,19 +308,8 @@ impl Converged<'_> {
         })
     }
 
-    /// Checks that a stalled rollout is not Available. Its budgets were checked at each step.
-    fn check_stalled(&self) -> Result<(), Violation> {
-        if is_condition_true(self.set, "Available") && self.is_broken() {
-            return Err(violated(
-                Invariant::AccurateStatus,
-                "available without a ready group",
-            ));
-        }
-        Ok(())
-    }
-
     /// Checks that exactly the externally scaled roles have scalers, with a current status.
-    fn scalers(&self) -> Result<(), Violation> {
+    fn check_scalers(&self) -> Result<(), Violation> {
         let external = self
             .roles()
             .filter(|role| role["scaling"]["mode"] == "External");
@@ -360,41 +322,31 @@ impl Converged<'_> {
             .map(|(key, _)| key.name.to_string())
             .collect();
         if desired != found {
-            return Err(violated(
-                Invariant::RoleReplicas,
-                format!("scalers {found:?}, expected {desired:?}"),
-            ));
+            return Invariant::RoleReplicas
+                .fail(format!("scalers {found:?}, expected {desired:?}"));
         }
         for (key, scaler) in self.store.list(Kind::RoleScaler) {
-            let (desired, reported) = (
-                number(scaler, "/spec/replicas"),
-                number(scaler, "/status/replicas"),
-            );
+            let desired = number(scaler, "/spec/replicas");
+            let reported = number(scaler, "/status/replicas");
             if desired != reported {
-                return Err(violated(
-                    Invariant::RoleReplicas,
-                    format!("{key} reports {reported} groups of {desired}"),
-                ));
+                return Invariant::RoleReplicas
+                    .fail(format!("{key} reports {reported} groups of {desired}"));
             }
         }
         Ok(())
     }
 
-    fn status(&self) -> Result<(), Violation> {
-        let is_current = number(self.set, "/status/observedGeneration")
-            == number(self.set, "/metadata/generation");
-        let is_true = |kind| is_condition_true(self.set, kind);
-        let is_done = ["Available", "MinimumReplicasAvailable"]
-            .into_iter()
-            .all(is_true);
+    fn check_status(&self) -> Result<(), Violation> {
+        let is_current = number(self.ds, "/status/observedGeneration")
+            == number(self.ds, "/metadata/generation");
+        let is_true = |kind| is_condition_true(self.ds, kind);
+        let is_done = is_true("Available") && is_true("MinimumReplicasAvailable");
         let is_pending = ["Progressing", "Reconciling", "Stalled", "ReplicaFailure"]
             .into_iter()
             .any(is_true);
         if !is_current || !is_done || is_pending {
-            return Err(violated(
-                Invariant::AccurateStatus,
-                format!("the converged status is {}", self.set["status"]),
-            ));
+            return Invariant::AccurateStatus
+                .fail(format!("the converged status is {}", self.ds["status"]));
         }
         Ok(())
     }

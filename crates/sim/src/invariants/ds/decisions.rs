@@ -1,4 +1,8 @@
 //! DisaggregatedSet invariants that are checked for every plan, against its snapshot.
+//!
+//! A plan is the list of writes ([`Step`]s) that one reconcile derives from a snapshot of the
+//! cache. `docs/design/disaggregatedset.md` defines slices, children, the target revision and
+//! draining.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +13,19 @@ use lws_core::plan::{Intent, Reason, Step, Subresource};
 use serde_json::{Value, json};
 
 use super::{budget, read};
-use crate::apiserver::str_at;
-use crate::invariants::{Invariant, Violation, violated};
+use crate::actors::kubelet::is_condition_true;
+use crate::invariants::objects::elements;
+use crate::invariants::{Invariant, Violation};
 
 /// Checks planned steps, including status writes.
-pub fn check_decision(observed: &Snapshot, steps: &[Step], at: Timestamp) -> Result<(), Violation> {
+pub fn check_decision(
+    observed: &Snapshot,
+    steps: &[Step],
+    now: Timestamp,
+) -> Result<(), Violation> {
     if observed.ds.meta.is_terminating() && !steps.is_empty() {
-        return Err(violated(
-            Invariant::NoCreateWhileTerminating,
-            "the plan writes for a terminating DisaggregatedSet",
-        ));
+        return Invariant::NoCreateWhileTerminating
+            .fail("the plan writes for a terminating DisaggregatedSet");
     }
     // Adoption changes only owner references, which the commit check verifies.
     let is_adoption =
@@ -26,21 +33,21 @@ pub fn check_decision(observed: &Snapshot, steps: &[Step], at: Timestamp) -> Res
     if !steps.is_empty() && steps.iter().all(is_adoption) {
         return Ok(());
     }
-    stays_in_slice(observed, steps)?;
-    resolved(observed, steps)?;
+    check_slice_isolation(observed, steps)?;
+    check_replicas_known(observed, steps)?;
     let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
     for slice in 0..slices {
-        let of_slice = SlicePlan::new(observed, slice, steps);
+        let plan = SlicePlan::new(observed, slice, steps);
         if read::is_rolling(observed, slice) {
-            of_slice.check_rollout_step(at)?;
+            plan.check_rollout_step(now)?;
         } else {
-            of_slice.check_scaling()?;
+            plan.check_scaling()?;
         }
     }
     let mut status = steps
         .iter()
         .filter(|step| step.reason != Reason::OwnerCheck)
-        .filter_map(status_of_set);
+        .filter_map(status_patch);
     status.try_for_each(|body| check_status(observed, body))
 }
 
@@ -53,47 +60,43 @@ fn replicas(step: &Step) -> Option<i64> {
 
 fn child_of<'a>(observed: &'a Snapshot, step: &Step) -> Option<&'a Child> {
     let name = &step.intent.target().key.name;
-    observed
-        .children
-        .list
-        .iter()
-        .find(|child| child.name() == name)
+    let mut children = observed.children.list.iter();
+    children.find(|child| child.name() == name)
 }
 
 /// Checks that a slice's steps affect only its children and that only surplus slices are removed.
-fn stays_in_slice(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+fn check_slice_isolation(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
     for step in steps {
         let Some(child) = child_of(observed, step) else {
             continue;
         };
         let is_removed = step.reason == Reason::SliceRemoved;
+        // Batch 0 holds the steps for the whole set, and batch `n + 1` those for slice `n`.
         let is_foreign = step.batch > 0 && step.batch != child.slice + 1;
         if is_foreign || is_removed != (child.slice >= slices) {
             let name = child.name();
-            return Err(violated(
-                Invariant::SliceIsolation,
-                format!("{:?} of {name}, slices {slices}", step.reason),
-            ));
+            return Invariant::SliceIsolation
+                .fail(format!("{:?} of {name}, slices {slices}", step.reason));
         }
     }
     Ok(())
 }
 
 /// Checks that no child changes while a role's desired replicas are unknown.
-fn resolved(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+fn check_replicas_known(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let mut roles = observed.ds.spec.roles.iter();
-    let is_open = roles.any(|role| read::desired(observed, role).is_none());
+    let is_unknown = roles.any(|role| read::desired(observed, role).is_none());
     let changes = |step: &&Step| {
         matches!(
             step.reason,
             Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionDrained
         ) || replicas(step).is_some()
     };
-    match steps.iter().find(changes).filter(|_| is_open) {
-        Some(step) => Err(violated(
-            Invariant::RoleReplicas,
-            format!("{:?} while desired replicas are unknown", step.reason),
+    match steps.iter().find(changes).filter(|_| is_unknown) {
+        Some(step) => Invariant::RoleReplicas.fail(format!(
+            "{:?} while desired replicas are unknown",
+            step.reason
         )),
         None => Ok(()),
     }
@@ -101,7 +104,7 @@ fn resolved(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
 
 /// The planned steps of one slice.
 struct SlicePlan<'a> {
-    seen: &'a Snapshot,
+    snapshot: &'a Snapshot,
     slice: u32,
     steps: Vec<&'a Step>,
 }
@@ -110,7 +113,7 @@ impl<'a> SlicePlan<'a> {
     fn new(observed: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
         let steps = steps.iter().filter(|step| step.batch == slice + 1);
         Self {
-            seen: observed,
+            snapshot: observed,
             slice,
             steps: steps.collect(),
         }
@@ -119,7 +122,7 @@ impl<'a> SlicePlan<'a> {
     /// Returns the new replicas, by child name.
     fn changes(&self) -> BTreeMap<&'a str, (&'a Child, i64)> {
         let changed = self.steps.iter().filter_map(|step| {
-            let child = child_of(self.seen, step)?;
+            let child = child_of(self.snapshot, step)?;
             Some((&**child.name(), (child, replicas(step)?)))
         });
         changed.collect()
@@ -128,44 +131,45 @@ impl<'a> SlicePlan<'a> {
     /// Checks that outside a rollout, children are scaled directly to their desired replicas.
     fn check_scaling(&self) -> Result<(), Violation> {
         for (name, (child, groups)) in self.changes() {
-            let mut roles = self.seen.ds.spec.roles.iter();
+            let mut roles = self.snapshot.ds.spec.roles.iter();
             let role = roles.find(|role| role.name == child.role());
-            let desired = role.and_then(|role| read::desired(self.seen, role));
+            let desired = role.and_then(|role| read::desired(self.snapshot, role));
             let has_sub_roles =
                 role.is_some_and(|role| role.has_sub_roles()) || child.has_sub_role_state();
             if !has_sub_roles && desired != Some(groups) {
-                return Err(violated(
-                    Invariant::RoleReplicas,
-                    format!("{name} gets {groups} groups of {desired:?}"),
-                ));
+                return Invariant::RoleReplicas
+                    .fail(format!("{name} gets {groups} groups of {desired:?}"));
             }
         }
         Ok(())
     }
 
     /// Checks a rollout step.
-    fn check_rollout_step(&self, at: Timestamp) -> Result<(), Violation> {
-        self.starts_empty()?;
+    fn check_rollout_step(&self, now: Timestamp) -> Result<(), Violation> {
+        self.check_starts_empty()?;
         self.check_cleanup()?;
         let changes = self.changes();
         if changes.is_empty() {
             return Ok(());
         }
-        let Some(slice) = read::slice(self.seen, self.slice, at) else {
+        let Some(slice) = read::slice(self.snapshot, self.slice, now) else {
             return self.check_unmodeled_slice(&changes);
         };
-        let of = |revision: &budget::Revision, role: usize| {
-            let row = slice.rows.get(role).map(|row| row.name.as_str());
-            let mut of_revision = changes.values();
-            let changed = of_revision
-                .find(|(child, _)| child.revision() == revision.name && Some(child.role()) == row);
-            let has = revision.spec.get(role).copied().unwrap_or(0);
-            changed.map_or(has, |(_, groups)| *groups)
-        };
+        // Returns the replicas of each role of a revision after the plan.
         let next = |revision: &budget::Revision| -> Vec<i64> {
-            (0..slice.rows.len())
-                .map(|role| of(revision, role))
-                .collect()
+            let replicas = slice
+                .roles
+                .iter()
+                .zip(&revision.spec)
+                .map(|(role, current)| {
+                    changes
+                        .values()
+                        .find(|(child, _)| {
+                            child.revision() == revision.name && child.role() == role.name
+                        })
+                        .map_or(*current, |(_, groups)| *groups)
+                });
+            replicas.collect()
         };
         let changed = slice.old.iter().enumerate();
         let changed: Vec<usize> = changed
@@ -173,28 +177,22 @@ impl<'a> SlicePlan<'a> {
             .map(|(index, _)| index)
             .collect();
         if changed.len() > 1 {
-            return Err(violated(
-                Invariant::RolesAdvanceTogether,
-                "more than one old revision changes",
-            ));
+            return Invariant::RolesAdvanceTogether.fail("more than one old revision changes");
         }
         let active = changed.first().copied();
         let old = active.and_then(|index| slice.old.get(index));
-        let left = old.map(next).unwrap_or_default();
-        let rises = old.is_some_and(|old| left.iter().zip(&old.spec).any(|(to, from)| to > from));
+        let remaining = old.map(next).unwrap_or_default();
+        let rises =
+            old.is_some_and(|old| remaining.iter().zip(&old.spec).any(|(to, from)| to > from));
         if rises {
-            return Err(violated(
-                Invariant::RolesAdvanceTogether,
-                format!("an old revision grows: {slice:?} → {left:?}"),
-            ));
+            return Invariant::RolesAdvanceTogether
+                .fail(format!("an old revision grows: {slice:?} → {remaining:?}"));
         }
-        let grown = next(&slice.new);
-        let step = budget::Step {
+        slice.check(&budget::Step {
             active,
-            left,
-            grown,
-        };
-        slice.check(&step)
+            old_replicas: remaining,
+            target_replicas: next(&slice.target),
+        })
     }
 
     /// Checks that an incompletely observed slice is not scaled. Slices with sub-roles are exempt,
@@ -203,32 +201,27 @@ impl<'a> SlicePlan<'a> {
         &self,
         changes: &BTreeMap<&str, (&Child, i64)>,
     ) -> Result<(), Violation> {
-        let mut roles = self.seen.ds.spec.roles.iter();
-        let mut children = self.seen.children.in_slice(self.slice);
+        let mut roles = self.snapshot.ds.spec.roles.iter();
+        let mut children = self.snapshot.children.in_slice(self.slice);
         let has_sub_roles = roles.any(|role| role.has_sub_roles())
             || children.any(|child| child.has_sub_role_state());
         match changes.values().next() {
-            Some((child, groups)) if !has_sub_roles => Err(violated(
-                Invariant::RoleBudgets,
-                format!(
-                    "{} gets {groups} groups despite incomplete observations",
-                    child.name()
-                ),
+            Some((child, groups)) if !has_sub_roles => Invariant::RoleBudgets.fail(format!(
+                "{} gets {groups} groups despite incomplete observations",
+                child.name()
             )),
             Some(_) | None => Ok(()),
         }
     }
 
-    fn starts_empty(&self) -> Result<(), Violation> {
+    fn check_starts_empty(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
                 && body.pointer("/spec/replicas") != Some(&json!(0))
             {
                 let name = &target.key.name;
-                return Err(violated(
-                    Invariant::ChildCreation,
-                    format!("{name} begins with groups in a rollout"),
-                ));
+                return Invariant::ChildCreation
+                    .fail(format!("{name} begins with groups in a rollout"));
             }
         }
         Ok(())
@@ -246,55 +239,51 @@ impl<'a> SlicePlan<'a> {
             return Ok(());
         }
         let old: Vec<&Child> = self
-            .seen
+            .snapshot
             .children
             .in_slice(self.slice)
-            .filter(|child| child.revision() != self.seen.target.revision)
+            .filter(|child| child.revision() != self.snapshot.target.revision)
             .filter(|child| !child.is_terminating())
             .collect();
-        let is_affected = |child: &&&Child| deleted.contains(&**child.name());
-        for child in old.iter().filter(is_affected) {
-            let of_revision = || {
+        let is_deleted = |child: &&&Child| deleted.contains(&**child.name());
+        for child in old.iter().filter(is_deleted) {
+            let siblings = || {
                 old.iter()
                     .filter(|other| other.revision() == child.revision())
             };
-            if of_revision().any(|other| other.replicas() > 0 || !is_affected(&other)) {
+            if siblings().any(|other| other.replicas() > 0 || !is_deleted(&other)) {
                 let name = child.name();
-                return Err(violated(
-                    Invariant::DrainBeforeDelete,
-                    format!("{name} is deleted before its revision is drained"),
-                ));
+                return Invariant::DrainBeforeDelete
+                    .fail(format!("{name} is deleted before its revision is drained"));
             }
         }
-        let is_last = old.iter().all(|child| is_affected(&child));
+        let is_last = old.iter().all(|child| is_deleted(&child));
         if is_last && !self.is_complete() {
-            return Err(violated(
-                Invariant::DrainBeforeDelete,
-                "the last drained revision is deleted before the target is ready",
-            ));
+            return Invariant::DrainBeforeDelete
+                .fail("the last drained revision is deleted before the target is ready");
         }
         Ok(())
     }
 
     /// Returns whether all desired groups of the target revision are ready.
     fn is_complete(&self) -> bool {
-        let target = &self.seen.target.revision;
-        self.seen.ds.spec.roles.iter().all(|role| {
-            let mut children = self.seen.children.in_slice(self.slice);
+        let target = &self.snapshot.target.revision;
+        self.snapshot.ds.spec.roles.iter().all(|role| {
+            let mut children = self.snapshot.children.in_slice(self.slice);
             let child = children.find(|child| {
                 child.revision() == target && child.role() == role.name && !child.is_terminating()
             });
-            let observed = child.and_then(|child| self.seen.observations.get(child.name()));
+            let observed = child.and_then(|child| self.snapshot.observations.get(child.name()));
             let ready = observed
                 .and_then(|observed| observed.as_ref().ok())
                 .map(|observed| observed.committed());
-            let desired = read::desired(self.seen, role).unwrap_or(0);
+            let desired = read::desired(self.snapshot, role).unwrap_or(0);
             desired == 0 || ready.is_some_and(|ready| i64::from(ready) >= desired)
         })
     }
 }
 
-fn status_of_set(step: &Step) -> Option<&Value> {
+fn status_patch(step: &Step) -> Option<&Value> {
     match &step.intent {
         Intent::Patch {
             subresource: Subresource::Status,
@@ -311,44 +300,33 @@ fn status_of_set(step: &Step) -> Option<&Value> {
 
 /// Checks the status counts and conditions against the children in the snapshot.
 fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let reported = body
-        .pointer("/status/roleStatuses")
-        .and_then(Value::as_array);
-    let reported: Vec<&Value> = reported.into_iter().flatten().collect();
+    let roles = &observed.ds.spec.roles;
     let slices = i64::from(observed.ds.spec.slices());
     let mut is_available = true;
-    for role in observed
-        .ds
-        .spec
-        .roles
-        .iter()
-        .filter(|role| !role.has_sub_roles())
-    {
-        let role_children = |part: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
+    for role in roles.iter().filter(|role| !role.has_sub_roles()) {
+        let sum = |field: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
             let children = observed.children.list.iter();
             children
                 .filter(|child| child.role() == role.name)
                 .filter(|child| revision.is_none_or(|revision| child.revision() == revision))
-                .map(|child| i64::from(part(child)))
+                .map(|child| i64::from(field(child)))
                 .sum()
         };
         let desired =
             read::desired(observed, role).map(|desired_replicas| desired_replicas * slices);
         let target = Some(observed.target.revision.as_str());
-        let replicas = role_children(|child| child.lws.status.replicas, None);
-        let ready = role_children(|child| child.lws.status.ready_replicas, None);
-        let updated = role_children(|child| child.lws.status.updated_replicas, target);
+        let replicas = sum(|child| child.lws.status.replicas, None);
+        let ready = sum(|child| child.lws.status.ready_replicas, None);
+        let updated = sum(|child| child.lws.status.updated_replicas, target);
         is_available &= [replicas, ready, updated]
             .iter()
             .all(|count| Some(*count) == desired);
         if observed.ds.spec.min_ready_seconds_for(role) > Some(0) {
-            is_available &=
-                role_children(|child| child.lws.status.available_replicas, None) == ready;
+            is_available &= sum(|child| child.lws.status.available_replicas, None) == ready;
         }
-        let entry = reported
-            .iter()
-            .find(|entry| str_at(entry, "/name") == Some(&role.name));
-        let entry = entry.copied().unwrap_or(&Value::Null);
+        let entry = elements(&body["status"]["roleStatuses"])
+            .find(|entry| entry["name"] == role.name)
+            .unwrap_or(&Value::Null);
         let numbers = [
             ("desiredReplicas", desired.unwrap_or(0)),
             ("replicas", replicas),
@@ -357,23 +335,15 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
         ];
         for (name, number) in numbers {
             if entry[name].as_i64().unwrap_or(0) != number {
-                return Err(violated(
-                    Invariant::AccurateStatus,
-                    format!(
-                        "{name} of {} is reported as {}, expected {number}",
-                        role.name, entry[name]
-                    ),
+                return Invariant::AccurateStatus.fail(format!(
+                    "{name} of {} is reported as {}, expected {number}",
+                    role.name, entry[name]
                 ));
             }
         }
     }
-    let has_sub_roles = observed
-        .ds
-        .spec
-        .roles
-        .iter()
-        .any(|role| role.has_sub_roles());
-    let claims = is_condition_true(body, "Available");
+    let has_sub_roles = roles.iter().any(|role| role.has_sub_roles());
+    let reports_available = is_condition_true(body, "Available");
     let child_fails = observed
         .children
         .list
@@ -382,29 +352,17 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
         .any(|condition| {
             matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
         });
-    let is_overdue = body
-        .pointer("/status/rolloutProgress/lastProgressTime")
-        .is_some_and(Value::is_string)
+    let is_overdue = body["status"]["rolloutProgress"]["lastProgressTime"].is_string()
         && is_condition_true(body, "Stalled");
+    // Helm and Flux treat a resource as ready unless it is either Reconciling or Stalled.
     let blocks_helm = is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
-    if claims && !is_available
-        || !claims && !blocks_helm
-        || claims == (is_condition_true(body, "Progressing") || is_overdue)
-        || (is_available && !claims && !has_sub_roles && !child_fails)
+    if reports_available && !is_available
+        || !reports_available && !blocks_helm
+        || reports_available == (is_condition_true(body, "Progressing") || is_overdue)
+        || (is_available && !reports_available && !has_sub_roles && !child_fails)
     {
-        return Err(violated(
-            Invariant::AccurateStatus,
-            format!("available: {is_available}, status: {body}"),
-        ));
+        return Invariant::AccurateStatus
+            .fail(format!("available: {is_available}, status: {body}"));
     }
     Ok(())
-}
-
-/// Returns whether a condition is True in an object or a patch.
-pub fn is_condition_true(object: &Value, kind: &str) -> bool {
-    let conditions = object
-        .pointer("/status/conditions")
-        .and_then(Value::as_array);
-    let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
 }

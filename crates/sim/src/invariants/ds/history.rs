@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 
 use crate::actors::{number, uid};
 use crate::apiserver::str_at;
+use crate::invariants::objects::elements;
 
 /// The `spec.replicas` of each child, by revision and role.
-pub type Row = BTreeMap<(String, String), i64>;
+pub type ReplicaCounts = BTreeMap<(String, String), i64>;
 
 /// History of a run.
 #[derive(Clone, Debug, Default)]
@@ -33,21 +34,21 @@ pub struct History {
     /// The DisaggregatedSet has been Available.
     pub was_available: bool,
     /// The sequence of distinct replica counts that the controller observed.
-    pub steps: Vec<Row>,
+    pub steps: Vec<ReplicaCounts>,
 }
 
 impl History {
     /// Records a spec.
-    pub fn record(&mut self, set: &Value) {
-        let content = content(set);
-        let id = (uid(set).to_owned(), number(set, "/metadata/generation"));
-        for role in set["spec"]["roles"].as_array().into_iter().flatten() {
+    pub fn record(&mut self, ds: &Value) {
+        let content = content(ds);
+        let id = (uid(ds).to_owned(), number(ds, "/metadata/generation"));
+        for role in elements(&ds["spec"]["roles"]) {
             let name = str_at(role, "/name").unwrap_or_default().to_owned();
             if role.get("scaling").is_some() || role.get("subRoles").is_some() {
                 self.scaled.insert(name.clone());
             }
-            let of = (id.0.clone(), content.clone(), name);
-            let sizes = self.sizes.entry(of).or_default();
+            let key = (id.0.clone(), content.clone(), name);
+            let sizes = self.sizes.entry(key).or_default();
             sizes.insert(number(role, "/spec/replicas"));
         }
         self.contents.insert(id, content);
@@ -56,35 +57,32 @@ impl History {
     /// Records the replica counts in a snapshot.
     pub fn record_snapshot(&mut self, observed: &Snapshot) {
         let children = observed.children.list.iter();
-        let row: Row = children
+        let counts: ReplicaCounts = children
             .map(|child| {
                 let key = (child.revision().to_owned(), child.role().to_owned());
                 (key, child.replicas().into())
             })
             .collect();
-        if self.steps.last() != Some(&row) {
-            self.steps.push(row);
+        if self.steps.last() != Some(&counts) {
+            self.steps.push(counts);
         }
     }
 }
 
 /// Serializes the fields that define a revision: the role specs, sorted by name, without replicas
 /// and rollout strategy.
-pub fn content(set: &Value) -> String {
-    let roles = set["spec"]["roles"].as_array();
-    let mut expected: Vec<(String, Value)> = roles
-        .into_iter()
-        .flatten()
+pub fn content(ds: &Value) -> String {
+    let mut roles: Vec<(String, Value)> = elements(&ds["spec"]["roles"])
         .map(|role| {
             let name = str_at(role, "/name").unwrap_or_default().to_owned();
             let mut spec = role["spec"].clone();
-            if let Some(members) = spec.as_object_mut() {
-                members.remove("replicas");
-                members.remove("rolloutStrategy");
+            if let Some(fields) = spec.as_object_mut() {
+                fields.remove("replicas");
+                fields.remove("rolloutStrategy");
             }
             (name, spec)
         })
         .collect();
-    expected.sort_by(|(one, _), (other, _)| one.cmp(other));
-    json!(expected).to_string()
+    roles.sort_by(|(one, _), (other, _)| one.cmp(other));
+    json!(roles).to_string()
 }

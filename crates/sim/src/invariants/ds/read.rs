@@ -1,6 +1,9 @@
-//! Converts a snapshot to the oracle's input without using the planner.
+//! Converts a snapshot to the input of [`super::budget`] without using the planner.
+//!
+//! `docs/design/disaggregatedset.md` defines slices, the target revision and committed groups. A
+//! child is the LeaderWorkerSet of one role, slice and revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -11,7 +14,7 @@ use lws_core::controllers::disaggregatedset::children::Child;
 use super::budget::{Revision, RoleLimits, Slice};
 
 /// The time after which an unschedulable pod allows a rollout to exceed its budget.
-const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
+const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
 pub fn desired(observed: &Snapshot, role: &Role) -> Option<i64> {
@@ -19,17 +22,17 @@ pub fn desired(observed: &Snapshot, role: &Role) -> Option<i64> {
         let children = role.sub_roles().iter();
         let counts = children.map(|child| match child.scaling_mode() {
             ScalingMode::Static => Some(i64::from(child.replicas())),
-            ScalingMode::External => scaled(observed, &role.name, &child.name),
+            ScalingMode::External => scaler_replicas(observed, &role.name, &child.name),
         });
         return counts.sum();
     }
     match role.scaling_mode() {
         ScalingMode::Static => Some(role.spec.as_ref().map_or(1, |spec| spec.replicas().into())),
-        ScalingMode::External => scaled(observed, &role.name, ""),
+        ScalingMode::External => scaler_replicas(observed, &role.name, ""),
     }
 }
 
-fn scaled(observed: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
+fn scaler_replicas(observed: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
     let scaler = observed.scalers.iter().find(|scaler| {
         scaler.meta.is_controlled_by(&observed.ds.meta.uid)
             && !scaler.meta.is_terminating()
@@ -39,22 +42,27 @@ fn scaled(observed: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
 }
 
 /// Resolves `maxSurge` and `maxUnavailable`. If both are 0, `maxUnavailable` is 1.
-fn limits(role: &Role, replicas: i64) -> (i64, i64) {
+pub fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     let strategy = role
         .spec
         .as_ref()
         .and_then(|spec| spec.rollout_strategy.as_ref());
     let limits = strategy.and_then(|strategy| strategy.rolling_update_configuration.as_ref());
-    let of = |value: Option<&IntOrString>, missing: i64, rest: i64| match value {
-        None => missing,
+    // Percentages round up for `maxSurge` and down for `maxUnavailable`.
+    let resolve = |value: Option<&IntOrString>, default: i64, rounding: i64| match value {
+        None => default,
         Some(IntOrString::Int(number)) => i64::from(*number),
-        Some(IntOrString::String(message)) => {
-            let percent: i64 = message.trim_end_matches('%').parse().unwrap_or(0);
-            (replicas * percent + rest) / 100
+        Some(IntOrString::String(percent)) => {
+            let percent: i64 = percent.trim_end_matches('%').parse().unwrap_or(0);
+            (replicas * percent + rounding) / 100
         }
     };
-    let surge = of(limits.and_then(|of| of.max_surge.as_ref()), 0, 99);
-    let unavailable = of(limits.and_then(|of| of.max_unavailable.as_ref()), 1, 0);
+    let surge = resolve(limits.and_then(|limits| limits.max_surge.as_ref()), 0, 99);
+    let unavailable = resolve(
+        limits.and_then(|limits| limits.max_unavailable.as_ref()),
+        1,
+        0,
+    );
     if surge == 0 && unavailable == 0 {
         (0, 1)
     } else {
@@ -67,8 +75,8 @@ fn by_revision(observed: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str,
     let mut all: BTreeMap<&str, BTreeMap<&str, &Child>> = BTreeMap::new();
     let children = observed.children.list.iter();
     for child in children.filter(|child| child.slice == slice && !child.is_terminating()) {
-        let of_revision = all.entry(child.revision()).or_default();
-        of_revision.insert(child.role(), child);
+        let by_role = all.entry(child.revision()).or_default();
+        by_role.insert(child.role(), child);
     }
     all
 }
@@ -82,7 +90,7 @@ pub fn is_rolling(observed: &Snapshot, slice: u32) -> bool {
 }
 
 /// Returns the oracle's input, or `None` for a slice with sub-roles or incomplete observations.
-pub fn slice(observed: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
+pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
     let spec = &observed.ds.spec;
     let mut revisions = by_revision(observed, slice);
     let target = revisions
@@ -90,73 +98,68 @@ pub fn slice(observed: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
         .unwrap_or_default();
     let current = spec.roles.iter().map(|role| role.name.as_str());
     let mut names: Vec<&str> = current.collect();
-    let mut gone: Vec<&str> = revisions
-        .values()
-        .flat_map(|of| of.keys().copied())
-        .collect();
-    gone.retain(|role| !names.contains(role));
-    gone.sort_unstable();
-    gone.dedup();
-    names.extend(gone);
-    let has_sub_roles = |child: &&Child| child.has_sub_role_state();
+    let old_roles = revisions.values().flat_map(BTreeMap::keys).copied();
+    let removed: BTreeSet<&str> = old_roles.filter(|role| !names.contains(role)).collect();
+    names.extend(removed);
     let mut all = revisions.values().flat_map(BTreeMap::values).copied();
-    if spec.roles.iter().any(Role::has_sub_roles) || all.any(|child| has_sub_roles(&child)) {
+    if spec.roles.iter().any(Role::has_sub_roles) || all.any(Child::has_sub_role_state) {
         return None;
     }
     let old: Option<Vec<Revision>> = revisions
         .iter()
-        .map(|(name, of)| revision(observed, name, of, &names, at))
+        .map(|(name, children)| revision(observed, name, children, &names, now))
         .collect();
     let mut old = old?;
     old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
-    let new = revision(observed, &observed.target.revision, &target, &names, at)?;
-    let is_coupled = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
+    let new = revision(observed, &observed.target.revision, &target, &names, now)?;
+    let is_deferred = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
     let recorded = observed
         .ds
         .meta
         .annotation(lws_api::names::ds_annotation::MAX_UNAVAILABLE);
     let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap_or_default();
-    let mut rows = Vec::new();
+    let mut roles = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let role = spec.roles.iter().find(|role| role.name == **name);
         let Some(role) = role else {
-            rows.push(RoleLimits::removed(
-                name,
-                recorded[*name].as_i64().unwrap_or(1),
-            ));
+            roles.push(RoleLimits {
+                name: (*name).to_owned(),
+                unavailable: recorded[*name].as_i64().unwrap_or(1),
+                ..RoleLimits::default()
+            });
             continue;
         };
         let mut desired_replicas = desired(observed, role)?;
         let (surge, unavailable) = limits(role, desired_replicas);
         let old_groups: i64 = old.iter().filter_map(|old| old.spec.get(index)).sum();
-        if is_coupled && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
+        if is_deferred && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
             desired_replicas = desired_replicas.max(new.spec.get(index).copied().unwrap_or(0));
         }
-        rows.push(RoleLimits {
+        roles.push(RoleLimits {
             name: (*name).to_owned(),
             desired: desired_replicas,
             surge,
             unavailable,
             is_unschedulable: target
                 .get(name)
-                .is_some_and(|child| is_unschedulable(observed, child, at)),
+                .is_some_and(|child| is_unschedulable(observed, child, now)),
         });
     }
     Some(Slice {
-        is_immediate: !is_coupled,
-        rows,
+        is_immediate: !is_deferred,
+        roles,
         old,
-        new,
+        target: new,
     })
 }
 
-fn is_unschedulable(observed: &Snapshot, child: &Child, at: Timestamp) -> bool {
+fn is_unschedulable(observed: &Snapshot, child: &Child, now: Timestamp) -> bool {
     let observed = observed
         .observations
         .get(child.name())
         .and_then(|observed| observed.as_ref().ok());
     let since = observed.and_then(|observed| observed.unschedulable_since);
-    since.is_some_and(|since| at.duration_since(since) >= UNSCHEDULABLE)
+    since.is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT)
 }
 
 fn revision(
@@ -164,7 +167,7 @@ fn revision(
     name: &str,
     children: &BTreeMap<&str, &Child>,
     roles: &[&str],
-    at: Timestamp,
+    now: Timestamp,
 ) -> Option<Revision> {
     let mut revision = Revision {
         name: name.to_owned(),
@@ -179,7 +182,7 @@ fn revision(
             for list in [
                 &mut revision.baseline,
                 &mut revision.spec,
-                &mut revision.raw,
+                &mut revision.ready,
                 &mut revision.committed,
                 &mut revision.unready_tail,
             ] {
@@ -200,7 +203,7 @@ fn revision(
                 .unready_tail(child.lws.spec.group_identity())
                 .into(),
         );
-        revision.raw.push(observation.ready().into());
+        revision.ready.push(observation.ready().into());
         let min_ready = child
             .lws
             .spec
@@ -208,7 +211,7 @@ fn revision(
             .filter(|_| name == observed.target.revision);
         let committed = observation.committed_where(|group| {
             min_ready.is_none_or(|seconds| {
-                let has_passed = |since| at.duration_since(since).as_secs() >= i64::from(seconds);
+                let has_passed = |since| now.duration_since(since).as_secs() >= i64::from(seconds);
                 group
                     .pods()
                     .all(|pod| pod.ready_transition.is_some_and(has_passed))
@@ -224,12 +227,4 @@ fn reported_ready(child: &Child) -> i64 {
     let (status, desired) = (&child.lws.status, i64::from(child.replicas()));
     let leaving = (i64::from(status.replicas) - desired).max(0);
     desired.min((i64::from(status.ready_replicas) - leaving).max(0))
-}
-
-/// Returns each role with its `maxUnavailable`.
-pub fn budgets(observed: &Snapshot) -> impl Iterator<Item = (&Role, i64)> {
-    observed.ds.spec.roles.iter().map(|role| {
-        let desired_replicas = desired(observed, role).unwrap_or(0);
-        (role, limits(role, desired_replicas).1)
-    })
 }

@@ -1,39 +1,42 @@
 //! Gang scheduling invariants that are checked after every write.
+//!
+//! A [`Commit`] is a write that the API server has stored. A leader is ungated when the controller
+//! removes its scheduling gate.
 
 use lws_api::names::label as labels;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::History;
-use super::read::{Level, group_of_workers, level, size_of};
+use super::read::{Level, level, worker_pod_group_name};
 use crate::actors::scheduler::{is_live, members, min_count, node_name, pod_group_name};
 use crate::actors::{controller, is_leader, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 use crate::invariants;
-use crate::invariants::{Invariant, Violation, WriteContext, violated};
+use crate::invariants::objects::{group_size, is_by_manager, starts_deletion};
+use crate::invariants::{Invariant, Violation, WriteContext};
 
-/// Records a write in the history and checks it. `known` must already include the write.
+/// Records a write in the history and checks it. `lws_history` must already include the write.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
-    known: &invariants::History,
+    lws_history: &invariants::History,
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
     record(history, commit);
-    let by_manager = commit.by.starts_with("lws");
+    let by_manager = is_by_manager(commit);
     match commit.key.kind {
         Kind::LeaderWorkerSet => check_level_unchanged(commit),
         Kind::Pod if commit.change == Change::Added => {
-            check_membership(store, history, known, commit)
+            check_membership(store, history, lws_history, commit)
         }
         Kind::Pod if context.reason == Some(Reason::GateRemoved) => {
             check_ungating(store, history, commit)
         }
         Kind::Pod => check_pod_group_exists(store, history, commit),
         Kind::PodGroup if by_manager && context.planned_uid.is_some() => {
-            let seen = context.pod_watch_version;
-            check_unreferenced(store, history, commit, seen)
+            check_unreferenced(store, history, commit, context.pod_watch_version)
         }
         Kind::PodGroup if by_manager => check_min_count(store, commit),
         _ => Ok(()),
@@ -48,10 +51,7 @@ fn record(history: &mut History, commit: &Commit) {
         }
         Kind::PodGroup => {
             history.names.insert(commit.key.name.to_string());
-            let before = commit.before.as_ref();
-            let terminates = is_terminating(&commit.object) || commit.change == Change::Deleted;
-            let was_live = before.is_some_and(|group| !is_terminating(group));
-            if was_live && terminates && !commit.by.starts_with("lws") {
+            if starts_deletion(commit) && !is_by_manager(commit) {
                 let name = commit.key.name.to_string();
                 history.deleted_externally.insert(id.to_owned(), name);
             }
@@ -65,36 +65,32 @@ fn check_level_unchanged(commit: &Commit) -> Result<(), Violation> {
     let before = commit.before.as_deref();
     let changes = |before: &&Value| level(before) != level(&commit.object);
     match before.filter(|before| !is_terminating(before) && changes(before)) {
-        Some(_) => Err(violated(
-            Invariant::SchedulingObjects,
-            "the level of the set changed",
-        )),
+        Some(_) => Invariant::SchedulingObjects.fail("the level of the set changed"),
         None => Ok(()),
     }
 }
 
-fn set_of<'a>(store: &'a Store, pod: &Value, namespace: &str) -> Option<&'a Value> {
-    let key = Key::new(Kind::LeaderWorkerSet, namespace, label(pod, labels::NAME));
-    store.get(&key).map(|lws| &**lws)
+/// Returns the scheduling level of the LeaderWorkerSet that a written pod belongs to.
+fn requested_level(store: &Store, pod: &Commit) -> Option<Level> {
+    let name = label(&pod.object, labels::NAME);
+    let lws = store.get(&Key::new(Kind::LeaderWorkerSet, &pod.key.namespace, name))?;
+    level(lws)
 }
 
 /// Checks that a new pod references its own group's PodGroup, which no other group uses.
 fn check_membership(
     store: &Store,
     history: &mut History,
-    known: &invariants::History,
+    lws_history: &invariants::History,
     commit: &Commit,
 ) -> Result<(), Violation> {
     let pod = &commit.object;
-    let requested = set_of(store, pod, &commit.key.namespace).and_then(level);
+    let requested = requested_level(store, commit);
     let Some(level) = requested.filter(|_| controller(pod).is_some()) else {
         return Ok(());
     };
     let Some(group) = pod_group_name(pod) else {
-        return Err(violated(
-            Invariant::GangMembership,
-            format!("{} references no PodGroup", commit.key),
-        ));
+        return Invariant::GangMembership.fail(format!("{} references no PodGroup", commit.key));
     };
     if level == Level::Lws {
         return Ok(());
@@ -104,25 +100,22 @@ fn check_membership(
             .leaders
             .insert(group.to_owned(), uid(pod).to_owned());
         return match first {
-            Some(other) => Err(violated(
-                Invariant::GangMembership,
-                format!("{} shares its PodGroup with {other}", commit.key),
-            )),
+            Some(other) => Invariant::GangMembership
+                .fail(format!("{} shares its PodGroup with {other}", commit.key)),
             None => Ok(()),
         };
     }
-    let leader = known.leader_of(pod);
+    let leader = lws_history.leader_of(pod);
     let mut pods = store.list(Kind::Pod).map(|(_, pod)| pod);
     let leader = pods.find(|other| leader.as_deref() == Some(uid(other)));
-    let of_leader = leader.map(|leader| match level {
-        Level::Role => group_of_workers(leader),
+    let expected = leader.map(|leader| match level {
+        Level::Role => worker_pod_group_name(leader),
         Level::Lws | Level::Group => pod_group_name(leader).map(str::to_owned),
     });
-    match of_leader {
-        Some(of_leader) if of_leader.as_deref() != Some(group) => Err(violated(
-            Invariant::GangMembership,
-            format!("{} joins {group} instead of {of_leader:?}", commit.key),
-        )),
+    match expected {
+        Some(expected) if expected.as_deref() != Some(group) => Invariant::GangMembership.fail(
+            format!("{} joins {group} instead of {expected:?}", commit.key),
+        ),
         Some(_) | None => Ok(()),
     }
 }
@@ -130,22 +123,17 @@ fn check_membership(
 /// Checks that a leader is ungated only after its PodGroups exist and its predecessors are deleted.
 fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let leader = &commit.object;
-    let requested = set_of(store, leader, &commit.key.namespace).and_then(level);
-    let mut groups: Vec<String> = pod_group_name(leader)
-        .map(str::to_owned)
-        .into_iter()
-        .collect();
-    if requested == Some(Level::Role) && size_of(leader) > 1 {
-        groups.extend(group_of_workers(leader));
+    let requested = requested_level(store, commit);
+    let mut groups = Vec::from_iter(pod_group_name(leader).map(str::to_owned));
+    if requested == Some(Level::Role) && group_size(leader) > 1 {
+        groups.extend(worker_pod_group_name(leader));
     }
     if let Some(missing) = groups.iter().find(|name| !history.names.contains(*name)) {
-        return Err(violated(
-            Invariant::GangMembership,
-            format!("{} is ungated before {missing} exists", commit.key),
-        ));
+        return Invariant::GangMembership
+            .fail(format!("{} is ungated before {missing} exists", commit.key));
     }
     let created_at = |pod: &Value| history.created_at.get(uid(pod)).copied().unwrap_or(0);
-    let of_index = |pod: &Value| {
+    let is_same_group = |pod: &Value| {
         let same = |name| label(pod, name) == label(leader, name);
         same(labels::NAME) && same(labels::GROUP_INDEX)
     };
@@ -156,15 +144,14 @@ fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(
     };
     let older = store.list(Kind::Pod).find(|(key, pod)| {
         key.namespace == commit.key.namespace
-            && of_index(pod)
+            && is_same_group(pod)
             && created_at(pod) < created_at(leader)
             && !is_adoptable(pod)
     });
     match older {
-        Some((key, _)) => Err(violated(
-            Invariant::ReplacementGate,
-            format!("{} is ungated while {key} exists", commit.key),
-        )),
+        Some((key, _)) => {
+            Invariant::ReplacementGate.fail(format!("{} is ungated while {key} exists", commit.key))
+        }
         None => Ok(()),
     }
 }
@@ -176,10 +163,8 @@ fn check_pod_group_exists(
     commit: &Commit,
 ) -> Result<(), Violation> {
     let pod = &commit.object;
-    let current_replicas =
-        commit.change == Change::Modified && node_name(pod).is_some() && is_live(pod);
-    let Some(group) = pod_group_name(pod).filter(|_| current_replicas && !is_terminating(pod))
-    else {
+    let is_running = commit.change == Change::Modified && node_name(pod).is_some() && is_live(pod);
+    let Some(group) = pod_group_name(pod).filter(|_| is_running && !is_terminating(pod)) else {
         return Ok(());
     };
     let key = Key::new(Kind::PodGroup, &commit.key.namespace, group);
@@ -190,10 +175,7 @@ fn check_pod_group_exists(
     match store.get(&key) {
         Some(_) => Ok(()),
         None if is_exempt => Ok(()),
-        None => Err(violated(
-            Invariant::GangMembership,
-            format!("{} runs without its PodGroup", commit.key),
-        )),
+        None => Invariant::GangMembership.fail(format!("{} runs without its PodGroup", commit.key)),
     }
 }
 
@@ -202,19 +184,19 @@ fn check_unreferenced(
     store: &Store,
     history: &History,
     commit: &Commit,
-    seen: u64,
+    pod_watch_version: u64,
 ) -> Result<(), Violation> {
     let (namespace, name) = (&commit.key.namespace, &commit.key.name);
-    let is_known = |pod: &Value| {
+    let is_cached = |pod: &Value| {
         history
             .created_at
             .get(uid(pod))
-            .is_some_and(|created_at| *created_at <= seen)
+            .is_some_and(|created_at| *created_at <= pod_watch_version)
     };
-    match members(store, namespace, name).find(|(_, pod)| is_known(pod)) {
-        Some((pod, _)) => Err(violated(
-            Invariant::PodGroupLifetime,
-            format!("{} is deleted while {pod} references it", commit.key),
+    match members(store, namespace, name).find(|(_, pod)| is_cached(pod)) {
+        Some((pod, _)) => Invariant::PodGroupLifetime.fail(format!(
+            "{} is deleted while {pod} references it",
+            commit.key
         )),
         None => Ok(()),
     }
@@ -227,24 +209,24 @@ fn check_min_count(store: &Store, commit: &Commit) -> Result<(), Violation> {
     let mut leaders = leaders.filter(|pod| is_leader(pod));
     let role = label(group, labels::ROLE);
     let leader = leaders.find(|leader| match role {
-        "worker" => group_of_workers(leader).as_deref() == name,
+        "worker" => worker_pod_group_name(leader).as_deref() == name,
         _ => pod_group_name(leader) == name,
     });
-    let is_whole = label(group, labels::SCHEDULING_LEVEL) == "lws";
-    let (Some(leader), Some(has)) = (leader.filter(|_| !is_whole), min_count(group)) else {
+    let is_lws_level = label(group, labels::SCHEDULING_LEVEL) == "lws";
+    let (Some(leader), Some(actual)) = (leader.filter(|_| !is_lws_level), min_count(group)) else {
         return Ok(());
     };
     let expected = match role {
         "leader" => 1,
-        "worker" => size_of(leader) - 1,
-        _ => size_of(leader),
+        "worker" => group_size(leader) - 1,
+        _ => group_size(leader),
     };
-    if has == expected {
+    if actual == expected {
         Ok(())
     } else {
-        Err(violated(
-            Invariant::GangMembership,
-            format!("{} has minCount {has}, expected {expected}", commit.key),
+        Invariant::GangMembership.fail(format!(
+            "{} has minCount {actual}, expected {expected}",
+            commit.key
         ))
     }
 }

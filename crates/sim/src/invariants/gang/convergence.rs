@@ -1,27 +1,33 @@
 //! Gang scheduling invariants that are checked on convergence.
+//!
+//! A cluster has converged when faults have ended and no more writes occur. A group is exhausted
+//! when it is stopped for exceeding `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lws_api::names::{REPLACEMENT_GATE, annotation as names, label as labels};
+use lws_api::names::label as labels;
 use serde_json::Value;
 
 use super::History;
 use super::read::{
-    Level, group_of_workers, is_constrained, level, size_of, templates, total_min_count,
+    Level, is_constrained, level, templates, total_min_count, worker_pod_group_name,
 };
 use crate::actors::scheduler::{
     is_live, members, min_count, node_name, pod_capacity, pod_group_name,
 };
-use crate::actors::{annotation, controller, is_leader, is_ready, label, number, owners, uid};
+use crate::actors::{controller, is_leader, is_ready, label, number, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::{self, Invariant, Violation, violated};
+use crate::invariants::objects::{
+    controller_uid, elements, group_size, has_replacement_gate, is_exhausted,
+};
+use crate::invariants::{self, Invariant, Violation};
 
 /// Checks a converged cluster. `leading` holds the indexes of the active managers.
 pub fn check_converged(
     store: &Store,
     history: &History,
-    known: &invariants::History,
+    lws_history: &invariants::History,
     leading: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
     check_no_partial_gang(store, history)?;
@@ -37,14 +43,14 @@ pub fn check_converged(
             is_stuck |= if is_terminating(lws) {
                 set.has_orphans()
             } else {
-                set.check()? || !set.has_room()
+                set.check()? || !set.has_capacity()
             };
         }
     }
     if is_stuck {
-        invariants::check_deletions(store, known, leading)
+        invariants::check_deletions(store, lws_history, leading)
     } else {
-        invariants::check_converged(store, known, leading)
+        invariants::check_converged(store, lws_history, leading)
     }
 }
 
@@ -54,12 +60,9 @@ fn check_no_partial_gang(store: &Store, history: &History) -> Result<(), Violati
         let pods = members(store, &key.namespace, &key.name);
         let bound = pods.filter(|(_, pod)| node_name(pod).is_some()).count();
         let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-        let was_whole = history.placed.contains(uid(group));
-        if (1..min_count(group).unwrap_or(1)).contains(&bound) && !was_whole {
-            return Err(violated(
-                Invariant::GangMembership,
-                format!("{key} is bound in part"),
-            ));
+        let was_scheduled = history.placed.contains(uid(group));
+        if (1..min_count(group).unwrap_or(1)).contains(&bound) && !was_scheduled {
+            return Invariant::GangMembership.fail(format!("{key} is bound in part"));
         }
     }
     Ok(())
@@ -79,24 +82,25 @@ impl GangLws<'_> {
         let workload = self.workload()?;
         let mut is_blocked = false;
         for pod in self.pods() {
-            is_blocked |= self.pod(pod, workload)?;
+            is_blocked |= self.check_pod(pod, workload)?;
         }
-        self.no_others()?;
+        self.check_no_unused_pod_group()?;
         let has_terminating_pod_group = self.is_single_pod_group_terminating()
             || self
                 .live_leaders()
-                .any(|one| self.has_terminating_pod_group(one));
-        self.condition(has_terminating_pod_group)?;
+                .any(|leader| self.has_terminating_pod_group(leader));
+        self.check_condition(has_terminating_pod_group)?;
         is_blocked |= has_terminating_pod_group;
         if !is_blocked {
             for leader in self.live_leaders().filter(|pod| controller(pod).is_some()) {
-                is_blocked |= self.group(leader)?;
+                is_blocked |= self.check_group(leader)?;
             }
         }
         Ok(is_blocked)
     }
 
-    fn labeled(&self) -> impl Iterator<Item = &Arc<Value>> {
+    /// Returns the pods of this LeaderWorkerSet, including orphans.
+    fn all_pods(&self) -> impl Iterator<Item = &Arc<Value>> {
         let pods = self.store.list(Kind::Pod);
         pods.filter(|(key, pod)| {
             key.namespace == self.key.namespace && label(pod, labels::NAME) == &*self.key.name
@@ -105,42 +109,47 @@ impl GangLws<'_> {
     }
 
     fn pods(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labeled().filter(|pod| controller(pod).is_some())
+        self.all_pods().filter(|pod| controller(pod).is_some())
     }
 
     /// Returns whether an orphaned pod exists. It protects its PodGroup, which blocks deletion.
     fn has_orphans(&self) -> bool {
-        self.labeled().any(|pod| controller(pod).is_none())
+        self.all_pods().any(|pod| controller(pod).is_none())
     }
 
     /// Returns the size of a gang of the whole set, which excludes exhausted groups.
     fn total_min_count(&self) -> i64 {
-        let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
-        let exhausted: i64 = self
-            .labeled()
-            .map(|pod| i64::from(self.is_exhausted(pod)))
-            .sum();
+        let groups: Vec<i64> = self
+            .live_leaders()
+            .map(|leader| group_size(leader))
+            .collect();
+        let exhausted = self.all_pods().filter(|pod| is_exhausted(pod)).count() as i64;
         let mut lws = self.lws.clone();
         lws["spec"]["replicas"] = (number(self.lws, "/spec/replicas") - exhausted).into();
         total_min_count(&lws, &groups)
     }
 
     /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair.
-    fn retained_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labeled()
+    fn exhausted_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
+        self.all_pods()
             .filter(|pod| is_leader(pod) && is_terminating(pod))
     }
 
     fn live_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labeled()
+        self.all_pods()
             .filter(|pod| is_leader(pod) && !is_terminating(pod))
     }
 
     fn is_owned(&self, object: &Value) -> bool {
-        controller(object).is_some_and(|owner| owner["uid"] == uid(self.lws))
+        controller_uid(object) == Some(uid(self.lws))
     }
 
-    fn group_named(&self, name: &str) -> Option<&Arc<Value>> {
+    /// Returns the name of the workers' PodGroup if they do not share their leader's.
+    fn separate_pod_group(&self, leader: &Value) -> Option<String> {
+        worker_pod_group_name(leader).filter(|_| level(self.lws) == Some(Level::Role))
+    }
+
+    fn pod_group(&self, name: &str) -> Option<&Arc<Value>> {
         self.store
             .get(&Key::new(Kind::PodGroup, &self.key.namespace, name))
     }
@@ -150,43 +159,30 @@ impl GangLws<'_> {
         let all = self.store.list(Kind::Workload);
         let owned: Vec<_> = all.filter(|(_, object)| self.is_owned(object)).collect();
         let [(key, workload)] = owned[..] else {
-            return Err(violated(
-                Invariant::SchedulingObjects,
-                format!("{} Workloads", owned.len()),
-            ));
+            return Invariant::SchedulingObjects.fail(format!("{} Workloads", owned.len()));
         };
         let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
         let desired = templates(self.lws, size, self.total_min_count());
-        let stored = workload["spec"]["podGroupTemplates"].as_array();
-        let stored: Vec<_> = stored
-            .into_iter()
-            .flatten()
+        let stored: Vec<_> = elements(&workload["spec"]["podGroupTemplates"])
             .map(|template| {
+                let name = str_at(template, "/name").unwrap_or_default();
                 let count = &template["schedulingPolicy"]["gang"]["minCount"];
-                (
-                    str_at(template, "/name").unwrap_or_default(),
-                    count.as_i64(),
-                )
+                (name, count.as_i64())
             })
             .collect();
         if stored != desired {
-            return Err(violated(
-                Invariant::SchedulingObjects,
-                format!("{key} has {stored:?} instead of {desired:?}"),
-            ));
+            return Invariant::SchedulingObjects
+                .fail(format!("{key} has {stored:?} instead of {desired:?}"));
         }
         Ok(workload)
     }
 
     /// Checks a pod's PodGroup, and returns whether it is blocked by another actor's deletion.
-    fn pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
+    fn check_pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
         let name = pod_group_name(pod).unwrap_or_default();
-        let Some(group) = self.group_named(name) else {
+        let Some(group) = self.pod_group(name) else {
             if is_live(pod) && !is_terminating(pod) {
-                return Err(violated(
-                    Invariant::GangMembership,
-                    format!("there is no PodGroup {name:?}"),
-                ));
+                return Invariant::GangMembership.fail(format!("there is no PodGroup {name:?}"));
             }
             return Ok(false);
         };
@@ -194,52 +190,48 @@ impl GangLws<'_> {
             return if self.history.deleted_externally.contains_key(uid(group)) {
                 Ok(true)
             } else {
-                Err(violated(
-                    Invariant::PodGroupLifetime,
-                    format!("PodGroup {name} is terminating but still referenced"),
+                Invariant::PodGroupLifetime.fail(format!(
+                    "PodGroup {name} is terminating but still referenced"
                 ))
             };
         }
         let index = label(pod, labels::GROUP_INDEX);
-        let is_of_group = |one: &Value| label(one, labels::GROUP_INDEX) == index;
-        if self.retained_leaders().any(|one| is_of_group(one)) {
+        let is_of_group = |leader: &Value| label(leader, labels::GROUP_INDEX) == index;
+        if self.exhausted_leaders().any(|leader| is_of_group(leader)) {
             return Ok(false);
         }
         // The controller stops reconciling a group at its first terminating PodGroup.
         let mut leaders = self.live_leaders();
-        if leaders.any(|one| is_of_group(one) && self.has_terminating_pod_group(one)) {
+        if leaders.any(|leader| is_of_group(leader) && self.has_terminating_pod_group(leader)) {
             return Ok(true);
         }
         if !self.is_owned(group) || owners(group).all(|owner| owner["uid"] != uid(workload)) {
-            return Err(violated(
-                Invariant::SchedulingObjects,
-                format!("PodGroup {name} lacks an owner"),
-            ));
+            return Invariant::SchedulingObjects.fail(format!("PodGroup {name} lacks an owner"));
         }
         if is_leader(pod) && !is_terminating(pod) {
-            self.counts(pod)?;
+            self.check_min_counts(pod)?;
         }
         Ok(false)
     }
 
     /// Checks the `minCount` of a leader's PodGroups.
-    fn counts(&self, leader: &Value) -> Result<(), Violation> {
-        let size = size_of(leader);
+    fn check_min_counts(&self, leader: &Value) -> Result<(), Violation> {
+        let size = group_size(leader);
         for (template, desired) in templates(self.lws, size, self.total_min_count()) {
             let name = match template {
                 "worker" if size < 2 => continue,
-                "worker" => group_of_workers(leader),
+                "worker" => worker_pod_group_name(leader),
                 _ => pod_group_name(leader).map(str::to_owned),
             };
             let name = name.unwrap_or_default();
-            let stored = self.group_named(&name);
+            let stored = self.pod_group(&name);
             let Some(group) = stored.filter(|group| !is_terminating(group)) else {
                 continue;
             };
             if min_count(group) != desired {
-                return Err(violated(
-                    Invariant::SchedulingObjects,
-                    format!("PodGroup {name}: {:?} of {desired:?}", min_count(group)),
+                return Invariant::SchedulingObjects.fail(format!(
+                    "PodGroup {name}: {:?} of {desired:?}",
+                    min_count(group)
                 ));
             }
         }
@@ -247,30 +239,22 @@ impl GangLws<'_> {
     }
 
     /// Checks that no unused PodGroup remains.
-    fn no_others(&self) -> Result<(), Violation> {
-        let of_workers: BTreeSet<String> = match level(self.lws) {
-            Some(Level::Role) => {
-                let leaders = self.labeled().filter(|pod| is_leader(pod));
-                leaders
-                    .filter_map(|leader| group_of_workers(leader))
-                    .collect()
-            }
-            Some(Level::Lws | Level::Group) | None => BTreeSet::new(),
-        };
-        let of_set = level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
-        let stray = self.store.list(Kind::PodGroup).find(|(key, group)| {
+    fn check_no_unused_pod_group(&self) -> Result<(), Violation> {
+        let leaders = self.all_pods().filter(|pod| is_leader(pod));
+        let worker_pod_groups =
+            BTreeSet::from_iter(leaders.filter_map(|pod| self.separate_pod_group(pod)));
+        let is_lws_level =
+            level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
+        let unused = self.store.list(Kind::PodGroup).find(|(key, group)| {
             let is_member = |pod: &Arc<Value>| pod_group_name(pod) == Some(&*key.name);
             self.is_owned(group)
                 && label(group, labels::NAME) == &*self.key.name
-                && !self.labeled().any(is_member)
-                && !of_workers.contains(&*key.name)
-                && !(of_set && key.name.ends_with("-lws"))
+                && !self.all_pods().any(is_member)
+                && !worker_pod_groups.contains(&*key.name)
+                && !(is_lws_level && key.name.ends_with("-lws"))
         });
-        match stray {
-            Some((key, _)) => Err(violated(
-                Invariant::PodGroupLifetime,
-                format!("{key} is left behind"),
-            )),
+        match unused {
+            Some((key, _)) => Invariant::PodGroupLifetime.fail(format!("{key} is left behind")),
             None => Ok(()),
         }
     }
@@ -278,113 +262,97 @@ impl GangLws<'_> {
     /// Returns whether a PodGroup of the leader or its workers is terminating.
     fn has_terminating_pod_group(&self, leader: &Value) -> bool {
         let terminates = |name: &str| {
-            let group = self.group_named(name);
+            let group = self.pod_group(name);
             group.is_some_and(|group| is_terminating(group))
         };
-        let of_workers = match level(self.lws) {
-            Some(Level::Role) => group_of_workers(leader),
-            Some(Level::Lws | Level::Group) | None => None,
-        };
         pod_group_name(leader).is_some_and(terminates)
-            || of_workers.is_some_and(|name| terminates(&name))
+            || self
+                .separate_pod_group(leader)
+                .is_some_and(|name| terminates(&name))
     }
 
     /// Returns whether the single PodGroup of this LeaderWorkerSet is terminating. An orphaned pod
     /// can keep it in that state even if no leader exists.
     fn is_single_pod_group_terminating(&self) -> bool {
-        let of_set = level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
+        let is_lws_level =
+            level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
         let references_owned = |pod: &Value| {
-            let group = pod_group_name(pod).and_then(|name| self.group_named(name));
+            let group = pod_group_name(pod).and_then(|name| self.pod_group(name));
             group.is_some_and(|group| self.is_owned(group))
         };
-        let mut pods = self.labeled();
-        of_set
+        let mut pods = self.all_pods();
+        is_lws_level
             && pods.any(|pod| {
                 is_live(pod) && references_owned(pod) && self.has_terminating_pod_group(pod)
             })
     }
 
     /// Checks the `WorkloadSchedulingCreated` condition.
-    fn condition(&self, has_terminating_pod_group: bool) -> Result<(), Violation> {
-        let conditions = self.lws["status"]["conditions"].as_array();
-        let found = conditions
-            .into_iter()
-            .flatten()
+    fn check_condition(&self, has_terminating_pod_group: bool) -> Result<(), Violation> {
+        let found = elements(&self.lws["status"]["conditions"])
             .find(|condition| condition["type"] == "WorkloadSchedulingCreated");
-        let desired = if has_terminating_pod_group {
+        let (status, reason) = if has_terminating_pod_group {
             ("False", "PodGroupCleanupBlocked")
         } else {
             ("True", "SchedulingPrerequisitesCreated")
         };
         let is_expected = found.is_some_and(|condition| {
-            condition["status"] == desired.0
-                && condition["reason"] == desired.1
+            condition["status"] == status
+                && condition["reason"] == reason
                 && condition["observedGeneration"] == self.lws["metadata"]["generation"]
         });
         if is_expected {
             Ok(())
         } else {
-            Err(violated(
-                Invariant::AccurateStatus,
-                format!("condition {found:?} instead of {desired:?}"),
-            ))
+            Invariant::AccurateStatus.fail(format!("condition {found:?} instead of {reason}"))
         }
     }
 
     /// Checks that a group is ungated and complete. Returns true if an orphan keeps it gated.
-    fn group(&self, leader: &Value) -> Result<bool, Violation> {
+    fn check_group(&self, leader: &Value) -> Result<bool, Violation> {
         let name = str_at(leader, "/metadata/name").unwrap_or_default();
-        let gates = leader["spec"]["schedulingGates"].as_array();
-        let is_gated = |gate: &Value| gate["name"] == REPLACEMENT_GATE;
         let group = label(leader, labels::GROUP_INDEX);
         let is_orphan = |pod: &Arc<Value>| {
             controller(pod).is_none() && label(pod, labels::GROUP_INDEX) == group
         };
-        if gates.is_some_and(|gates| gates.iter().any(is_gated)) {
-            return if self.labeled().any(is_orphan) {
+        if has_replacement_gate(leader) {
+            return if self.all_pods().any(is_orphan) {
                 Ok(true)
             } else {
-                Err(violated(
-                    Invariant::Converges,
-                    format!("leader {name} is still gated"),
-                ))
+                Invariant::Converges.fail(format!("leader {name} is still gated"))
             };
         }
         let waits = self.lws["spec"]["startupPolicy"] == "LeaderReady" && !is_ready(leader);
-        let is_exempt = self.is_exhausted(leader) || waits || !is_live(leader);
+        let is_exempt = is_exhausted(leader) || waits || !is_live(leader);
         let pods = self
             .pods()
             .filter(|pod| label(pod, labels::GROUP_INDEX) == group)
             .count();
-        if !is_exempt && i64::try_from(pods) != Ok(size_of(leader)) {
-            let message = format!("group of {name} has {pods} pods of {}", size_of(leader));
-            return Err(violated(Invariant::Converges, message));
+        if !is_exempt && i64::try_from(pods) != Ok(group_size(leader)) {
+            let message = format!("group of {name} has {pods} pods of {}", group_size(leader));
+            return Invariant::Converges.fail(message);
         }
         Ok(false)
     }
 
-    fn is_exhausted(&self, leader: &Value) -> bool {
-        annotation(leader, names::RESTART_BUDGET_EXHAUSTED) == "true"
-    }
-
     /// Returns whether the nodes can hold all groups, including surge groups.
-    fn has_room(&self) -> bool {
-        let taken = |node: &str| {
+    fn has_capacity(&self) -> bool {
+        let bound_pods = |node: &str| {
             let pods = self.store.list(Kind::Pod);
-            let here = pods.filter(|(_, pod)| is_live(pod) && node_name(pod) == Some(node));
-            i64::try_from(here.count()).unwrap_or(i64::MAX)
+            let bound = pods.filter(|(_, pod)| is_live(pod) && node_name(pod) == Some(node));
+            i64::try_from(bound.count()).unwrap_or(i64::MAX)
         };
         let nodes = self.store.list(Kind::Node);
-        let rooms = nodes.map(|(key, node)| pod_capacity(node).max(taken(&key.name)));
-        let room = if is_constrained(self.lws) {
-            rooms.min().unwrap_or(0)
+        let capacities = nodes.map(|(key, node)| pod_capacity(node).max(bound_pods(&key.name)));
+        let capacity = if is_constrained(self.lws) {
+            capacities.min().unwrap_or(0)
         } else {
-            rooms.sum()
+            capacities.sum()
         };
         let rollout = &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"];
         let groups = number(self.lws, "/spec/replicas") + rollout["maxSurge"].as_i64().unwrap_or(0);
         let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
-        let largest = self.live_leaders().map(|leader| size_of(leader)).max();
-        room >= groups * size.max(largest.unwrap_or(0))
+        let largest = self.live_leaders().map(|leader| group_size(leader)).max();
+        capacity >= groups * size.max(largest.unwrap_or(0))
     }
 }

@@ -1,10 +1,10 @@
 //! An independent interpretation of `spec.scheduling`.
 
-use lws_api::names::{annotation as names, label as labels};
+use lws_api::names::label as labels;
 use serde_json::Value;
 
 use crate::actors::scheduler::pod_group_name;
-use crate::actors::{annotation, label, number};
+use crate::actors::{label, number};
 
 /// The scope of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,12 +21,12 @@ pub enum Level {
 pub fn level(lws: &Value) -> Option<Level> {
     let scheduling = lws["spec"].get("scheduling").filter(|s| s.is_object())?;
     let has = |object: &Value, names: &[&str]| names.iter().any(|n| object.get(n).is_some());
-    let own = [
+    let top_level_fields = [
         "schedulingPolicy",
         "schedulingConstraints",
         "disruptionMode",
     ];
-    if has(scheduling, &own) {
+    if has(scheduling, &top_level_fields) {
         Some(Level::Lws)
     } else if has(&scheduling["replica"], &["leader", "worker"]) {
         Some(Level::Role)
@@ -36,10 +36,10 @@ pub fn level(lws: &Value) -> Option<Level> {
 }
 
 /// Returns whether a Workload template has the gang policy.
-pub fn is_gang(lws: &Value, template: &str) -> bool {
+fn is_gang(lws: &Value, template: &str) -> bool {
     let scheduling = &lws["spec"]["scheduling"];
     let replica = &scheduling["replica"];
-    let has_gang_policy = |of: &Value| of["schedulingPolicy"].get("gang").is_some();
+    let has_gang_policy = |block: &Value| block["schedulingPolicy"].get("gang").is_some();
     match template {
         "lws" => has_gang_policy(scheduling),
         "replica" => has_gang_policy(replica) || replica.get("schedulingPolicy").is_none(),
@@ -52,11 +52,9 @@ pub fn is_constrained(lws: &Value) -> bool {
     let scheduling = &lws["spec"]["scheduling"];
     let replica = &scheduling["replica"];
     let blocks = [scheduling, replica, &replica["leader"], &replica["worker"]];
-    let has_key = |block: &&Value| {
-        let topology = block["schedulingConstraints"]["topology"].as_array();
-        topology.is_some_and(|keys| !keys.is_empty())
-    };
-    blocks.iter().any(has_key)
+    blocks
+        .iter()
+        .any(|block| block["schedulingConstraints"]["topology"].get(0).is_some())
 }
 
 /// Returns the expected Workload templates and their `minCount`, for `size` pods per group and
@@ -74,11 +72,6 @@ pub fn templates(lws: &Value, size: i64, total_min_count: i64) -> Vec<(&'static 
     all.iter().map(min).collect()
 }
 
-/// Returns the group size recorded on a leader.
-pub fn size_of(leader: &Value) -> i64 {
-    annotation(leader, names::SIZE).parse().unwrap_or(1)
-}
-
 /// Returns the total number of pods that is guaranteed during a resize, given the current sizes.
 pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
     let desired = number(lws, "/spec/replicas");
@@ -86,19 +79,16 @@ pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
     let mut guaranteed: Vec<i64> = groups.iter().map(|group| size.min(*group)).collect();
     guaranteed.sort_unstable();
     let smallest = guaranteed.first().copied().unwrap_or(size);
-    let mut sum = 0;
-    for number in 0..usize::try_from(desired).unwrap_or(0) {
-        sum += guaranteed.get(number).copied().unwrap_or(smallest);
-    }
-    sum.max(1)
+    guaranteed.resize(usize::try_from(desired).unwrap_or(0), smallest);
+    guaranteed.iter().sum::<i64>().max(1)
 }
 
 /// Returns the name of the workers' PodGroup at the role level.
-pub fn group_of_workers(leader: &Value) -> Option<String> {
+pub fn worker_pod_group_name(leader: &Value) -> Option<String> {
     let group = label(leader, labels::GROUP_INDEX);
     let revision = label(leader, labels::REVISION);
-    let of_leader = format!("-{group}-leader-{revision}");
-    let workload = pod_group_name(leader)?.strip_suffix(&of_leader)?;
+    let suffix = format!("-{group}-leader-{revision}");
+    let workload = pod_group_name(leader)?.strip_suffix(&suffix)?;
     Some(format!("{workload}-{group}-worker-{revision}"))
 }
 
@@ -110,25 +100,25 @@ mod tests {
 
     #[test]
     fn scheduling_determines_level_and_templates() {
-        let of = |scheduling: Value| {
+        let interpret = |scheduling: Value| {
             let lws = json!({"spec": {"scheduling": scheduling}});
             let gangs = templates(&lws, 3, 6);
             (level(&lws), gangs)
         };
         assert_eq!(
-            of(json!({})),
+            interpret(json!({})),
             (Some(Level::Group), vec![("replica", Some(3))])
         );
         assert_eq!(
-            of(json!({"replica": {"schedulingPolicy": {"basic": {}}}})),
+            interpret(json!({"replica": {"schedulingPolicy": {"basic": {}}}})),
             (Some(Level::Group), vec![("replica", None)])
         );
         assert_eq!(
-            of(json!({"schedulingConstraints": {}})),
+            interpret(json!({"schedulingConstraints": {}})),
             (Some(Level::Lws), vec![("lws", None)])
         );
         assert_eq!(
-            of(json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}})),
+            interpret(json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}})),
             (
                 Some(Level::Role),
                 vec![("leader", None), ("worker", Some(2))]
@@ -139,6 +129,7 @@ mod tests {
 
     #[test]
     fn total_min_count_uses_the_smallest_groups() {
+        // Replicas, desired group size, sizes of the existing groups, expected minCount.
         let table: [(i64, i64, &[i64], i64); 9] = [
             (2, 3, &[], 6),
             (3, 3, &[3, 3], 9),

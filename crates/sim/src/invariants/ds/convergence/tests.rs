@@ -1,3 +1,7 @@
+//! Tests of which stalled rollouts the convergence check accepts.
+//!
+//! [`Role::new`] takes a name, replicas and `(maxSurge, maxUnavailable)`.
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -12,8 +16,8 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(set: &DsSpec, images: &[&str]) -> Self {
-        let mut manifest = set.manifest();
+    fn new(ds: &DsSpec, images: &[&str]) -> Self {
+        let mut manifest = ds.manifest();
         for (role, image) in images.iter().enumerate() {
             manifest["spec"]["roles"][role]["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]
                 ["containers"][0]["image"] = json!(image);
@@ -24,7 +28,7 @@ impl Fixture {
         Self { store, history }
     }
 
-    fn set(&self) -> &Value {
+    fn ds(&self) -> &Value {
         self.store.get(&ds_user::key()).unwrap()
     }
 
@@ -32,13 +36,13 @@ impl Fixture {
     fn child(&mut self, revision: &str, role: &str, groups: i64) -> Key {
         let key = user::key(Kind::LeaderWorkerSet, &format!("demo-0-{revision}-{role}"));
         let labels = json!({labels::ROLE: role, labels::SLICE: "0", labels::REVISION: revision});
-        let owner = json!({"kind": "DisaggregatedSet", "uid": uid(self.set()), "controller": true});
+        let owner = json!({"kind": "DisaggregatedSet", "uid": uid(self.ds()), "controller": true});
         let body = json!({"metadata": {"labels": labels, "ownerReferences": [owner],
             "annotations": {annotations::INITIAL_REPLICAS: "2"}}, "spec": {"replicas": 0}});
         self.store.create("lws-a", key.clone(), body).unwrap();
         self.scale(&key, groups);
         let is_new = revision == "new";
-        let content = is_new.then(|| history::content(self.set()));
+        let content = is_new.then(|| history::content(self.ds()));
         let created = uid(self.store.get(&key).unwrap()).to_owned();
         let content = content.unwrap_or_else(|| revision.to_owned());
         self.history.created_from.insert(created, content);
@@ -57,16 +61,16 @@ impl Fixture {
 }
 
 /// Builds a rollout to `image` in which the scaler of role `b` is at 0.
-fn scaled_to_zero(policy: &'static str, image: &str, old: i64) -> Fixture {
-    let mut set = DsSpec::new([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
-    set.roles[1].external = true;
-    set.policy = policy;
-    let mut fixture = Fixture::new(&set, &["v1", image]);
+fn scaled_to_zero(policy: &'static str, image: &str, old_groups: i64) -> Fixture {
+    let mut ds = DsSpec::new([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
+    ds.roles[1].external = true;
+    ds.policy = policy;
+    let mut fixture = Fixture::new(&ds, &["v1", image]);
     let scaler = user::key(Kind::RoleScaler, "demo-b");
     let body = json!({"metadata": {}, "spec": {"replicas": 0}});
     fixture.store.create("lws-a", scaler, body).unwrap();
     for role in ["a", "b"] {
-        fixture.child("old", role, old);
+        fixture.child("old", role, old_groups);
         fixture.child("new", role, 1);
     }
     fixture
@@ -74,17 +78,17 @@ fn scaled_to_zero(policy: &'static str, image: &str, old: i64) -> Fixture {
 
 #[test]
 fn only_deferred_broken_groups_may_stall_a_rollout() {
-    for (policy, image, old, found) in [
+    for (policy, image, old_groups, expected) in [
         ("Deferred", BROKEN, 1, None),
         ("Immediate", BROKEN, 1, Some(Invariant::Converges)),
         ("Deferred", BROKEN, 0, Some(Invariant::Converges)),
         ("Deferred", "v2", 1, Some(Invariant::Converges)),
     ] {
-        let fixture = scaled_to_zero(policy, image, old);
+        let fixture = scaled_to_zero(policy, image, old_groups);
         assert_eq!(
             fixture.violated_invariant(),
-            found,
-            "{policy}, {image}, {old} old groups"
+            expected,
+            "{policy}, {image}, {old_groups} old groups"
         );
     }
 }
@@ -92,18 +96,18 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
 /// Builds three revisions: one with an optional sub-role plan, one without `b`, and an empty
 /// target.
 fn interrupted(plan: Option<&str>) -> Fixture {
-    let mut set = DsSpec::new([
+    let mut ds = DsSpec::new([
         Role::new("a", 2, (1, 0)),
         Role::new("b", 2, (0, 1)),
         Role::new("c", 2, (1, 0)),
     ]);
-    set.roles[0].sub_roles = vec![("s", 1), ("l", 1)];
-    let mut fixture = Fixture::new(&set, &[]);
+    ds.roles[0].sub_roles = vec![("short", 1), ("long", 1)];
+    let mut fixture = Fixture::new(&ds, &[]);
     let first = fixture.child("first", "a", 2);
     fixture.child("first", "b", 1);
     let body = json!({"metadata": {"annotations": {annotations::SUBROLE_PLAN: plan}}});
     fixture.store.patch("lws-a", &first, false, &body).unwrap();
-    let labels = json!({names::NAME: &*first.name, names::WORKER_INDEX: "0"});
+    let labels = json!({lws_labels::NAME: &*first.name, lws_labels::WORKER_INDEX: "0"});
     let pod = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
     let name = user::key(Kind::Pod, &format!("{}-0", first.name));
     fixture.store.create("child-controller", name, pod).unwrap();
@@ -118,7 +122,7 @@ fn interrupted(plan: Option<&str>) -> Fixture {
 
 #[test]
 fn waiting_for_a_broken_sub_role_group_is_a_violation() {
-    for plan in [Some(r#"{"l":1,"s":0}"#), None] {
+    for plan in [Some(r#"{"long":1,"short":0}"#), None] {
         assert!(interrupted(plan).violated_invariant().is_some());
     }
 }

@@ -1,0 +1,48 @@
+//! Predicates and accessors for stored objects and writes, shared by invariants and scenarios.
+
+use lws_api::names::{REPLACEMENT_GATE, annotation as annotations};
+use serde_json::Value;
+
+use crate::actors::{annotation, controller, is_ready};
+use crate::apiserver::{Change, Commit, is_terminating};
+
+/// Returns whether a replica of `lws-manager` made the write.
+pub fn is_by_manager(commit: &Commit) -> bool {
+    commit.by.starts_with("lws")
+}
+
+/// Returns whether a write deletes an object that was not terminating yet.
+pub fn starts_deletion(commit: &Commit) -> bool {
+    commit.before.as_deref().map(is_terminating) == Some(false)
+        && (commit.change == Change::Deleted || is_terminating(&commit.object))
+}
+
+/// Returns the UID in an object's controller reference.
+pub fn controller_uid(object: &Value) -> Option<&str> {
+    controller(object)?["uid"].as_str()
+}
+
+/// Iterates over a JSON array. Any other value counts as empty.
+pub fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+/// Returns whether a pod is ready and not terminating.
+pub fn serves(pod: &Value) -> bool {
+    is_ready(pod) && !is_terminating(pod)
+}
+
+/// Returns whether a leader's group is stopped because it exceeded `maxGroupRestarts`.
+pub fn is_exhausted(leader: &Value) -> bool {
+    annotation(leader, annotations::RESTART_BUDGET_EXHAUSTED) == "true"
+}
+
+/// Returns whether a leader has the scheduling gate at which it waits to replace an old group.
+pub fn has_replacement_gate(leader: &Value) -> bool {
+    elements(&leader["spec"]["schedulingGates"]).any(|gate| gate["name"] == REPLACEMENT_GATE)
+}
+
+/// Returns the number of pods per group that is recorded on a pod.
+pub fn group_size(pod: &Value) -> i64 {
+    annotation(pod, annotations::SIZE).parse().unwrap_or(1)
+}

@@ -1,0 +1,29 @@
+//! The rules that the status of both LeaderWorkerSets and DisaggregatedSets follows.
+
+use serde_json::Value;
+
+use super::objects::elements;
+use super::{Invariant, Violation};
+use crate::actors::kubelet::is_condition_true;
+use crate::actors::number;
+
+/// Checks `observedGeneration`, mutually exclusive conditions and transition times of an update.
+pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violation> {
+    let [from, to] = [before, after].map(|object| number(object, "/status/observedGeneration"));
+    if to > number(after, "/metadata/generation") || to < from {
+        return Invariant::AccurateStatus.fail(format!("observedGeneration went {from} → {to}"));
+    }
+    let is_true = |condition: &str| is_condition_true(after, condition);
+    if is_true("Available") && (is_true("Progressing") || is_true("UpdateInProgress")) {
+        return Invariant::AccurateStatus.fail("mutually exclusive conditions are True");
+    }
+    for old in elements(&before["status"]["conditions"]) {
+        for new in elements(&after["status"]["conditions"]) {
+            let same = |field: &str| old[field] == new[field];
+            if same("type") && same("status") && !same("lastTransitionTime") {
+                return Invariant::AccurateStatus.fail(format!("false transition: {old} → {new}"));
+            }
+        }
+    }
+    Ok(())
+}
