@@ -210,6 +210,14 @@ impl TestContext {
         Ok(())
     }
 
+    /// Runs a test in another namespace of the same cluster.
+    pub async fn in_new_namespace(
+        &self,
+        test: impl AsyncFnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
+        Box::pin(Self::run(self.env.clone(), generated_namespace(), test)).await
+    }
+
     /// Returns the name of the namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace

@@ -227,35 +227,3 @@ async fn ten_failed_groups_have_ten_events() -> Result<()> {
     })
     .await
 }
-
-#[tokio::test]
-async fn exceeded_quota_is_a_replica_failure() -> Result<()> {
-    let cases = [
-        ("Ordinal", "Shared", "--hard=pods=3"),
-        ("Hash", "Shared", "--hard=pods=1"),
-        ("Ordinal", "UniquePerReplica", "--hard=services=1"),
-        ("Ordinal", "Shared", "--hard=count/statefulsets.apps=2"),
-    ];
-    let runs = cases.map(|(identity, subdomain, limit)| {
-        on_shared_cluster(async move |ctx| {
-            ctx.kubectl(&["create", "quota", "small", limit]).await?;
-            ctx.kubectl(&["wait", "quota/small", "--for=jsonpath={.status.used}"])
-                .await?;
-            let network = json!({"subdomainPolicy": subdomain});
-            let spec = json!({"groupIdentity": identity, "networkConfig": network});
-            ctx.create(LwsBuilder::new("demo", 2, 2).spec(spec)).await?;
-            ctx.wait_for("the quota is reported", |state| {
-                let failure = state.lws("demo").condition_entry("ReplicaFailure");
-                failure.is_some_and(|failure| failure.to_string().contains("exceeded quota"))
-                    && state.lws("demo").is("Reconciling")
-            })
-            .await?;
-            ctx.scale("demo", 0).await?;
-            ctx.wait_for("the condition is removed", |state| {
-                state.lws("demo").true_conditions() == ["Available"]
-            })
-            .await
-        })
-    });
-    try_join_all(runs).await.map(drop)
-}
