@@ -172,14 +172,14 @@ impl Mutation {
                 Arc::make_mut(leader).meta.creation_timestamp = Some(Timestamp::UNIX_EPOCH)
             }
             IgnoresPendingPods => {
-                for pod in &mut snapshot.peers {
+                for pod in &mut snapshot.pods_with_index {
                     Arc::make_mut(pod).phase = Phase::Running;
                 }
             }
             IgnoresPredecessors => {
-                snapshot.name_holders.clear();
+                snapshot.pods_with_worker_names.clear();
                 if leader.is_gated() {
-                    snapshot.peers.clear();
+                    snapshot.pods_with_index.clear();
                 }
             }
             BlamesNewLeader => {

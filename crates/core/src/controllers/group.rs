@@ -62,6 +62,16 @@ struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
+    /// Creates a group with the live spec.
+    fn new(snapshot: &'a GroupSnapshot, lws: &'a Arc<Lws>, leader: &'a Arc<Pod>) -> Self {
+        Self {
+            snapshot,
+            leader,
+            lws,
+            spec: Cow::Borrowed(&lws.spec),
+        }
+    }
+
     /// Returns the live failure policy, unless the group's revision never recreates it.
     fn policy(&self) -> Option<&FailurePolicy> {
         let policy = self.lws.spec.failure_policy.as_ref();
@@ -73,6 +83,11 @@ impl<'a> Group<'a> {
         group_size(&self.spec)
     }
 
+    /// Returns the group size that `pod` was created with, or else that of the group's revision.
+    fn annotated_size(&self, pod: &Pod) -> u32 {
+        pod.group_size().unwrap_or_else(|| self.size())
+    }
+
     /// Returns whether `pod` is a worker of this leader, by owner UID and revision.
     fn has_worker(&self, pod: &Pod) -> bool {
         pod.meta.label(label::REVISION) == self.leader.meta.label(label::REVISION)
@@ -81,8 +96,8 @@ impl<'a> Group<'a> {
 
     /// Returns the leader and its workers.
     fn members(&self) -> impl Iterator<Item = &'a Pod> {
-        let peers = self.snapshot.peers.iter().map(|pod| &**pod);
-        peers.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
+        let pods = self.snapshot.pods_with_index.iter().map(|pod| &**pod);
+        pods.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }
 
     /// Returns the group index label: an ordinal, or the group key with Hash identity.
@@ -148,8 +163,8 @@ fn due_or_requeue(
     !remaining.is_positive()
 }
 
-/// Builds the error for a name that a foreign object holds. It is retried at a fixed interval,
-/// because the deletion of that object may not trigger a reconcile.
+/// Builds the error for a name that is taken by an object with another owner. It is retried at a
+/// fixed interval, because the deletion of that object may not trigger a reconcile.
 fn name_conflict(message: String) -> PlanError {
     PlanError {
         message,

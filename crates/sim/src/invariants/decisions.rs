@@ -97,7 +97,7 @@ fn check_pending_group_kept(
                 && pod.meta.label(label::REVISION) == leader.meta.label(label::REVISION))
     };
     let is_pending = snapshot
-        .peers
+        .pods_with_index
         .iter()
         .any(|pod| is_member(pod) && pod.phase == Phase::Pending);
     if policy == Some("RecreateGroupAfterStart")

@@ -15,11 +15,11 @@ const DEFAULT_CAP_SECONDS: u64 = 300;
 fn delay(backoff: &RestartBackoff, count: i32) -> Duration {
     let base = positive(backoff.base_seconds(), DEFAULT_BASE_SECONDS);
     let cap = positive(backoff.cap_seconds(), DEFAULT_CAP_SECONDS);
-    let grown = u32::try_from(count)
+    let doubled = u32::try_from(count)
         .ok()
         .filter(|count| *count < 30)
         .and_then(|count| base.checked_mul(1 << count));
-    Duration::from_secs(grown.map_or(cap, |grown| grown.min(cap)))
+    Duration::from_secs(doubled.map_or(cap, |doubled| doubled.min(cap)))
 }
 
 fn positive(seconds: i32, default: u64) -> u64 {
@@ -67,6 +67,7 @@ mod tests {
 
     #[test]
     fn delay_doubles_up_to_the_cap() {
+        // The restart count, and the delay in seconds for each `(base, cap)` below.
         let rows = [
             (0, [10, 5, 20, 1]),
             (1, [20, 10, 20, 2]),
@@ -94,28 +95,18 @@ mod tests {
 
     #[test]
     fn missing_or_invalid_settings_use_the_defaults() {
-        for (given, first, last) in [
-            (RestartBackoff::default(), 10, 300),
-            (backoff(0, -1), 10, 300),
-            (
-                RestartBackoff {
-                    base_seconds: None,
-                    cap_seconds: Some(60),
-                },
-                10,
-                60,
-            ),
-            (
-                RestartBackoff {
-                    base_seconds: Some(20),
-                    cap_seconds: None,
-                },
-                20,
-                300,
-            ),
-            (backoff(10, 5), 5, 5),
-            (backoff(i32::MAX, i32::MAX), 2_147_483_647, 2_147_483_647),
+        for (base_seconds, cap_seconds, first, last) in [
+            (None, None, 10, 300),
+            (Some(0), Some(-1), 10, 300),
+            (None, Some(60), 10, 60),
+            (Some(20), None, 20, 300),
+            (Some(10), Some(5), 5, 5),
+            (Some(i32::MAX), Some(i32::MAX), 2_147_483_647, 2_147_483_647),
         ] {
+            let given = RestartBackoff {
+                base_seconds,
+                cap_seconds,
+            };
             assert_eq!(delay(&given, 0), Duration::from_secs(first), "{given:?}");
             assert_eq!(delay(&given, 29), Duration::from_secs(last), "{given:?}");
         }

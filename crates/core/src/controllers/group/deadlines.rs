@@ -2,6 +2,8 @@
 //!
 //! Both read `ContainersReady`. `Ready` also follows readiness gates and the node's heartbeat, so a
 //! control plane outage could make it recreate every group.
+//!
+//! A node is *lost* if it is not Ready or was deleted.
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
@@ -89,6 +91,6 @@ fn was_ready(leader: &Pod) -> bool {
 }
 
 fn is_complete(group: &Group<'_>) -> bool {
-    let size = group.leader.group_size().unwrap_or_else(|| group.size());
+    let size = group.annotated_size(group.leader);
     u32::try_from(group.members().count()).is_ok_and(|members| members >= size)
 }

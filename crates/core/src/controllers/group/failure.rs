@@ -1,7 +1,9 @@
 //! Detects the failure, if any, that requires a group to be recreated.
 //!
 //! The restart policy is that of the group's revision. The caller has already handled terminating
-//! and exhausted leaders, and `restart` applies the budget and the backoff afterwards.
+//! leaders, and [`super::restart`] applies the restart budget and the backoff afterwards.
+//!
+//! A *tombstone* is the last observed state of a deleted worker pod.
 
 use std::cmp::Reverse;
 
@@ -123,7 +125,7 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let (postponed, mut failures): (Vec<_>, Vec<_>) =
         live_failures(group).partition(|failed| is_starting(failed.pod));
     detection.needs_recheck = !postponed.is_empty();
-    // A manager that becomes leader can still hold tombstones from before the group started.
+    // A newly elected manager can still hold tombstones from before the group started.
     let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
     for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
@@ -201,7 +203,7 @@ fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<Po
     if failures.is_empty() {
         return None;
     }
-    // The kubelet does not delete a pod that it evicts, so its peers can crash before the deletion.
+    // The kubelet does not delete a pod that it evicts, so others can crash before the deletion.
     let evicted = group
         .members()
         .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
@@ -240,7 +242,7 @@ pub(super) fn waits_for_start(group: &Group<'_>) -> bool {
 /// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
 /// unless a pod of the same name has replaced it.
 fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
-    let size = failed.group_size().unwrap_or_else(|| group.size());
+    let size = group.annotated_size(failed);
     let mut members: Vec<_> = group.members().collect();
     if members.iter().all(|pod| pod.key() != failed.key()) {
         members.push(failed);

@@ -12,7 +12,7 @@ use crate::model::Pod;
 pub(super) enum NameAvailability<'a> {
     Free,
     /// Pods that will be removed hold some names. Their deletion triggers a reconcile.
-    Held,
+    AwaitingDeletion,
     /// A pod of another, existing controller holds a name.
     Foreign(&'a Pod),
 }
@@ -20,13 +20,14 @@ pub(super) enum NameAvailability<'a> {
 /// Checks the names `<StatefulSet>-1` to `<StatefulSet>-<size - 1>`. Ownerless pods are ignored,
 /// because the StatefulSet controller adopts or reports them.
 pub(super) fn check_worker_names<'a>(group: &Group<'a>) -> NameAvailability<'a> {
-    let name_holders = group.snapshot.name_holders.iter().filter(|(ordinal, pod)| {
+    let pods = group.snapshot.pods_with_worker_names.iter();
+    let conflicting = pods.filter(|(ordinal, pod)| {
         (1..group.size()).contains(ordinal) && pod.meta.controller_ref.is_some()
     });
     let mut names = NameAvailability::Free;
-    for (_, pod) in name_holders {
+    for (_, pod) in conflicting {
         if will_be_removed(group, pod) {
-            names = NameAvailability::Held;
+            names = NameAvailability::AwaitingDeletion;
         } else {
             return NameAvailability::Foreign(pod);
         }

@@ -3,6 +3,9 @@
 //! Every deletion follows a read of the live Node, because a stalled watch would hide its return.
 //! Nothing is deleted while most nodes are lost: the likely cause is then the control plane or the
 //! network, and the pods are still serving.
+//!
+//! A node is *lost* if it is not Ready or was deleted. A *tombstone* is the last observed state of
+//! a deleted worker pod.
 
 use std::time::Duration;
 

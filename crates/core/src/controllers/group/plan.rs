@@ -1,4 +1,8 @@
 //! Plans one reconcile of a group: teardown, then failure handling, then missing objects.
+//!
+//! A *tombstone* is the last observed state of a deleted worker pod. An *exhausted* group is
+//! stopped because it exceeded `maxGroupRestarts`. A finalizer *retains* its pods until they are
+//! *released*; see [`restart_budget`].
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -69,14 +73,14 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let handled_tombstones = decide(snapshot, now, &mut plan);
     // A group that is terminating or waiting must stop receiving traffic too.
     if plan.steps.is_empty() {
-        status::close_if_broken(snapshot, now, &mut plan);
+        status::mark_unready_if_broken(snapshot, now, &mut plan);
     }
     node_loss::release_stuck_pods(snapshot, now, &mut plan);
     let mut failure = None;
     if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader)
         && snapshot.is_leader_owned(lws)
     {
-        let group = with_live_spec(snapshot, lws, leader);
+        let group = Group::new(snapshot, lws, leader);
         grace_period::shorten(&group, &mut plan);
         failure = decision::recent_failure(&group, &plan, now);
     }
@@ -111,13 +115,13 @@ fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
 
 /// Fills in `plan` and returns the pod UIDs of the handled tombstones.
 fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
-    let all = || snapshot.tombstone_uids().collect();
+    let all_tombstones = || snapshot.tombstone_uids().collect();
     // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
     // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
     let is_live = |lws: &&Arc<Lws>| !lws.meta.is_terminating() && !snapshot.namespace_terminating;
     let Some(lws) = snapshot.owning_lws().filter(is_live) else {
         plan.steps = tear_down(snapshot);
-        return all();
+        return all_tombstones();
     };
     plan.steps = restart_budget::release_abandoned(snapshot);
     if !plan.steps.is_empty() {
@@ -127,24 +131,24 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     let Some(leader) = &snapshot.leader else {
         plan.errors
             .extend(failure::missing_leader_errors(snapshot, lws));
-        return all();
+        return all_tombstones();
     };
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
         return Vec::new();
     }
-    let group = with_live_spec(snapshot, lws, leader);
+    let group = Group::new(snapshot, lws, leader);
     if leader.is_exhausted() {
         match restart_budget::reconcile_exhausted(&group) {
             Ok(steps) => plan.steps = steps,
             Err(error) => plan.errors.push(error),
         }
-        return all();
+        return all_tombstones();
     }
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         plan.steps
             .extend(terminate_workers(snapshot, is_parallel(lws)));
-        return all();
+        return all_tombstones();
     }
     if !snapshot.is_leader_owned(lws) {
         return Vec::new();
@@ -156,7 +160,7 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     }
     if leader.is_terminal() && lws.spec.group_identity() == GroupIdentity::Hash {
         plan.steps.push(restart::delete_terminal_leader(&group));
-        return all();
+        return all_tombstones();
     }
     match at_revision(group) {
         Ok(group) => reconcile_active(&group, now, plan),
@@ -180,19 +184,6 @@ fn at_revision(mut group: Group<'_>) -> Result<Group<'_>, PlanError> {
         group.spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
     }
     Ok(group)
-}
-
-fn with_live_spec<'a>(
-    snapshot: &'a GroupSnapshot,
-    lws: &'a Arc<Lws>,
-    leader: &'a Arc<Pod>,
-) -> Group<'a> {
-    Group {
-        snapshot,
-        leader,
-        lws,
-        spec: Cow::Borrowed(&lws.spec),
-    }
 }
 
 fn error_message(error: &RestoreError) -> String {

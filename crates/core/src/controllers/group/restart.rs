@@ -1,6 +1,7 @@
 //! Responds to a failure: recreates the group, waits for its backoff, or stops recovery.
 //!
-//! The budget and the backoff come from the live spec, so edits apply without a rollout.
+//! The restart budget (`maxGroupRestarts`) and the backoff come from the live spec, so edits apply
+//! without a rollout.
 
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ pub(super) fn respond(
     let mut counts = restart_budget::counts(group.lws, group.leader)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
     let leader = &group.leader.meta.uid;
-    // The count was stored, but the deletion that follows it failed or was interrupted.
+    // This leader's restart is already counted, but its deletion failed or was interrupted.
     if counts.is_charged(revision, index, leader) {
         plan.steps.push(recreate(group, cause, Reason::GroupFailed));
         return Ok(());

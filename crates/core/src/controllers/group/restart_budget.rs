@@ -2,6 +2,9 @@
 //!
 //! A finalizer retains the terminated pods. They use no resources, but block a replacement until
 //! the user requests recovery, or a rollout or scale-down removes the group.
+//!
+//! The *restart budget* is `maxGroupRestarts`. To *release* a pod is to remove that finalizer. The
+//! *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
@@ -28,12 +31,12 @@ pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError
 /// so that an interrupted sequence is resumed.
 pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     let leader = group.leader;
-    let mut steps: Vec<_> = mark(leader).into_iter().collect();
+    let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
     steps.extend(
         members(group.snapshot, leader)
             .filter(|pod| is_retainable(group, pod))
             .map(|pod| {
-                let body = json!({"metadata": {"finalizers": steps::with_budget_finalizer(pod)}});
+                let body = json!({"metadata": {"finalizers": with_budget_finalizer(pod)}});
                 steps::patch_pod(pod, body, Reason::BudgetExhausted)
             }),
     );
@@ -55,7 +58,7 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
 }
 
 /// Marks the leader as exhausted, and discards a recovery request that predates the exhaustion.
-fn mark(leader: &Pod) -> Option<Step> {
+fn mark_exhausted(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
     if is_marked && leader.meta.has_finalizer(BUDGET_FINALIZER) {
         return None;
@@ -65,7 +68,7 @@ fn mark(leader: &Pod) -> Option<Step> {
     } else {
         json!({annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: null})
     };
-    let body = json!({"metadata": {"annotations": annotations, "finalizers": steps::with_budget_finalizer(leader)}});
+    let body = json!({"metadata": {"annotations": annotations, "finalizers": with_budget_finalizer(leader)}});
     Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))
 }
 
@@ -82,7 +85,7 @@ fn is_retainable(group: &Group<'_>, pod: &Pod) -> bool {
 fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<Item = &'a Pod> {
     let revision = leader.meta.label(label::REVISION);
     snapshot
-        .peers
+        .pods_with_index
         .iter()
         .map(AsRef::as_ref)
         .filter(move |pod: &&Pod| pod.meta.label(label::REVISION) == revision)
@@ -128,7 +131,7 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
 fn release_pod(pod: &Pod) -> Option<Step> {
     pod.meta.has_finalizer(BUDGET_FINALIZER).then(|| {
         let body = json!({"metadata": {
-            "finalizers": steps::without_budget_finalizer(pod),
+            "finalizers": without_budget_finalizer(pod),
             "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
         }});
         steps::patch_pod(pod, body, Reason::GroupReleased)
@@ -223,4 +226,19 @@ fn is_ordinal_group_obsolete(
         leader_sts.partition
     };
     Ok(index >= i64::from(leader_sts.replicas) || (is_replaced && index >= i64::from(partition)))
+}
+
+fn with_budget_finalizer(pod: &Pod) -> Vec<&str> {
+    let mut finalizers = without_budget_finalizer(pod);
+    finalizers.push(BUDGET_FINALIZER);
+    finalizers
+}
+
+fn without_budget_finalizer(pod: &Pod) -> Vec<&str> {
+    pod.meta
+        .finalizers
+        .iter()
+        .map(AsRef::as_ref)
+        .filter(|finalizer| *finalizer != BUDGET_FINALIZER)
+        .collect()
 }

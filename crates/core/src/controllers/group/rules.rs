@@ -37,7 +37,7 @@ fn matches(rule: &FailureRule, pod: &Pod, restart: Option<&Restart>) -> bool {
 fn matches_code(codes: &ExitCodes, code: i32) -> bool {
     match codes.operator {
         Some(ExitCodeOperator::In) => codes.values.contains(&code),
-        // A vLLM worker exits with 0 when its rank is killed, so 0 says nothing about the cause.
+        // A vLLM worker exits with 0 when its process is killed, so 0 does not show the cause.
         Some(ExitCodeOperator::NotIn) => code != 0 && !codes.values.contains(&code),
         None => false,
     }

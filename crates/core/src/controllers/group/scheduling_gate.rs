@@ -1,5 +1,7 @@
 //! Keeps an Ordinal leader gated until the previous group with its index is gone, so that the two
 //! do not compete for capacity.
+//!
+//! A *leftover* StatefulSet is terminating or belongs to a previous leader of the same name.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -40,7 +42,7 @@ pub(super) fn remove_gate(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()>
 fn has_predecessor(group: &Group<'_>) -> bool {
     let snapshot = group.snapshot;
     let mut others = snapshot
-        .peers
+        .pods_with_index
         .iter()
         .filter(|pod| is_worker(group.lws, &pod.meta));
     snapshot

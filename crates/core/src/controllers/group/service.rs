@@ -1,4 +1,6 @@
 //! The per-group headless Service of `subdomainPolicy: UniquePerReplica`.
+//!
+//! [`Ownership`] defines when an existing Service is owned, leftover or foreign.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -34,13 +34,14 @@ pub struct GroupSnapshot {
     pub deployment: Option<Arc<Deployment>>,
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
-    /// All leaders of the LeaderWorkerSet. Empty unless this is an exhausted Hash group.
+    /// All leaders of the LeaderWorkerSet. Empty unless this is a Hash group that has exhausted
+    /// its restart budget.
     pub leaders: Vec<Arc<Pod>>,
     /// The ControllerRevision in the leader's revision label.
     pub revision: Option<Arc<Revision>>,
     /// All pods with the leader's name and group index labels, including the leader itself and the
     /// workers of previous leaders.
-    pub peers: Vec<Arc<Pod>>,
+    pub pods_with_index: Vec<Arc<Pod>>,
     /// The StatefulSet with the name of the group's worker StatefulSet, regardless of its owner.
     pub worker_sts: Option<Arc<StatefulSet>>,
     /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
@@ -49,7 +50,7 @@ pub struct GroupSnapshot {
     pub deleted_worker_sts: Option<WorkerStsDeletions>,
     /// Pods named `<worker StatefulSet>-<ordinal>`, with that ordinal. Empty if the StatefulSet
     /// exists.
-    pub name_holders: Vec<(u32, Arc<Pod>)>,
+    pub pods_with_worker_names: Vec<(u32, Arc<Pod>)>,
     /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
     /// The Service named after the leader's subdomain.
@@ -80,9 +81,9 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let lws_key = lws_key.as_ref();
     let lws = lws_key.and_then(|key| cache.lws(key));
     let worker_sts = leader.and_then(|leader| worker_sts(leader, cache));
-    let holders = leader
+    let pods_with_worker_names = leader
         .filter(|_| worker_sts.is_none())
-        .map_or_else(Vec::new, |leader| name_holders(leader, cache));
+        .map_or_else(Vec::new, |leader| pods_with_worker_names(leader, cache));
     let mut snapshot = GroupSnapshot {
         revision: leader
             .zip(lws)
@@ -95,13 +96,13 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .and_then(|leader| replica_set(leader, cache))
             .cloned(),
         leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
-        peers: leader.map_or_else(Vec::new, |leader| peers(leader, cache)),
+        pods_with_index: leader.map_or_else(Vec::new, |leader| pods_with_index(leader, cache)),
         worker_sts: worker_sts.map(|sts| cache.with_ready_workers(sts)),
         endangers_claims: worker_sts.is_some_and(|sts| cache.endangers_claims(sts)),
         deleted_worker_sts: leader
             .and_then(|leader| cache.worker_sts_deletions(&leader.meta.uid))
             .copied(),
-        name_holders: holders,
+        pods_with_worker_names,
         controllers: Vec::new(),
         service: leader
             .and_then(|leader| cache.service(&key.sibling(&leader.subdomain)))
@@ -161,7 +162,7 @@ fn revision(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Arc<Revision>> {
     .cloned()
 }
 
-fn peers(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
+fn pods_with_index(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
     let Some(lws_key) = leader.meta.lws_key() else {
         return Vec::new();
     };
@@ -171,7 +172,7 @@ fn peers(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
         .collect()
 }
 
-fn name_holders(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {
+fn pods_with_worker_names(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {
     let parent = leader.key().sibling(worker_sts_name(leader));
     cache
         .pods_named_after(&parent)
@@ -183,8 +184,8 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
     let pods = snapshot
         .workers
         .iter()
-        .chain(&snapshot.peers)
-        .chain(snapshot.name_holders.iter().map(|(_, pod)| pod));
+        .chain(&snapshot.pods_with_index)
+        .chain(snapshot.pods_with_worker_names.iter().map(|(_, pod)| pod));
     let mut found: Vec<Arc<StatefulSet>> = Vec::new();
     for owner in pods.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
         // All workers of a group have the same controller.
@@ -249,8 +250,8 @@ impl GroupSnapshot {
         }
     }
 
-    /// Returns whether the LeaderWorkerSet controller has yet to protect the group's claims or to
-    /// resolve its orphans.
+    /// Returns whether the LeaderWorkerSet controller has yet to stop the worker StatefulSet from
+    /// deleting PersistentVolumeClaims, or to adopt or delete the group's ownerless objects.
     pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
         let workers = self.worker_sts.as_ref().is_some_and(|sts| {
             let is_unsafe = self.endangers_claims

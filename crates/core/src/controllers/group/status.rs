@@ -2,6 +2,8 @@
 //!
 //! The gate keeps an incomplete group out of the endpoints of Services. Hash leaders always have
 //! it, so that their Deployment paces a rollout by whole groups.
+//!
+//! A gate is *open* while its condition is True, and *closed* otherwise.
 
 use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
@@ -20,7 +22,7 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
         // An absent condition also closes the gate, so only the leader gets an initial value. An
         // Ordinal leader gets it later, because removing its scheduling gate changes its version.
         let has_workers = sts.is_some() || (leader.is_hash() && workers::creates_sts(plan));
-        close_if_broken(snapshot, now, plan);
+        mark_unready_if_broken(snapshot, now, plan);
         if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
             plan.steps.push(write(leader, false, now));
         }
@@ -40,7 +42,7 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
 }
 
 /// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
-pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
+pub(super) fn mark_unready_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
     let Some(lws) = snapshot.owning_lws() else {
         return;
     };
@@ -79,6 +81,7 @@ fn is_up(pod: &Pod) -> bool {
     pod.phase == Phase::Running && pod.is_ready_without_group()
 }
 
+/// Returns the pods that have the name of one of the leader's workers, whatever their owner.
 fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
     let workers = snapshot.workers.iter().map(|pod| &**pod);
     workers.filter(|pod| snapshot.has_worker_name(pod))
@@ -108,11 +111,11 @@ fn write(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
         ("False", "WorkerStatefulSetNotReady")
     };
     // A stale snapshot must not mark a serving group as unready.
-    let fence = (!is_ready).then(|| pod.meta.resource_version.clone());
+    let resource_version = (!is_ready).then(|| pod.meta.resource_version.clone());
     let intent = Intent::SetCondition {
         target: steps::pod(pod),
         uid: pod.meta.uid.clone(),
-        resource_version: fence,
+        resource_version,
         condition: json!({
             "type": GROUP_READY,
             "status": status,

@@ -1,7 +1,6 @@
 //! Builders for the group controller's writes. All have a UID precondition, because a replacement
 //! can have the same name.
 
-use lws_api::names::BUDGET_FINALIZER;
 use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
@@ -62,19 +61,4 @@ fn target(kind: Kind, meta: &Meta) -> Target {
         kind,
         key: meta.key.clone(),
     }
-}
-
-pub(super) fn with_budget_finalizer(pod: &Pod) -> Vec<&str> {
-    let mut finalizers = without_budget_finalizer(pod);
-    finalizers.push(BUDGET_FINALIZER);
-    finalizers
-}
-
-pub(super) fn without_budget_finalizer(pod: &Pod) -> Vec<&str> {
-    pod.meta
-        .finalizers
-        .iter()
-        .map(AsRef::as_ref)
-        .filter(|finalizer| *finalizer != BUDGET_FINALIZER)
-        .collect()
 }

@@ -59,7 +59,7 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
     {
         return None;
     }
-    let size = leader.group_size().unwrap_or_else(|| group.size());
+    let size = group.annotated_size(leader);
     let count = usize::try_from(size).ok()?.saturating_sub(1);
     let workers = workers(group, count);
     let is_live = |pod: &&Pod| group.has_worker(pod) && !pod.meta.is_terminating();
@@ -89,8 +89,8 @@ fn workers<'a>(group: &Group<'a>, count: usize) -> Vec<&'a Pod> {
         worker_ordinal_of(group.leader, pod)
             .is_some_and(|ordinal| usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count))
     };
-    let peers = group.snapshot.peers.iter().map(|pod| &**pod);
-    peers.filter(is_worker).collect()
+    let pods = group.snapshot.pods_with_index.iter().map(|pod| &**pod);
+    pods.filter(is_worker).collect()
 }
 
 fn digest(workers: &[&Pod]) -> String {

@@ -1,4 +1,6 @@
 //! Creates the worker StatefulSet of a group.
+//!
+//! [`Ownership`] defines when an existing StatefulSet is owned, leftover or foreign.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -64,7 +66,7 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
             Some(remaining) => requeue(plan, remaining),
             None => plan.steps.push(create(group, topology)),
         },
-        NameAvailability::Held => {}
+        NameAvailability::AwaitingDeletion => {}
         NameAvailability::Foreign(pod) => {
             let sts = worker_sts_name(group.leader);
             report_conflict(
@@ -89,9 +91,9 @@ pub(super) fn creates_sts(plan: &Plan) -> bool {
 /// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
 /// previous creation. A creation time in the future indicates clock skew and causes no delay.
 fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
-    let lost = group.snapshot.deleted_worker_sts?;
-    let elapsed = Duration::try_from(now.duration_since(lost.created?)).ok()?;
-    let doubled = 1_u64.checked_shl(lost.count).map(Duration::from_secs);
+    let deletions = group.snapshot.deleted_worker_sts?;
+    let elapsed = Duration::try_from(now.duration_since(deletions.created?)).ok()?;
+    let doubled = 1_u64.checked_shl(deletions.count).map(Duration::from_secs);
     doubled
         .map_or(MAX_RECREATE_DELAY, |delay| delay.min(MAX_RECREATE_DELAY))
         .checked_sub(elapsed)
@@ -116,7 +118,7 @@ fn check_existing(group: &Group<'_>, sts: &StatefulSet, plan: &mut Plan) -> Cont
     ControlFlow::Break(())
 }
 
-/// Reports that a foreign object holds a required name.
+/// Reports that an object with another owner has a required name.
 fn report_conflict(group: &Group<'_>, message: String, plan: &mut Plan) {
     plan.events.push(failure(group).with_cause(&message));
     plan.errors.push(name_conflict(message));

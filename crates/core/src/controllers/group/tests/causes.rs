@@ -1,4 +1,7 @@
 //! The cause of a failure in events and logs.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. They run on node `n`.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,9 @@
 //! Creation of a group's Service and worker StatefulSet.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. A
+//! *leftover* is terminating or belongs to a deleted owner of the same name. A *foreign* object has
+//! another owner or none.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
@@ -14,7 +19,7 @@ use crate::plan::{Intent, OnAlreadyExists};
 /// Builds a LeaderWorkerSet whose only pod is the leader of group 0.
 fn with_leader(spec: Value) -> Fixture {
     let mut fixture = Fixture::new(spec);
-    fixture.leader(0, "r", 3);
+    fixture.add_leader(0);
     fixture
 }
 
@@ -39,7 +44,7 @@ fn assert_name_conflict(result: &Reconciled, message: &str) {
     assert_eq!(retry_after.map(|wait| wait.as_secs()), Some(30));
 }
 
-fn node(fixture: &mut Fixture, labels: Value) {
+fn set_node_labels(fixture: &mut Fixture, labels: Value) {
     let node: wire::Node =
         serde_json::from_value(json!({"metadata": {"name": "n", "labels": labels}})).unwrap();
     fixture.cache.apply_nodes(Change::Applied(node.into()));
@@ -66,20 +71,16 @@ fn worker_sts_is_created_once() {
         sts["metadata"]["ownerReferences"],
         owner("Pod", "x-0", "x-0#1")
     );
-    assert_eq!(
-        (
-            &sts["spec"]["replicas"],
-            &sts["spec"]["template"]["metadata"]["labels"][label::REVISION]
-        ),
-        (&json!(2), &json!("r"))
-    );
+    assert_eq!(sts["spec"]["replicas"], 2);
+    let labels = &sts["spec"]["template"]["metadata"]["labels"];
+    assert_eq!(labels[label::REVISION], "r");
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn single_pod_group_has_no_worker_sts() {
     let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"size": 1}}));
-    fixture.leader(0, "r", 1);
+    fixture.add_leader_with(0, "r", 1);
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
@@ -115,18 +116,18 @@ fn exclusive_placement_pins_workers_to_the_leader_domain() {
         ["getting node \"n\": not found"]
     );
     for labels in [json!({}), json!({"rack": ""})] {
-        node(&mut fixture, labels);
+        set_node_labels(&mut fixture, labels);
         let result = fixture.reconcile("x-0");
         assert_blocked(&result, "node does not have topology label: rack");
     }
-    node(&mut fixture, json!({"rack": "a", "other": "b"}));
+    set_node_labels(&mut fixture, json!({"rack": "a", "other": "b"}));
     let result = fixture.reconcile("x-0");
     assert_created(&result);
     assert_eq!(
         created(&result)["spec"]["template"]["spec"]["nodeSelector"],
         json!({"rack": "a"})
     );
-    node(&mut fixture, json!({}));
+    set_node_labels(&mut fixture, json!({}));
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
@@ -144,7 +145,7 @@ fn leader_ready_policy_also_applies_with_exclusive_placement() {
     let mut fixture = with_leader(json!({"startupPolicy": "LeaderReady"}));
     fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
     fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
-    node(&mut fixture, json!({"rack": "a"}));
+    set_node_labels(&mut fixture, json!({"rack": "a"}));
     fixture.edit_pod("x-0", json!({"status": {"conditions": null}}));
     assert_no_op(&fixture.reconcile("x-0"));
 }
@@ -177,7 +178,7 @@ fn newest_revision_without_a_foreign_owner_is_used() {
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(1));
     fixture.set_owners(Kind::ControllerRevision, "x-r-1", &Value::Null);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
-    fixture.revision("r", 12);
+    fixture.add_revision("r", 12);
     let result = fixture.reconcile("x-0");
     assert_eq!(created(&result)["spec"]["replicas"], 4);
 }
@@ -187,20 +188,15 @@ fn workers_use_the_revision_of_their_leader() {
     let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"size": 4}}));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 2, "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "new"}]}}},
         "networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    fixture.revision("r2", 2);
-    fixture.leader(0, "r", 4);
+    fixture.add_revision("r2", 2);
+    fixture.add_leader_with(0, "r", 4);
     let result = fixture.reconcile("x-0");
     assert_created(&result);
     let sts = created(&result);
     assert_eq!(sts["spec"]["replicas"], 3);
     let template = &sts["spec"]["template"];
-    assert_eq!(
-        (
-            &template["metadata"]["annotations"][annotation::SIZE],
-            &template["spec"]["containers"][0]["image"]
-        ),
-        (&json!("4"), &json!("i"))
-    );
+    assert_eq!(template["metadata"]["annotations"][annotation::SIZE], "4");
+    assert_eq!(template["spec"]["containers"][0]["image"], "i");
 }
 
 #[test]
@@ -242,10 +238,10 @@ fn scheduling_without_a_provider_is_an_error() {
 #[test]
 fn deleted_worker_sts_is_recreated() {
     let mut fixture = with_leader(json!({}));
-    fixture.worker_sts(0);
+    fixture.add_worker_sts(0);
     fixture.terminate(Kind::StatefulSet, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
-    fixture.second += 2;
+    fixture.now_seconds += 2;
     fixture.remove(Kind::StatefulSet, "x-0");
     assert_created(&fixture.reconcile("x-0"));
 }
@@ -259,7 +255,7 @@ fn leftover_sts_is_awaited_and_foreign_sts_is_reported() {
         owner("LeaderWorkerSet", "x-0", "set"),
     ];
     let mut fixture = with_leader(json!({}));
-    fixture.worker_sts(0);
+    fixture.add_worker_sts(0);
     fixture.set_owners(Kind::StatefulSet, "x-0", &leftover);
     assert_waits(&fixture.reconcile("x-0"), 1);
     for owner in foreign {
@@ -268,13 +264,8 @@ fn leftover_sts_is_awaited_and_foreign_sts_is_reported() {
         assert_name_conflict(&result, "statefulset ns/x-0 is not controlled by Pod x-0");
     }
     fixture.terminate(Kind::StatefulSet, "x-0");
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(
-        result.requeue_seconds(),
-        Some(1),
-        "a terminating StatefulSet is a leftover regardless of its owner"
-    );
+    // A terminating StatefulSet is a leftover regardless of its owner.
+    assert_waits(&fixture.reconcile("x-0"), 1);
 }
 
 #[test]
@@ -284,7 +275,7 @@ fn create_accepts_an_existing_sts_only_from_this_leader() {
     let Intent::Create {
         on_already_exists:
             OnAlreadyExists::AcceptIfControlled {
-                controller: by,
+                controller,
                 foreign,
             },
         ..
@@ -292,7 +283,7 @@ fn create_accepts_an_existing_sts_only_from_this_leader() {
     else {
         panic!("expected a create")
     };
-    assert_eq!(by.uid.as_str(), "x-0#1");
+    assert_eq!(controller.uid.as_str(), "x-0#1");
     assert_eq!(foreign, "statefulset ns/x-0 is not controlled by Pod x-0");
     assert_eq!(step.on_failure.as_ref().unwrap().reason, "FailedCreate");
 }
@@ -305,7 +296,7 @@ fn waits_until_old_workers_release_their_names() {
             fixture.terminate(Kind::Pod, &format!("x-0-{ordinal}"));
         }
         fixture.remove(Kind::StatefulSet, "x-0");
-        fixture.leader(0, "r", 3);
+        fixture.add_leader(0);
         let result = fixture.reconcile("x-0");
         assert_no_op(&result);
         assert_eq!(
@@ -325,9 +316,9 @@ fn name_conflicts_depend_on_ordinal_and_owner() {
     let deleted_sts = owner("StatefulSet", "x-0", "gone");
     let other_sts = owner("StatefulSet", "x", "leaders");
     for (name, pod_owner, terminating, expected) in [
-        ("x-0-1", &deleted_sts, false, "held"),
-        ("x-0-2", &deleted_sts, true, "held"),
-        ("x-0-2", &other_sts, true, "held"),
+        ("x-0-1", &deleted_sts, false, "awaiting deletion"),
+        ("x-0-2", &deleted_sts, true, "awaiting deletion"),
+        ("x-0-2", &other_sts, true, "awaiting deletion"),
         ("x-0-2", &other_sts, false, "foreign"),
         ("x-0-1", &owner("ReplicaSet", "y", "y"), false, "foreign"),
         ("x-0-1", &Value::Null, false, "free"),
@@ -345,7 +336,7 @@ fn name_conflicts_depend_on_ordinal_and_owner() {
         let result = fixture.reconcile("x-0");
         match expected {
             "free" => assert_created(&result),
-            "held" => assert_no_op(&result),
+            "awaiting deletion" => assert_no_op(&result),
             _ => {
                 let message = format!("pod ns/{name} is not controlled by statefulset x-0");
                 assert_name_conflict(&result, &message);
@@ -420,7 +411,7 @@ fn single_pod_group_gets_a_service() {
     let mut fixture = Fixture::new(
         json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}, "leaderWorkerTemplate": {"size": 1}}),
     );
-    fixture.leader(0, "r", 1);
+    fixture.add_leader_with(0, "r", 1);
     fixture.edit_pod("x-0", json!({"spec": {"subdomain": "x-0"}}));
     fixture.assert_writes("x-0", ["create Service x-0"]);
 }
@@ -434,24 +425,16 @@ fn service_fields_needed_for_dns_are_repaired() {
     assert_eq!(result.writes(), ["patch Service x-0"]);
     assert!(result.version_checks()[0]);
     let spec = &fixture.object(Kind::Service, "x-0").unwrap()["spec"];
-    assert_eq!(
-        (
-            &spec["selector"],
-            &spec["publishNotReadyAddresses"],
-            &spec["ports"]
-        ),
-        (
-            &json!({label::NAME: "x", label::GROUP_INDEX: "0"}),
-            &json!(true),
-            &json!([])
-        )
-    );
+    let selector = json!({label::NAME: "x", label::GROUP_INDEX: "0"});
+    assert_eq!(spec["selector"], selector);
+    assert_eq!(spec["publishNotReadyAddresses"], true);
+    assert_eq!(spec["ports"], json!([]));
 }
 
 #[test]
 fn unusable_service_blocks_the_workers() {
     let service = |owner: Value| {
-        json!({"metadata": {"name": "x-0", "uid": "theirs", "ownerReferences": owner},
+        json!({"metadata": {"name": "x-0", "uid": "third-party", "ownerReferences": owner},
             "spec": {"clusterIP": "None", "selector": {label::NAME: "x", label::GROUP_INDEX: "0"}, "publishNotReadyAddresses": true}})
     };
     let mut fixture = with_unique_subdomain();
@@ -479,7 +462,7 @@ fn unusable_service_blocks_the_workers() {
 #[test]
 fn existing_worker_sts_is_found_by_the_hostname() {
     let mut fixture = with_leader(json!({}));
-    fixture.worker_sts(0);
+    fixture.add_worker_sts(0);
     fixture.edit(Kind::StatefulSet, "x-0", json!({"metadata": {"name": "h"}}));
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.edit_pod("x-0", json!({"spec": {"hostname": "h"}}));
@@ -504,7 +487,7 @@ fn malformed_revision_is_reported() {
         json!({"data": {"spec": {"leaderWorkerTemplate": {"size": "many"}}}}),
     );
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes(), Vec::<String>::new());
+    assert!(result.writes().is_empty());
     assert!(
         result.errors()[0].starts_with("reading revision x-r-1: "),
         "{:?}",
@@ -521,8 +504,8 @@ fn worker_sts_is_never_updated() {
         json!({"metadata": {"labels": {"team": "y"}, "annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}),
     );
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 7}, "networkConfig": {"subdomainPolicy": "Shared"}}));
-    fixture.revision("r2", 2);
-    node(&mut fixture, json!({"rack": "a"}));
+    fixture.add_revision("r2", 2);
+    set_node_labels(&mut fixture, json!({"rack": "a"}));
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 1}}));
     assert_no_op(&fixture.reconcile("x-0"));
@@ -534,7 +517,7 @@ fn subgroup_placement_does_not_wait_for_a_node() {
     fixture.annotate_lws(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, "rack");
     fixture.annotate("x-0", annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, "rack");
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}));
-    fixture.revision("r", 2);
+    fixture.add_revision("r", 2);
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     let result = fixture.reconcile("x-0");
     assert_created(&result);
@@ -553,31 +536,30 @@ fn repeatedly_deleted_sts_is_recreated_with_backoff() {
         assert_created(&fixture.reconcile("x-0"));
         fixture.remove(Kind::StatefulSet, "x-0");
         assert_waits(&fixture.reconcile("x-0"), delay);
-        fixture.second += i64::try_from(delay).unwrap();
+        fixture.now_seconds += i64::try_from(delay).unwrap();
     }
     for _ in 0..9 {
         assert_created(&fixture.reconcile("x-0"));
         fixture.remove(Kind::StatefulSet, "x-0");
-        fixture.second += 300;
+        fixture.now_seconds += 300;
     }
 }
 
 /// Creation timestamps come from the API server's clock, which can differ from the manager's.
 #[test]
 fn sts_backoff_survives_clock_skew() {
-    for hour in [-3600, 3600] {
+    for skew_seconds in [-3600, 3600] {
         let mut fixture = with_leader(json!({}));
         let create_and_lose = |fixture: &mut Fixture| {
             assert_created(&fixture.reconcile("x-0"));
-            let created = json!({"creationTimestamp": time(fixture.second + hour).to_string()});
+            let created =
+                json!({"creationTimestamp": time(fixture.now_seconds + skew_seconds).to_string()});
             fixture.edit(Kind::StatefulSet, "x-0", json!({"metadata": created}));
             fixture.remove(Kind::StatefulSet, "x-0");
         };
         create_and_lose(&mut fixture);
         create_and_lose(&mut fixture);
-        let result = fixture.reconcile("x-0");
-        assert_no_op(&result);
-        assert_eq!(result.requeue_seconds(), Some(4), "{hour}");
+        assert_waits(&fixture.reconcile("x-0"), 4);
     }
 }
 
@@ -587,9 +569,9 @@ fn no_backoff_for_a_new_leader_or_an_old_sts() {
     assert_created(&fixture.reconcile("x-0"));
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.remove(Kind::Pod, "x-0");
-    fixture.leader(0, "r", 3);
+    fixture.add_leader(0);
     assert_created(&fixture.reconcile("x-0"));
-    fixture.second += 2;
+    fixture.now_seconds += 2;
     fixture.remove(Kind::StatefulSet, "x-0");
     assert_created(&fixture.reconcile("x-0"));
 }

@@ -1,4 +1,7 @@
 //! Rules, deadlines, the short grace period and the status entry of a failure.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::failure::FailureAction::{self, *};
 use lws_api::names::annotation;
@@ -27,10 +30,11 @@ fn with_rules() -> Fixture {
         {"action": "Ignore", "containerNames": ["proxy"], "onExitCodes": {"operator": "NotIn", "values": [1]}},
         {"action": "RecreateGroupAndIgnoreMaxRestarts", "onPodConditions": [{"type": "DisruptionTarget"}]},
     ]}));
-    fixture.second = 20;
+    fixture.now_seconds = 20;
     fixture
 }
 
+/// Records that each `(container, exit code)` exited at `second` and restarted.
 fn exit(fixture: &mut Fixture, pod: &str, second: i64, containers: &[(&str, i32)]) {
     let status = |(name, code): &(&str, i32)| {
         let terminated =
@@ -59,11 +63,13 @@ fn evict(fixture: &mut Fixture, pod: &str) {
     fixture.terminate(Kind::Pod, pod);
 }
 
+/// Reconciles group 0 and returns the action that is stored on its leader.
 fn decide(fixture: &mut Fixture) -> Option<FailureAction> {
     fixture.reconcile("x-0");
     Decision::read(&fixture.snapshot("x-0").leader.unwrap()).map(|decision| decision.action)
 }
 
+/// Returns the name and the grace period in seconds of each deletion.
 fn deletions(result: &Reconciled) -> Vec<(&str, Option<u32>)> {
     let steps = result.steps().iter();
     steps
@@ -145,7 +151,7 @@ fn eviction_stays_uncounted_and_graceful_across_a_backoff() {
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
     fixture.remove(Kind::Pod, "x-0-2");
     exit(&mut fixture, "x-0", 25, &[("c", 42)]);
-    fixture.second = 30;
+    fixture.now_seconds = 30;
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), ["delete Pod x-0"]);
     assert_eq!(deletions(&result), [("x-0", None)]);
@@ -178,7 +184,7 @@ fn decision_of_another_leader_has_no_effect() {
     fixture.restart("x-0");
     decide(&mut fixture);
     let copy = fixture.pod("x-0")["metadata"]["annotations"][annotation::GROUP_FAILURE].clone();
-    fixture.group(1);
+    fixture.add_group(1);
     fixture.annotate("x-1", annotation::GROUP_FAILURE, copy.as_str().unwrap());
     assert_no_op(&fixture.reconcile("x-1"));
 }
@@ -187,9 +193,9 @@ fn decision_of_another_leader_has_no_effect() {
 #[track_caller]
 fn assert_deadline(mut fixture: Fixture, second: i64, reason: &str) {
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
-    fixture.second = second - 1;
+    fixture.now_seconds = second - 1;
     assert_waits(&fixture.reconcile("x-0"), 1);
-    fixture.second = second;
+    fixture.now_seconds = second;
     assert_eq!(decide(&mut fixture), Some(RecreateGroup));
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), COUNT_AND_DELETE);
@@ -204,7 +210,7 @@ fn with_deadlines() -> Fixture {
 fn startup_deadline_runs_from_the_last_binding() {
     let mut fixture = with_deadlines();
     fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": null}}));
-    fixture.second = 5000;
+    fixture.now_seconds = 5000;
     assert_eq!(decide(&mut fixture), None);
     fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": "n"}}));
     set_condition(&mut fixture, "x-0-2", "PodScheduled", "True", 5000);
@@ -216,7 +222,7 @@ fn startup_deadline_covers_a_leader_that_starts_before_its_workers() {
     let mut fixture = with_deadlines();
     fixture.edit_spec(json!({"startupPolicy": "LeaderReady"}));
     fixture.remove_group(0);
-    fixture.leader(0, "r", 3);
+    fixture.add_leader(0);
     set_condition(&mut fixture, "x-0", "Ready", "False", 0);
     assert_deadline(fixture, 100, "StartupDeadlineExceeded");
 }
@@ -243,7 +249,7 @@ fn unready_deadline_applies_once_the_group_was_observed_ready() {
 #[test]
 fn deadline_waits_while_most_nodes_are_lost() {
     let mut fixture = with_deadlines();
-    fixture.second = 500;
+    fixture.now_seconds = 500;
     set_node(&mut fixture, "n", "Unknown", 50);
     assert_eq!(decide(&mut fixture), None);
     set_node(&mut fixture, "n", "True", 400);
@@ -253,7 +259,7 @@ fn deadline_waits_while_most_nodes_are_lost() {
 #[test]
 fn status_names_the_first_crash_without_a_policy() {
     let mut fixture = running(Value::Null);
-    fixture.second = 9;
+    fixture.now_seconds = 9;
     exit(&mut fixture, "x-0", 6, &[("c", 1)]);
     exit(&mut fixture, "x-0-2", 5, &[("c", 0)]);
     let expected = json!({

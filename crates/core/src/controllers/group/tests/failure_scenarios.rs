@@ -1,4 +1,10 @@
 //! Failure handling across several reconciles, including the restart backoff.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
+//! A *tombstone* is the last observed state of a deleted worker pod. An *exhausted* group is
+//! stopped because it exceeded `maxGroupRestarts`. A finalizer *retains* its pods until they are
+//! *released*.
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
@@ -6,29 +12,26 @@ use serde_json::{Value, json};
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits};
 use crate::model::Kind;
 
-fn template(template: Value) -> Fixture {
+fn with_template(template: Value) -> Fixture {
     Fixture::new(json!({"leaderWorkerTemplate": template}))
 }
 
 /// Replaces a group with a new, running one.
 fn replace_group(fixture: &mut Fixture, index: u32) {
     fixture.remove_group(index);
-    fixture.leader(index, "r", 3);
+    fixture.add_leader(index);
     let leader = format!("x-{index}");
-    assert_eq!(
-        fixture.reconcile(&leader).writes(),
-        [format!("create StatefulSet {leader}")]
-    );
+    fixture.assert_writes(&leader, [format!("create StatefulSet {leader}")]);
     for ordinal in [1, 2] {
-        fixture.worker(index, ordinal, "r", 3);
+        fixture.add_worker(index, ordinal);
     }
 }
 
 #[test]
 fn deleted_worker_recreates_its_group_once() {
-    let mut fixture = template(json!({}));
-    fixture.group(0);
-    fixture.group(1);
+    let mut fixture = with_template(json!({}));
+    fixture.add_group(0);
+    fixture.add_group(1);
     fixture.terminate(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_eq!(
@@ -58,11 +61,11 @@ fn deleting_the_leader_is_not_a_failure() {
         let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
         fixture.terminate(Kind::Pod, "x-0");
         let result = fixture.reconcile("x-0");
-        assert_eq!(result.events(), Vec::<String>::new());
+        assert!(result.events().is_empty());
         assert_eq!(result.writes().len(), usize::from(policy == "Parallel"));
         // The leader is replaced before its workers are garbage collected.
         fixture.remove(Kind::Pod, "x-0");
-        fixture.leader(0, "r", 3);
+        fixture.add_leader(0);
         fixture.terminate(Kind::StatefulSet, "x-0");
         for worker in ["x-0-1", "x-0-2"] {
             fixture.terminate(Kind::Pod, worker);
@@ -78,14 +81,14 @@ fn deleting_the_leader_is_not_a_failure() {
 
 #[test]
 fn old_workers_do_not_fail_a_group_during_a_rollout() {
-    let mut fixture = template(json!({}));
-    fixture.group(1);
-    fixture.revision("r2", 2);
-    fixture.leader_sts(2, "r2");
+    let mut fixture = with_template(json!({}));
+    fixture.add_group(1);
+    fixture.add_revision("r2", 2);
+    fixture.set_leader_sts(2, "r2");
     fixture.terminate(Kind::Pod, "x-1");
     assert_no_op(&fixture.reconcile("x-1"));
     fixture.remove(Kind::Pod, "x-1");
-    fixture.leader(1, "r2", 3);
+    fixture.add_leader_with(1, "r2", 3);
     fixture.terminate(Kind::Pod, "x-1-1");
     fixture.restart("x-1-2");
     assert_no_op(&fixture.reconcile("x-1"));
@@ -95,12 +98,15 @@ fn old_workers_do_not_fail_a_group_during_a_rollout() {
 
 #[test]
 fn budget_is_exhausted_and_reset_by_recovery() {
-    let mut fixture = template(json!({"maxGroupRestarts": 2}));
-    fixture.group(0);
+    let mut fixture = with_template(json!({"maxGroupRestarts": 2}));
+    fixture.add_group(0);
     for count in [1, 2] {
         fixture.restart("x-0-1");
         fixture.assert_writes("x-0", COUNT_AND_DELETE);
-        assert_eq!(fixture.counts(), json!(format!(r#"{{"r/0":{count}}}"#)));
+        assert_eq!(
+            fixture.restart_counts(),
+            json!(format!(r#"{{"r/0":{count}}}"#))
+        );
         replace_group(&mut fixture, 0);
     }
     fixture.restart("x-0-1");
@@ -117,22 +123,22 @@ fn budget_is_exhausted_and_reset_by_recovery() {
     assert_eq!(result.events().len(), 1);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 5}}));
     assert_no_op(&fixture.reconcile("x-0"));
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":2}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":2}"#));
     fixture.annotate("x-0", annotation::RECOVER, "true");
     fixture.reconcile("x-0");
-    assert_eq!(fixture.counts(), Value::Null);
+    assert_eq!(fixture.restart_counts(), Value::Null);
     assert_eq!(fixture.pod("x-0")["metadata"]["finalizers"], json!([]));
     replace_group(&mut fixture, 0);
     fixture.restart("x-0-1");
     fixture.assert_writes("x-0", COUNT_AND_DELETE);
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn crash_loop_doubles_the_backoff() {
-    let mut fixture = template(json!({"restartBackoff": {}}));
-    fixture.group(0);
-    for (count, failed, delay, recreated) in [
+    let mut fixture = with_template(json!({"restartBackoff": {}}));
+    fixture.add_group(0);
+    for (count, failed_at, delay, recreated_at) in [
         (0, 2, 10, 10),
         (1, 15, 20, 33),
         (2, 38, 40, 76),
@@ -140,10 +146,10 @@ fn crash_loop_doubles_the_backoff() {
         (4, 164, 160, 322),
         (5, 327, 300, 625),
     ] {
-        fixture.second = failed;
+        fixture.now_seconds = failed_at;
         fixture.restart("x-0-1");
         let result = fixture.reconcile("x-0");
-        let wait = recreated - failed;
+        let wait = recreated_at - failed_at;
         let text = format!(
             "GroupRestartBackoff: Pod x-0-1 failed; recreation of group 0 waits {wait}s (restart backoff, {count} recreations so far): \
              container c exited with code 137 (OOMKilled), restart count 1"
@@ -154,7 +160,7 @@ fn crash_loop_doubles_the_backoff() {
             "delay {delay}"
         );
         assert_eq!(result.requeue_seconds(), u64::try_from(wait).ok());
-        fixture.second = recreated;
+        fixture.now_seconds = recreated_at;
         let result = fixture.reconcile("x-0");
         assert_eq!(
             result.events(),
@@ -162,29 +168,29 @@ fn crash_loop_doubles_the_backoff() {
                 "RecreateGroup: Worker pod x-0 failed, deleted leader pod x-0 to recreate group 0: restart backoff ended"
             ]
         );
-        fixture.second = recreated + 3;
+        fixture.now_seconds = recreated_at + 3;
         replace_group(&mut fixture, 0);
     }
-    fixture.second = 2000;
+    fixture.now_seconds = 2000;
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), COUNT_AND_DELETE);
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":7}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":7}"#));
 }
 
 #[test]
 fn exhausted_budget_takes_precedence_over_backoff() {
-    let mut fixture = template(json!({"maxGroupRestarts": 1, "restartBackoff": {}}));
-    fixture.group(0);
-    fixture.second = 2;
+    let mut fixture = with_template(json!({"maxGroupRestarts": 1, "restartBackoff": {}}));
+    fixture.add_group(0);
+    fixture.now_seconds = 2;
     fixture.restart("x-0-1");
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(8));
-    fixture.second = 10;
+    fixture.now_seconds = 10;
     fixture.reconcile("x-0");
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
-    fixture.second = 13;
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1}"#));
+    fixture.now_seconds = 13;
     replace_group(&mut fixture, 0);
-    fixture.second = 15;
+    fixture.now_seconds = 15;
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
     assert!(result.events()[0].starts_with("ReplicaRestartBudgetExceeded"));
@@ -194,18 +200,18 @@ fn exhausted_budget_takes_precedence_over_backoff() {
 #[test]
 fn backoff_continues_without_the_tombstone() {
     for (resumed_at, wait) in [(7, Some(3)), (60, None)] {
-        let mut fixture = template(json!({"restartBackoff": {}}));
-        fixture.group(0);
-        fixture.second = 2;
+        let mut fixture = with_template(json!({"restartBackoff": {}}));
+        fixture.add_group(0);
+        fixture.now_seconds = 2;
         fixture.remove(Kind::Pod, "x-0-1");
         assert_eq!(fixture.reconcile("x-0").events().len(), 1);
-        fixture.worker(0, 1, "r", 3);
-        fixture.second = resumed_at;
+        fixture.add_worker(0, 1);
+        fixture.now_seconds = resumed_at;
         let result = fixture.reconcile("x-0");
         assert_eq!(result.requeue_seconds(), wait);
         if wait.is_some() {
             assert_no_op(&result);
-            fixture.second = 10;
+            fixture.now_seconds = 10;
             fixture.assert_writes("x-0", COUNT_AND_DELETE);
         } else {
             assert_eq!(result.writes(), COUNT_AND_DELETE);
@@ -215,55 +221,57 @@ fn backoff_continues_without_the_tombstone() {
 
 #[test]
 fn backoff_emits_one_event_and_always_ends_in_recreation() {
-    let mut fixture = template(json!({"restartBackoff": {}}));
-    fixture.group(0);
-    fixture.second = 2;
+    let mut fixture = with_template(json!({"restartBackoff": {}}));
+    fixture.add_group(0);
+    fixture.now_seconds = 2;
     fixture.restart("x-0-1");
     assert_eq!(fixture.reconcile("x-0").events().len(), 1);
     fixture.restart("x-0-2");
-    fixture.second = 5;
+    fixture.now_seconds = 5;
     assert_waits(&fixture.reconcile("x-0"), 5);
     for worker in ["x-0-1", "x-0-2"] {
         fixture.edit_pod(worker, json!({"status": {"containerStatuses": []}}));
     }
-    fixture.second = 10;
+    fixture.now_seconds = 10;
     assert_eq!(fixture.reconcile("x-0").writes().len(), 2);
 }
 
 #[test]
 fn pending_recreation_follows_the_backoff_settings_and_policy() {
     let pending = |mut fixture: Fixture| {
-        fixture.group(0);
+        fixture.add_group(0);
         fixture.annotate("x-0", annotation::GROUP_RECREATE_PENDING, "true");
         fixture
     };
-    let mut fixture = pending(template(json!({"restartBackoff": {"baseSeconds": 100}})));
+    let mut fixture = pending(with_template(
+        json!({"restartBackoff": {"baseSeconds": 100}}),
+    ));
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(100));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 50}}}));
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(50));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": null}}));
     fixture.assert_writes("x-0", ["delete Pod x-0"]);
 
-    let mut fixture = pending(template(json!({"restartPolicy": "None"})));
+    let mut fixture = pending(with_template(json!({"restartPolicy": "None"})));
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn pending_worker_does_not_postpone_a_marked_group() {
     let mut fixture =
-        template(json!({"restartPolicy": "RecreateGroupAfterStart", "restartBackoff": {}}));
-    fixture.group(0);
+        with_template(json!({"restartPolicy": "RecreateGroupAfterStart", "restartBackoff": {}}));
+    fixture.add_group(0);
     fixture.annotate("x-0", annotation::GROUP_RECREATE_PENDING, "true");
-    fixture.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
-    fixture.second = 10;
+    fixture.set_phase("x-0-1", "Pending");
+    fixture.now_seconds = 10;
     assert_eq!(fixture.reconcile("x-0").writes().len(), 2);
 }
 
 #[test]
 fn scale_down_terminates_workers_in_parallel() {
     let mut fixture = Fixture::new(json!({"podTerminationPolicy": "Parallel"}));
-    fixture.group(1);
-    fixture.leader_sts(1, "r");
+    fixture.add_group(1);
+    fixture.set_leader_sts(1, "r");
     fixture.terminate(Kind::Pod, "x-1");
     fixture.assert_writes("x-1", ["delete StatefulSet x-1"]);
     assert!(fixture.is_terminating(Kind::StatefulSet, "x-1"));
@@ -278,16 +286,12 @@ fn exhausted_group_is_released_when_the_partition_reaches_it() {
         (0, 1, false),
         (0, 0, true),
     ] {
-        let mut fixture = template(json!({"maxGroupRestarts": 0}));
-        fixture.group(index);
+        let mut fixture = with_template(json!({"maxGroupRestarts": 0}));
+        fixture.add_group(index);
         fixture.restart(&format!("x-{index}-1"));
         fixture.reconcile(&format!("x-{index}"));
-        fixture.leader_sts(2, "r2");
-        fixture.edit(
-            Kind::StatefulSet,
-            "x",
-            json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}}),
-        );
+        fixture.set_leader_sts(2, "r2");
+        fixture.set_partition(partition);
         assert_eq!(
             fixture.reconcile(&format!("x-{index}")).writes().len(),
             if released { 3 } else { 0 },
@@ -299,12 +303,12 @@ fn exhausted_group_is_released_when_the_partition_reaches_it() {
 #[test]
 fn backoff_marker_holds_the_time_and_any_value_counts() {
     let marker = annotation::GROUP_RECREATE_PENDING;
-    let mut fixture = template(json!({"restartBackoff": {}}));
-    fixture.group(0);
+    let mut fixture = with_template(json!({"restartBackoff": {}}));
+    fixture.add_group(0);
     for (value, recreated) in [("2026-10-16T08:00:00Z", true), ("true", true), ("", false)] {
         let mut fixture = fixture.clone();
-        fixture.edit_pod("x-0", json!({"metadata": {"annotations": {marker: value}}}));
-        fixture.second = 10;
+        fixture.annotate("x-0", marker, value);
+        fixture.now_seconds = 10;
         fixture.reconcile("x-0");
         assert_eq!(
             fixture.is_terminating(Kind::Pod, "x-0"),

@@ -1,15 +1,16 @@
 //! Detection of the failures that recreate a group.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. A
+//! *tombstone* is the last observed state of a deleted worker pod.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group, uids,
+    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group,
 };
 use crate::model::{Kind, Uid};
-use crate::plan::{Intent, Propagation};
-
-const PENDING: &str = "Pending";
 
 fn policy(policy: &str) -> Value {
     json!({"leaderWorkerTemplate": {"restartPolicy": policy}})
@@ -37,22 +38,13 @@ fn terminating_worker_deletes_the_leader_in_the_foreground() {
     fixture.terminate(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_recreated(&result, "x-0-1");
-    let Intent::Delete {
-        uid, propagation, ..
-    } = &result.steps()[0].intent
-    else {
-        panic!("expected a delete")
-    };
-    assert_eq!(
-        (uid.as_str(), *propagation),
-        ("x-0#1", Propagation::Foreground)
-    );
+    assert_eq!(result.foreground_deletion(), Some("x-0#1"));
 }
 
 #[test]
 fn default_policy_does_not_wait_for_pending_workers() {
     let mut fixture = running_group();
-    fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
+    fixture.set_phase("x-0-2", "Pending");
     fixture.restart("x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
 }
@@ -60,10 +52,10 @@ fn default_policy_does_not_wait_for_pending_workers() {
 #[test]
 fn after_start_waits_for_a_pending_worker() {
     let mut fixture = after_start();
-    fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
+    fixture.set_phase("x-0-2", "Pending");
     fixture.restart("x-0-1");
     assert_waits(&fixture.reconcile("x-0"), 10);
-    fixture.edit_pod("x-0-2", json!({"status": {"phase": "Running"}}));
+    fixture.set_phase("x-0-2", "Running");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
 }
 
@@ -79,8 +71,8 @@ fn after_start_counts_a_deleted_worker_unless_it_was_replaced() {
     let mut fixture = after_start();
     fixture.remove(Kind::Pod, "x-0-1");
     assert_recreated(&fixture.clone().reconcile("x-0"), "x-0-1");
-    fixture.worker(0, 1, "r", 3);
-    fixture.edit_pod("x-0-1", json!({"status": {"phase": PENDING}}));
+    fixture.add_worker(0, 1);
+    fixture.set_phase("x-0-1", "Pending");
     let result = fixture.reconcile("x-0");
     assert_no_op(&result);
     assert_eq!(result.requeue_seconds(), None, "the failed pod is gone");
@@ -94,10 +86,10 @@ fn after_start_ignores_pending_pods_of_another_leader_or_revision() {
         json!({"labels": {label::REVISION: "older"}}),
     ] {
         let mut fixture = after_start();
-        fixture.worker(0, 3, "r", 4);
+        fixture.add_worker_with(0, 3, "r", 4);
         fixture.edit_pod(
             "x-0-3",
-            json!({"metadata": metadata, "status": {"phase": PENDING}}),
+            json!({"metadata": metadata, "status": {"phase": "Pending"}}),
         );
         fixture.restart("x-0-1");
         assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
@@ -117,7 +109,7 @@ fn skipped_recreation_warns_of_an_unschedulable_member() {
         let conditions = json!([{"type": "PodScheduled", "status": "False", "reason": reason}]);
         fixture.edit_pod(
             "x-0-2",
-            json!({"status": {"phase": PENDING, "conditions": conditions}}),
+            json!({"status": {"phase": "Pending", "conditions": conditions}}),
         );
         assert_no_op(&fixture.reconcile("x-0"));
         fixture.restart("x-0-1");
@@ -130,11 +122,9 @@ fn annotation_with_any_value_enables_after_start() {
     for value in ["true", "false", ""] {
         let mut fixture = running_group();
         fixture.annotate_lws(annotation::RECREATE_AFTER_START, value);
-        fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
+        fixture.set_phase("x-0-2", "Pending");
         fixture.restart("x-0-1");
-        let result = fixture.reconcile("x-0");
-        assert_no_op(&result);
-        assert_eq!(result.requeue_seconds(), Some(10), "{value:?}");
+        assert_waits(&fixture.reconcile("x-0"), 10);
     }
 }
 
@@ -143,7 +133,7 @@ fn after_start_uses_the_size_of_the_group() {
     let mut fixture = Fixture::new(
         json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart", "size": 4}}),
     );
-    fixture.group_with(0, "r", 4);
+    fixture.add_group_with(0, "r", 4);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 2}}));
     fixture.terminate(Kind::Pod, "x-0-3");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-3");
@@ -160,7 +150,7 @@ fn malformed_size_annotation_falls_back_to_the_revision() {
 #[test]
 fn worker_of_another_revision_is_ignored() {
     let mut fixture = running_group();
-    fixture.revision("r2", 2);
+    fixture.add_revision("r2", 2);
     fixture.label("x-0", label::REVISION, "r2");
     fixture.terminate(Kind::Pod, "x-0-1");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -171,14 +161,9 @@ fn worker_of_the_previous_leader_is_ignored() {
     let mut fixture = running_group();
     fixture.terminate(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::Pod, "x-0-1");
-    fixture.leader(0, "r", 3);
-    let result = fixture.reconcile("x-0");
-    assert_no_op(&result);
-    assert_eq!(
-        result.requeue_seconds(),
-        Some(1),
-        "the old worker StatefulSet still exists"
-    );
+    fixture.add_leader(0);
+    // The old worker StatefulSet still exists.
+    assert_waits(&fixture.reconcile("x-0"), 1);
 }
 
 #[test]
@@ -194,7 +179,7 @@ fn failures_are_ignored_while_the_leader_terminates() {
 #[test]
 fn leader_restart_recreates_a_single_pod_group() {
     let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"size": 1}}));
-    fixture.group_with(0, "r", 1);
+    fixture.add_group_with(0, "r", 1);
     fixture.restart("x-0");
     assert_recreated(&fixture.reconcile("x-0"), "x-0");
 }
@@ -255,7 +240,7 @@ fn live_policy_applies_if_the_revision_is_unknown() {
 #[test]
 fn only_restarts_and_worker_deletions_are_failures() {
     let containers = |count: i32| json!({"containerStatuses": [restarted("c", count)]});
-    let init = json!({"phase": PENDING, "initContainerStatuses": [restarted("i", 1)]});
+    let init = json!({"phase": "Pending", "initContainerStatuses": [restarted("i", 1)]});
     let failed = json!({"phase": "Failed", "containerStatuses": [restarted("c", 3)]});
     let evicted = json!({"phase": "Failed", "reason": "Evicted"});
     let unready = json!({"conditions": [{"type": "Ready", "status": "False"}]});
@@ -276,8 +261,9 @@ fn only_restarts_and_worker_deletions_are_failures() {
         if deleted {
             fixture.terminate(Kind::Pod, pod);
         }
+        let writes = fixture.reconcile("x-0").writes();
         assert_eq!(
-            fixture.reconcile("x-0").writes().len(),
+            writes.len(),
             usize::from(recreated),
             "{pod} {status} {deleted}"
         );
@@ -296,11 +282,8 @@ fn worker_counts_only_if_its_owners_lead_to_the_leader() {
         let mut fixture = running_group();
         fixture.set_owners(Kind::Pod, "x-0-1", &owners);
         fixture.terminate(Kind::Pod, "x-0-1");
-        assert_eq!(
-            fixture.reconcile("x-0").writes().len(),
-            usize::from(recreated),
-            "{owners}"
-        );
+        let writes = fixture.reconcile("x-0").writes();
+        assert_eq!(writes.len(), usize::from(recreated), "{owners}");
     }
 }
 
@@ -308,10 +291,10 @@ fn worker_counts_only_if_its_owners_lead_to_the_leader() {
 fn tombstone_detects_a_worker_that_was_already_replaced() {
     let mut fixture = running_group();
     fixture.remove(Kind::Pod, "x-0-1");
-    fixture.worker(0, 1, "r", 3);
+    fixture.add_worker(0, 1);
     let result = fixture.reconcile("x-0");
     assert_recreated(&result, "x-0-1");
-    assert_eq!(uids(&result.plan.handled_tombstones), ["x-0-1#2"]);
+    assert_eq!(result.plan.handled_tombstones, [Uid::from("x-0-1#2")]);
     assert_eq!(fixture.snapshot("x-0").tombstones, []);
 }
 
@@ -322,7 +305,7 @@ fn tombstone_is_handled_once() {
     fixture.remove(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_no_op(&result);
-    assert_eq!(uids(&result.plan.handled_tombstones), ["x-0-1#2"]);
+    assert_eq!(result.plan.handled_tombstones, [Uid::from("x-0-1#2")]);
     assert_eq!(
         fixture.reconcile("x-0").plan.handled_tombstones,
         Vec::<Uid>::new()
@@ -356,7 +339,7 @@ fn several_failures_cause_one_recreation() {
 #[test]
 fn lowest_failed_ordinal_is_reported() {
     let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"size": 12}}));
-    fixture.group_with(0, "r", 12);
+    fixture.add_group_with(0, "r", 12);
     fixture.restart("x-0-10");
     fixture.restart("x-0-2");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-2");
@@ -444,11 +427,8 @@ fn leaders_of_an_adoptable_sts_are_reconciled() {
         fixture.put(Kind::StatefulSet, sts);
         fixture.set_owners(Kind::StatefulSet, "x", &Value::Null);
         fixture.restart("x-0-1");
-        assert_eq!(
-            fixture.reconcile("x-0").writes().len(),
-            usize::from(recreated),
-            "{selector}"
-        );
+        let writes = fixture.reconcile("x-0").writes();
+        assert_eq!(writes.len(), usize::from(recreated), "{selector}");
     }
 }
 

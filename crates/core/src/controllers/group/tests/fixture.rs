@@ -9,18 +9,20 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
+use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cache::{Cache, Change};
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
-use crate::model::{Kind, ObjectKey, Uid, VolcanoGroup, wire};
+use crate::model::{Kind, ObjectKey, VolcanoGroup, wire};
 use crate::plan::fixture::format_step;
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::{Intent, Propagation, Reason, Step};
 
 /// The Unix time of second 0.
 const START: i64 = 1_800_000_000;
-/// The default revision key.
+/// The default value of the revision label.
 pub const REVISION: &str = "r";
 /// The writes that count a restart of group 0 and recreate it.
 pub const COUNT_AND_DELETE: [&str; 2] = ["patch LeaderWorkerSet x", "delete Pod x-0"];
@@ -38,9 +40,10 @@ pub fn key(name: &str) -> ObjectKey {
 pub struct Fixture {
     objects: BTreeMap<(Kind, String), Value>,
     pub cache: Cache,
-    pub second: i64,
-    versions: u64,
-    incarnations: u64,
+    /// The clock, in seconds since the start of the test.
+    pub now_seconds: i64,
+    last_resource_version: u64,
+    pods_created: u64,
 }
 
 /// Builds the default LeaderWorkerSet with group 0 running.
@@ -96,6 +99,16 @@ impl Reconciled {
         self.steps().iter().map(is_checked).collect()
     }
 
+    /// Returns the UID precondition of the first step, if it is a foreground deletion.
+    pub fn foreground_deletion(&self) -> Option<&str> {
+        match &self.steps()[0].intent {
+            Intent::Delete {
+                uid, propagation, ..
+            } if *propagation == Propagation::Foreground => Some(uid.as_str()),
+            _ => None,
+        }
+    }
+
     pub fn requeue_seconds(&self) -> Option<u64> {
         self.plan.plan.requeue_after.map(|wait| wait.as_secs())
     }
@@ -105,7 +118,7 @@ impl Fixture {
     /// Builds a LeaderWorkerSet without groups. `spec` is merged over 2 replicas of size 3.
     pub fn new(spec: Value) -> Self {
         let mut fixture = Self {
-            second: -100,
+            now_seconds: -100,
             ..Self::default()
         };
         let mut full = json!({"replicas": 2, "leaderWorkerTemplate": {
@@ -120,21 +133,21 @@ impl Fixture {
                 "metadata": {"name": "x", "uid": "set"}, "spec": full,
             }),
         );
-        fixture.revision(REVISION, 1);
-        fixture.leader_sts(2, REVISION);
-        fixture.second = 0;
+        fixture.add_revision(REVISION, 1);
+        fixture.set_leader_sts(2, REVISION);
+        fixture.now_seconds = 0;
         fixture
     }
 
     /// Builds a LeaderWorkerSet with group 0 running.
     pub fn running(spec: Value) -> Self {
         let mut fixture = Self::new(spec);
-        fixture.group(0);
+        fixture.add_group(0);
         fixture
     }
 
     /// Stores the live template as the revision `revision`.
-    pub fn revision(&mut self, revision: &str, number: i64) {
+    pub fn add_revision(&mut self, revision: &str, number: i64) {
         let spec = self.object(Kind::LeaderWorkerSet, "x").unwrap()["spec"].clone();
         let spec = serde_json::from_value(spec).unwrap();
         let data = crate::resources::revision::revision_data(&spec);
@@ -145,7 +158,7 @@ impl Fixture {
         }));
     }
 
-    pub fn leader_sts(&mut self, replicas: i32, revision: &str) {
+    pub fn set_leader_sts(&mut self, replicas: i32, revision: &str) {
         self.put(Kind::StatefulSet, json!({
             "metadata": {"name": "x", "uid": "leaders",
                 "labels": {label::NAME: "x", label::REVISION: revision, label::ROLE: "leader"}, "ownerReferences": owner("LeaderWorkerSet", "x", "set")},
@@ -153,43 +166,52 @@ impl Fixture {
         }));
     }
 
-    /// Adds or replaces a running leader and returns its new UID.
-    pub fn leader(&mut self, index: u32, revision: &str, size: u32) -> String {
-        self.incarnations += 1;
-        let (name, uid) = (
-            format!("x-{index}"),
-            format!("x-{index}#{}", self.incarnations),
-        );
+    pub fn set_partition(&mut self, partition: u32) {
+        let spec = json!({"updateStrategy": {"rollingUpdate": {"partition": partition}}});
+        self.edit(Kind::StatefulSet, "x", json!({"spec": spec}));
+    }
+
+    /// Adds or replaces a running leader of the default revision and size.
+    pub fn add_leader(&mut self, index: u32) {
+        self.add_leader_with(index, REVISION, 3);
+    }
+
+    /// Adds a running worker of the default revision and size.
+    pub fn add_worker(&mut self, index: u32, ordinal: u32) {
+        self.add_worker_with(index, ordinal, REVISION, 3);
+    }
+
+    /// Adds or replaces a running leader. The n-th pod of a test gets the UID `<name>#<n>`.
+    pub fn add_leader_with(&mut self, index: u32, revision: &str, size: u32) {
+        self.pods_created += 1;
+        let name = format!("x-{index}");
+        let uid = format!("{name}#{}", self.pods_created);
         self.put(Kind::Pod, json!({
             "metadata": {"name": name, "uid": uid, "ownerReferences": owner("StatefulSet", "x", "leaders"),
                 "labels": pod_labels(index, "0", revision), "annotations": {annotation::SIZE: size.to_string()}},
             "spec": {"containers": [], "hostname": name, "subdomain": "x", "nodeName": "n"}, "status": running(),
         }));
-        uid
     }
 
-    /// Adds the worker StatefulSet of the current leader and returns its UID.
-    pub fn worker_sts(&mut self, index: u32) -> String {
-        let (name, leader) = (
-            format!("x-{index}"),
-            self.uid(Kind::Pod, &format!("x-{index}")),
-        );
+    /// Adds the worker StatefulSet of the current leader.
+    pub fn add_worker_sts(&mut self, index: u32) {
+        let name = format!("x-{index}");
+        let leader = self.uid(Kind::Pod, &name);
         let uid = format!("workers of {leader}");
         self.put(Kind::StatefulSet, json!({
             "metadata": {"name": name, "uid": uid, "labels": {label::NAME: "x", label::GROUP_INDEX: index.to_string()},
                 "ownerReferences": owner("Pod", &name, &leader)},
             "spec": {"replicas": 2, "selector": {"matchLabels": {}}, "template": {}},
         }));
-        uid
     }
 
     /// Adds a running worker to the group's current StatefulSet.
-    pub fn worker(&mut self, index: u32, ordinal: u32, revision: &str, size: u32) {
-        self.incarnations += 1;
+    pub fn add_worker_with(&mut self, index: u32, ordinal: u32, revision: &str, size: u32) {
+        self.pods_created += 1;
         let (leader, name) = (format!("x-{index}"), format!("x-{index}-{ordinal}"));
         let sts = self.uid(Kind::StatefulSet, &leader);
         self.put(Kind::Pod, json!({
-            "metadata": {"name": name, "uid": format!("{name}#{}", self.incarnations), "ownerReferences": owner("StatefulSet", &leader, &sts),
+            "metadata": {"name": name, "uid": format!("{name}#{}", self.pods_created), "ownerReferences": owner("StatefulSet", &leader, &sts),
                 "labels": pod_labels(index, &ordinal.to_string(), revision),
                 "annotations": {annotation::SIZE: size.to_string(), annotation::LEADER_NAME: leader}},
             "spec": {"containers": [], "hostname": name, "subdomain": "x", "nodeName": "n"}, "status": running(),
@@ -197,30 +219,27 @@ impl Fixture {
     }
 
     /// Adds a running group of 3 pods.
-    pub fn group(&mut self, index: u32) {
-        self.group_with(index, REVISION, 3);
+    pub fn add_group(&mut self, index: u32) {
+        self.add_group_with(index, REVISION, 3);
     }
 
-    pub fn group_with(&mut self, index: u32, revision: &str, size: u32) {
-        self.leader(index, revision, size);
+    pub fn add_group_with(&mut self, index: u32, revision: &str, size: u32) {
+        self.add_leader_with(index, revision, size);
         if size > 1 {
-            self.worker_sts(index);
+            self.add_worker_sts(index);
         }
         for ordinal in 1..size {
-            self.worker(index, ordinal, revision, size);
+            self.add_worker_with(index, ordinal, revision, size);
         }
     }
 
     /// Removes a group in the order of a foreground deletion.
     pub fn remove_group(&mut self, index: u32) {
         let leader = format!("x-{index}");
-        let workers: Vec<_> = self
-            .names(Kind::Pod)
-            .into_iter()
-            .filter(|name| name.starts_with(&format!("{leader}-")))
-            .collect();
-        for name in workers {
-            self.remove(Kind::Pod, &name);
+        for name in self.names(Kind::Pod) {
+            if name.starts_with(&format!("{leader}-")) {
+                self.remove(Kind::Pod, &name);
+            }
         }
         self.remove(Kind::StatefulSet, &leader);
         self.remove(Kind::Pod, &leader);
@@ -249,17 +268,17 @@ impl Fixture {
             .to_owned()
     }
 
-    pub fn counts(&self) -> Value {
+    pub fn restart_counts(&self) -> Value {
         self.object(Kind::LeaderWorkerSet, "x").unwrap()["metadata"]["annotations"]
             [annotation::GROUP_RESTART_COUNTS]
             .clone()
     }
 
-    pub fn store_counts(&mut self, counts: &str) {
+    pub fn set_restart_counts(&mut self, counts: &str) {
         self.annotate_lws(annotation::GROUP_RESTART_COUNTS, counts);
     }
 
-    /// Returns whether the pod has the finalizer of an exhausted group.
+    /// Returns whether the pod has the finalizer of a group that exceeded `maxGroupRestarts`.
     pub fn is_retained(&self, pod: &str) -> bool {
         let finalizers = self.pod(pod)["metadata"]["finalizers"].as_array();
         finalizers.is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
@@ -271,11 +290,11 @@ impl Fixture {
 
     /// Adds or replaces an object.
     pub fn put(&mut self, kind: Kind, mut object: Value) {
-        self.versions += 1;
+        self.last_resource_version += 1;
         object["metadata"]["namespace"] = json!("ns");
-        object["metadata"]["resourceVersion"] = json!(self.versions.to_string());
+        object["metadata"]["resourceVersion"] = json!(self.last_resource_version.to_string());
         if object["metadata"]["creationTimestamp"].is_null() {
-            object["metadata"]["creationTimestamp"] = json!(time(self.second).to_string());
+            object["metadata"]["creationTimestamp"] = json!(time(self.now_seconds).to_string());
         }
         let name = object["metadata"]["name"].as_str().unwrap().to_owned();
         self.objects.insert((kind, name), object.clone());
@@ -293,6 +312,10 @@ impl Fixture {
         self.edit(Kind::Pod, name, patch);
     }
 
+    pub fn set_phase(&mut self, pod: &str, phase: &str) {
+        self.edit_pod(pod, json!({"status": {"phase": phase}}));
+    }
+
     /// Merges `patch` into the live spec without creating a revision.
     pub fn edit_spec(&mut self, patch: Value) {
         self.edit(Kind::LeaderWorkerSet, "x", json!({"spec": patch}));
@@ -300,7 +323,7 @@ impl Fixture {
 
     /// Marks an object as terminating.
     pub fn terminate(&mut self, kind: Kind, name: &str) {
-        let at = time(self.second + 30).to_string();
+        let at = time(self.now_seconds + 30).to_string();
         self.edit(kind, name, json!({"metadata": {"deletionTimestamp": at}}));
     }
 
@@ -318,59 +341,30 @@ impl Fixture {
         );
     }
 
-    fn update_cache(&mut self, kind: Kind, object: Value, gone: bool) {
+    fn update_cache(&mut self, kind: Kind, mut object: Value, is_deleted: bool) {
+        if kind == Kind::StatefulSet {
+            object["spec"]["serviceName"] = json!("x");
+        }
+        let (cache, event) = (&mut self.cache, WatchEvent { object, is_deleted });
         match kind {
             Kind::LeaderWorkerSet => {
-                let lws: lws_api::leaderworkerset::LeaderWorkerSet =
-                    serde_json::from_value(object).unwrap();
-                self.cache
-                    .apply_leader_worker_sets(change(lws.into(), gone));
+                cache.apply_leader_worker_sets(event.decode::<LeaderWorkerSet, _>())
             }
-            Kind::StatefulSet => {
-                let mut sts = object;
-                sts["spec"]["serviceName"] = json!("x");
-                let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
-                self.cache.apply_stateful_sets(change(sts.into(), gone));
-            }
-            Kind::Deployment => {
-                let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
-                self.cache
-                    .apply_deployments(change(deployment.into(), gone));
-            }
+            Kind::StatefulSet => cache.apply_stateful_sets(event.decode::<wire::StatefulSet, _>()),
+            Kind::Deployment => cache.apply_deployments(event.decode::<wire::Deployment, _>()),
             Kind::ControllerRevision => {
-                let revision: apps::ControllerRevision = serde_json::from_value(object).unwrap();
-                self.cache.apply_revisions(change(revision.into(), gone));
+                cache.apply_revisions(event.decode::<apps::ControllerRevision, _>())
             }
-            Kind::Service => {
-                let service: core::Service = serde_json::from_value(object).unwrap();
-                self.cache.apply_services(change(service.into(), gone));
-            }
-            Kind::Pod => {
-                let pod: wire::Pod = serde_json::from_value(object).unwrap();
-                self.cache.apply_pods(change(pod.into(), gone));
-            }
-            Kind::Workload => {
-                let workload: scheduling::Workload = serde_json::from_value(object).unwrap();
-                self.cache.apply_workloads(change(workload.into(), gone));
-            }
-            Kind::PodGroup => {
-                let group: scheduling::PodGroup =
-                    serde_json::from_value(object).expect("a pod group");
-                self.cache.apply_pod_groups(change(group.into(), gone));
-            }
+            Kind::Service => cache.apply_services(event.decode::<core::Service, _>()),
+            Kind::Pod => cache.apply_pods(event.decode::<wire::Pod, _>()),
+            Kind::Workload => cache.apply_workloads(event.decode::<scheduling::Workload, _>()),
+            Kind::PodGroup => cache.apply_pod_groups(event.decode::<scheduling::PodGroup, _>()),
             Kind::VolcanoPodGroup => {
-                let meta = serde_json::from_value(object["metadata"].clone()).expect("metadata");
-                let group = VolcanoGroup::new(&meta);
-                self.cache.apply_volcano_groups(change(group, gone));
+                let meta = serde_json::from_value(event.object["metadata"].clone()).unwrap();
+                cache.apply_volcano_groups(event.change(VolcanoGroup::new(&meta)))
             }
-            Kind::DisaggregatedSet
-            | Kind::RoleScaler
-            | Kind::PersistentVolumeClaim
-            | Kind::PodDisruptionBudget
-            | Kind::Node => {
-                panic!("the fixture does not store a {kind:?}")
-            }
-        }
+            _ => panic!("the fixture does not store a {kind:?}"),
+        };
     }
 
     pub fn snapshot(&self, leader: &str) -> GroupSnapshot {
@@ -379,7 +373,7 @@ impl Fixture {
 
     /// Plans the group of `leader` and records the planned writes.
     pub fn reconcile(&mut self, leader: &str) -> Reconciled {
-        let now = time(self.second);
+        let now = time(self.now_seconds);
         let plan = plan(&self.snapshot(leader), now);
         for step in &plan.plan.steps {
             self.record(&step.intent);
@@ -394,7 +388,8 @@ impl Fixture {
             Intent::Create { body, .. } => {
                 assert_eq!(self.object(kind, name), None, "{name} already exists");
                 let mut object = (**body).clone();
-                object["metadata"]["uid"] = json!(format!("created#{}", self.versions));
+                object["metadata"]["uid"] =
+                    json!(format!("created#{}", self.last_resource_version));
                 return self.put(kind, object);
             }
             Intent::Patch { uid, body, .. } => (uid, body.clone()),
@@ -408,7 +403,7 @@ impl Fixture {
                 (uid, json!({"status": {"conditions": conditions}}))
             }
             Intent::Delete { uid, .. } => {
-                let now = time(self.second).to_string();
+                let now = time(self.now_seconds).to_string();
                 (uid, json!({"metadata": {"deletionTimestamp": now}}))
             }
             Intent::Verify { .. } => return,
@@ -465,11 +460,23 @@ pub fn assert_blocked(result: &Reconciled, error: &str) {
     assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
 }
 
-fn change<T>(object: T, gone: bool) -> Change<T> {
-    if gone {
-        Change::Deleted(object)
-    } else {
-        Change::Applied(object)
+struct WatchEvent {
+    object: Value,
+    is_deleted: bool,
+}
+
+impl WatchEvent {
+    fn decode<Api: DeserializeOwned + Into<Cached>, Cached>(&self) -> Change<Cached> {
+        let object: Api = serde_json::from_value(self.object.clone()).unwrap();
+        self.change(object.into())
+    }
+
+    fn change<T>(&self, object: T) -> Change<T> {
+        if self.is_deleted {
+            Change::Deleted(object)
+        } else {
+            Change::Applied(object)
+        }
     }
 }
 
@@ -495,8 +502,4 @@ fn running() -> Value {
 pub fn restarted(name: &str, count: i32) -> Value {
     json!({"name": name, "restartCount": count, "image": "i", "imageID": "i", "ready": true,
         "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled", "finishedAt": time(0).to_string()}}})
-}
-
-pub fn uids(uids: &[Uid]) -> Vec<&str> {
-    uids.iter().map(Uid::as_str).collect()
 }

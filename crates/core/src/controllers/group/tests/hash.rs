@@ -1,12 +1,16 @@
 //! Creation, readiness and failures of groups with Hash identity.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r` and groups of 3 pods.
+//! Workers are named `<leader hostname>-<ordinal>`. An *exhausted* group is stopped because it
+//! exceeded `maxGroupRestarts`. A finalizer *retains* its pods until they are *released*.
 
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, assert_no_op, key, owner, time};
+use super::fixture::{Fixture, REVISION, assert_blocked, assert_no_op, key, owner, time};
 use crate::cache::Change;
 use crate::model::{Kind, wire};
-use crate::plan::{Intent, Propagation};
+use crate::plan::Intent;
 
 /// The leader pod name, hostname and group key of the group under test.
 const LEADER: &str = "x-rs-aaaaa";
@@ -14,12 +18,12 @@ const HOST: &str = "x-c6da7bcc";
 const KEY: &str = "c6da7bcc";
 
 /// Builds a Hash LeaderWorkerSet with its Deployment and ReplicaSet, and no groups.
-pub(super) fn hash(spec: Value) -> Fixture {
+pub(super) fn hash_lws(spec: Value) -> Fixture {
     let mut full = json!({"groupIdentity": "Hash"});
     json_patch::merge(&mut full, &spec);
     let mut fixture = Fixture::new(full);
     fixture.remove(Kind::StatefulSet, "x");
-    deploy(&mut fixture, REVISION);
+    set_deployment_revision(&mut fixture, REVISION);
     let mut object =
         json!({"name": "x-rs", "namespace": "ns", "uid": "rs", "labels": {label::NAME: "x"}});
     object["ownerReferences"] = owner("Deployment", "x", "deployment");
@@ -33,20 +37,20 @@ pub(super) fn hash(spec: Value) -> Fixture {
 
 /// Builds a Hash LeaderWorkerSet whose only pod is [`LEADER`].
 fn with_leader(spec: Value) -> Fixture {
-    let mut fixture = hash(spec);
-    leader(&mut fixture, LEADER, KEY, 3);
+    let mut fixture = hash_lws(spec);
+    add_leader(&mut fixture, LEADER, KEY, 3);
     fixture
 }
 
 /// Builds a Hash LeaderWorkerSet with one ready group.
 fn serving(spec: Value) -> Fixture {
-    let mut fixture = hash(spec);
-    group(&mut fixture, LEADER, KEY, 2);
+    let mut fixture = hash_lws(spec);
+    add_group(&mut fixture, LEADER, KEY, 2);
     fixture.reconcile(LEADER);
     fixture
 }
 
-fn deploy(fixture: &mut Fixture, revision: &str) {
+fn set_deployment_revision(fixture: &mut Fixture, revision: &str) {
     fixture.put(
         Kind::Deployment,
         json!({
@@ -63,7 +67,7 @@ fn labels(group: &str, worker_index: &str) -> Value {
 }
 
 /// Adds a leader that is running but not Ready.
-pub(super) fn leader(fixture: &mut Fixture, name: &str, group: &str, size: u32) {
+pub(super) fn add_leader(fixture: &mut Fixture, name: &str, group: &str, size: u32) {
     let gates = (size > 1).then(|| json!([{"conditionType": GROUP_READY}]));
     fixture.put(
         Kind::Pod,
@@ -78,15 +82,15 @@ pub(super) fn leader(fixture: &mut Fixture, name: &str, group: &str, size: u32) 
 }
 
 /// Adds a group of 3 pods with `available` ready workers.
-fn group(fixture: &mut Fixture, name: &str, group: &str, available: u32) {
-    leader(fixture, name, group, 3);
+fn add_group(fixture: &mut Fixture, name: &str, group: &str, available: u32) {
+    add_leader(fixture, name, group, 3);
     let sts = format!("x-{group}");
-    worker_sts(fixture, name, &sts);
-    workers(fixture, name, &sts, group, available);
+    add_worker_sts(fixture, name, &sts);
+    add_workers(fixture, name, &sts, group, available);
 }
 
 /// Creates the two workers of the leader `name`, of which the first `ready` are ready.
-fn workers(fixture: &mut Fixture, name: &str, sts: &str, group: &str, ready: u32) {
+fn add_workers(fixture: &mut Fixture, name: &str, sts: &str, group: &str, ready: u32) {
     for ordinal in 1..3 {
         let pod = format!("{sts}-{ordinal}");
         let status = if ordinal <= ready { "True" } else { "False" };
@@ -103,7 +107,7 @@ fn workers(fixture: &mut Fixture, name: &str, sts: &str, group: &str, ready: u32
     }
 }
 
-fn worker_sts(fixture: &mut Fixture, leader: &str, name: &str) {
+fn add_worker_sts(fixture: &mut Fixture, leader: &str, name: &str) {
     fixture.put(
         Kind::StatefulSet,
         json!({
@@ -116,21 +120,15 @@ fn worker_sts(fixture: &mut Fixture, leader: &str, name: &str) {
 }
 
 /// Returns the status and reason of the leader's `group-ready` condition.
-fn group_ready(fixture: &Fixture) -> Option<(String, String)> {
-    let conditions = fixture.pod(LEADER)["status"]["conditions"].clone();
-    let conditions = conditions.as_array().cloned().unwrap_or_default();
-    let found = conditions.into_iter().find(|c| c["type"] == GROUP_READY)?;
-    let text = |field: &str| found[field].as_str().unwrap().to_owned();
+fn group_ready(fixture: &Fixture) -> Option<(&str, &str)> {
+    let conditions = fixture.pod(LEADER)["status"]["conditions"].as_array()?;
+    let found = conditions.iter().find(|c| c["type"] == GROUP_READY)?;
+    let text = |field: &str| found[field].as_str().unwrap();
     Some((text("status"), text("reason")))
 }
 
-fn not_ready() -> Option<(String, String)> {
-    Some(("False".to_owned(), "WorkerStatefulSetNotReady".to_owned()))
-}
-
-fn ready() -> Option<(String, String)> {
-    Some(("True".to_owned(), "WorkerStatefulSetReady".to_owned()))
-}
+const READY: Option<(&str, &str)> = Some(("True", "WorkerStatefulSetReady"));
+const NOT_READY: Option<(&str, &str)> = Some(("False", "WorkerStatefulSetNotReady"));
 
 #[test]
 fn gated_leader_gets_only_its_service() {
@@ -140,8 +138,7 @@ fn gated_leader_gets_only_its_service() {
         LEADER,
         json!({"spec": {"subdomain": HOST, "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
-    let result = fixture.reconcile(LEADER);
-    assert_eq!(result.writes(), [format!("create Service {HOST}")]);
+    fixture.assert_writes(LEADER, [format!("create Service {HOST}")]);
     assert_no_op(&fixture.reconcile(LEADER));
     assert_eq!(group_ready(&fixture), None);
 }
@@ -149,15 +146,14 @@ fn gated_leader_gets_only_its_service() {
 #[test]
 fn worker_sts_is_named_after_the_leader_hostname() {
     let mut fixture = with_leader(json!({}));
-    let result = fixture.reconcile(LEADER);
-    assert_eq!(
-        result.writes(),
+    fixture.assert_writes(
+        LEADER,
         [
             format!("create StatefulSet {HOST}"),
-            format!("condition Pod {LEADER}")
-        ]
+            format!("condition Pod {LEADER}"),
+        ],
     );
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
     let mut built = fixture.object(Kind::StatefulSet, HOST).unwrap().clone();
     built.sort_all_objects();
     for field in ["creationTimestamp", "resourceVersion", "uid"] {
@@ -171,9 +167,9 @@ fn worker_sts_is_named_after_the_leader_hostname() {
 
 #[test]
 fn group_is_ready_once_all_workers_are() {
-    for (available, expected) in [(0, not_ready()), (1, not_ready()), (2, ready())] {
-        let mut fixture = hash(json!({}));
-        group(&mut fixture, LEADER, KEY, available);
+    for (available, expected) in [(0, NOT_READY), (1, NOT_READY), (2, READY)] {
+        let mut fixture = hash_lws(json!({}));
+        add_group(&mut fixture, LEADER, KEY, available);
         fixture.reconcile(LEADER);
         assert_eq!(group_ready(&fixture), expected, "{available} of 2");
         assert_no_op(&fixture.reconcile(LEADER));
@@ -193,7 +189,7 @@ fn unready_worker_makes_its_leader_unready() {
         ],
         "the empty patch fails if the cached worker is stale"
     );
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
 }
 
 /// A manager that has just started may not have cached the StatefulSet of a serving group.
@@ -202,17 +198,17 @@ fn group_stays_ready_while_its_sts_is_uncached() {
     let mut fixture = serving(json!({}));
     fixture.remove(Kind::StatefulSet, HOST);
     assert_no_op(&fixture.reconcile(LEADER));
-    assert_eq!(group_ready(&fixture), ready());
+    assert_eq!(group_ready(&fixture), READY);
     fixture.terminate(Kind::Pod, &format!("{HOST}-2"));
     fixture.reconcile(LEADER);
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
 }
 
 #[test]
 fn condition_has_a_uid_precondition_and_transition_time() {
-    let mut fixture = hash(json!({}));
-    group(&mut fixture, LEADER, KEY, 2);
-    fixture.second = 7;
+    let mut fixture = hash_lws(json!({}));
+    add_group(&mut fixture, LEADER, KEY, 2);
+    fixture.now_seconds = 7;
     let result = fixture.reconcile(LEADER);
     let Intent::SetCondition { uid, condition, .. } = &result.steps()[0].intent else {
         panic!("expected a condition")
@@ -223,8 +219,8 @@ fn condition_has_a_uid_precondition_and_transition_time() {
 
 #[test]
 fn single_pod_group_has_no_condition() {
-    let mut fixture = hash(json!({"leaderWorkerTemplate": {"size": 1}}));
-    leader(&mut fixture, LEADER, KEY, 1);
+    let mut fixture = hash_lws(json!({"leaderWorkerTemplate": {"size": 1}}));
+    add_leader(&mut fixture, LEADER, KEY, 1);
     assert_no_op(&fixture.reconcile(LEADER));
 }
 
@@ -239,7 +235,7 @@ fn group_that_loses_its_workers_becomes_unready() {
         [format!("condition Pod {LEADER}")],
         "a worker name is still held"
     );
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
 }
 
 #[test]
@@ -260,25 +256,19 @@ fn leader_ready_policy_waits_for_containers_ready() {
 #[test]
 fn sts_named_after_the_leader_pod_stays_in_use() {
     let mut fixture = with_leader(json!({}));
-    worker_sts(&mut fixture, LEADER, LEADER);
-    workers(&mut fixture, LEADER, LEADER, KEY, 2);
-    let result = fixture.reconcile(LEADER);
-    assert_eq!(result.writes(), [format!("condition Pod {LEADER}")]);
-    assert_eq!(group_ready(&fixture), ready());
+    add_worker_sts(&mut fixture, LEADER, LEADER);
+    add_workers(&mut fixture, LEADER, LEADER, KEY, 2);
+    fixture.assert_writes(LEADER, [format!("condition Pod {LEADER}")]);
+    assert_eq!(group_ready(&fixture), READY);
 }
 
 #[test]
 fn sts_of_another_leader_is_never_adopted() {
     let mut fixture = with_leader(json!({}));
-    worker_sts(&mut fixture, "x-rs-bbbbb", HOST);
+    add_worker_sts(&mut fixture, "x-rs-bbbbb", HOST);
     let result = fixture.reconcile(LEADER);
-    assert_eq!(result.writes(), [""; 0]);
-    assert_eq!(
-        result.errors(),
-        [format!(
-            "statefulset ns/{HOST} is not controlled by Pod {LEADER}"
-        )]
-    );
+    let error = format!("statefulset ns/{HOST} is not controlled by Pod {LEADER}");
+    assert_blocked(&result, &error);
 }
 
 #[test]
@@ -298,7 +288,7 @@ fn leader_without_a_hostname_is_an_error() {
 fn workers_use_the_revision_of_their_leader() {
     let mut fixture = with_leader(json!({}));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 7}}));
-    deploy(&mut fixture, "r2");
+    set_deployment_revision(&mut fixture, "r2");
     fixture.reconcile(LEADER);
     let built = fixture.object(Kind::StatefulSet, HOST).unwrap();
     assert_eq!(built["spec"]["replicas"], 2);
@@ -323,24 +313,21 @@ fn leader_with_a_broken_owner_chain_is_ignored() {
         let mut fixture = with_leader(json!({}));
         breaks(&mut fixture);
         let result = fixture.reconcile(LEADER);
-        assert_eq!(result.writes(), [""; 0], "{case}");
+        assert!(result.writes().is_empty(), "{case}");
     }
 }
 
 #[test]
 fn failed_worker_recreates_only_its_own_group() {
-    let mut fixture = hash(json!({}));
-    group(&mut fixture, LEADER, KEY, 2);
-    group(&mut fixture, "x-rs-bbbbb", "bb", 2);
+    let mut fixture = hash_lws(json!({}));
+    add_group(&mut fixture, LEADER, KEY, 2);
+    add_group(&mut fixture, "x-rs-bbbbb", "bb", 2);
     fixture.reconcile(LEADER);
     fixture.reconcile("x-rs-bbbbb");
     fixture.restart("x-c6da7bcc-2");
     let result = fixture.reconcile(LEADER);
     assert_eq!(result.writes(), [format!("delete Pod {LEADER}")]);
-    let Intent::Delete { propagation, .. } = &result.steps()[0].intent else {
-        panic!("expected a delete")
-    };
-    assert_eq!(*propagation, Propagation::Foreground);
+    assert_eq!(result.foreground_deletion(), Some(LEADER));
     let expected = format!(
         "RecreateGroup: Worker pod x-c6da7bcc-2 failed, deleted leader pod {LEADER} to recreate group {KEY}: "
     );
@@ -362,13 +349,13 @@ fn deleted_worker_is_matched_by_its_leader_annotation() {
 #[test]
 fn after_start_waits_for_a_pending_worker() {
     let policy = json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart"}});
-    let mut fixture = hash(policy);
-    group(&mut fixture, LEADER, KEY, 1);
+    let mut fixture = hash_lws(policy);
+    add_group(&mut fixture, LEADER, KEY, 1);
     fixture.reconcile(LEADER);
-    fixture.edit_pod("x-c6da7bcc-2", json!({"status": {"phase": "Pending"}}));
+    fixture.set_phase("x-c6da7bcc-2", "Pending");
     fixture.restart("x-c6da7bcc-1");
     assert_no_op(&fixture.reconcile(LEADER));
-    fixture.edit_pod("x-c6da7bcc-2", json!({"status": {"phase": "Running"}}));
+    fixture.set_phase("x-c6da7bcc-2", "Running");
     fixture.assert_writes(LEADER, [format!("delete Pod {LEADER}")]);
 }
 
@@ -377,7 +364,7 @@ fn policy_none_leaves_a_lost_worker_to_its_sts() {
     let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     fixture.remove(Kind::Pod, "x-c6da7bcc-1");
     fixture.reconcile(LEADER);
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
     assert!(!fixture.is_terminating(Kind::Pod, LEADER));
     assert_no_op(&fixture.reconcile(LEADER));
 }
@@ -406,7 +393,7 @@ fn terminal_leader_is_deleted_without_using_the_budget() {
             "{:?}",
             result.events()
         );
-        assert_eq!(fixture.counts(), Value::Null, "{policy}");
+        assert_eq!(fixture.restart_counts(), Value::Null, "{policy}");
     }
 }
 
@@ -414,15 +401,14 @@ fn terminal_leader_is_deleted_without_using_the_budget() {
 fn counts_are_keyed_by_revision_and_group_key() {
     let mut fixture = serving(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 2}}));
     fixture.restart("x-c6da7bcc-1");
-    let result = fixture.reconcile(LEADER);
-    assert_eq!(
-        result.writes(),
+    fixture.assert_writes(
+        LEADER,
         [
             "patch LeaderWorkerSet x".to_owned(),
-            format!("delete Pod {LEADER}")
-        ]
+            format!("delete Pod {LEADER}"),
+        ],
     );
-    assert_eq!(fixture.counts(), r#"{"r/c6da7bcc":1}"#);
+    assert_eq!(fixture.restart_counts(), r#"{"r/c6da7bcc":1}"#);
 }
 
 #[test]
@@ -430,25 +416,24 @@ fn readiness_follows_the_workers_during_backoff() {
     let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
     fixture.restart("x-c6da7bcc-1");
     fixture.reconcile(LEADER);
-    assert_eq!(group_ready(&fixture), ready());
+    assert_eq!(group_ready(&fixture), READY);
     fixture.edit_pod(&format!("{HOST}-2"), json!({"status": {"conditions": []}}));
     let result = fixture.reconcile(LEADER);
-    assert_eq!(group_ready(&fixture), not_ready());
+    assert_eq!(group_ready(&fixture), NOT_READY);
     assert!(result.requeue_seconds().is_some(), "the backoff continues");
     assert_no_op(&fixture.reconcile(LEADER));
 }
 
 #[test]
 fn service_conflict_does_not_block_readiness() {
-    let mut fixture = hash(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    group(&mut fixture, LEADER, KEY, 2);
+    let mut fixture = hash_lws(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
+    add_group(&mut fixture, LEADER, KEY, 2);
     fixture.edit_pod(LEADER, json!({"spec": {"subdomain": HOST}}));
     let foreign = json!({"metadata": {"name": HOST, "uid": "foreign", "labels": {label::NAME: "x"},
         "ownerReferences": owner("Pod", "other", "other"), "deletionTimestamp": time(0).to_string(), "finalizers": ["f"]}});
     fixture.put(Kind::Service, foreign);
-    let result = fixture.reconcile(LEADER);
-    assert_eq!(result.writes(), [format!("condition Pod {LEADER}")]);
-    assert_eq!(group_ready(&fixture), ready());
+    fixture.assert_writes(LEADER, [format!("condition Pod {LEADER}")]);
+    assert_eq!(group_ready(&fixture), READY);
 }
 
 /// Builds a group that has just failed with `maxGroupRestarts: 0`.
@@ -488,15 +473,15 @@ fn exhausted_group_is_retained_until_recovery() {
 #[test]
 fn outdated_or_surplus_exhausted_group_is_released() {
     let mut rolled = exhausted(2);
-    deploy(&mut rolled, "r2");
+    set_deployment_revision(&mut rolled, "r2");
     rolled.reconcile(LEADER);
     assert!(!rolled.is_retained(LEADER), "outdated");
 
     let mut full = exhausted(2);
-    leader(&mut full, "x-rs-bbbbb", "bb", 3);
+    add_leader(&mut full, "x-rs-bbbbb", "bb", 3);
     full.reconcile(LEADER);
     assert!(full.is_retained(LEADER), "1 other group for 2 replicas");
-    leader(&mut full, "x-rs-ccccc", "cc", 3);
+    add_leader(&mut full, "x-rs-ccccc", "cc", 3);
     full.reconcile(LEADER);
     assert!(!full.is_retained(LEADER), "2 other groups for 2 replicas");
 
@@ -516,10 +501,10 @@ fn release_clears_the_restart_count() {
         ("no JSON".to_owned(), "no JSON"),
     ] {
         let mut fixture = exhausted(2);
-        fixture.store_counts(&stored);
-        deploy(&mut fixture, "r2");
+        fixture.set_restart_counts(&stored);
+        set_deployment_revision(&mut fixture, "r2");
         fixture.reconcile(LEADER);
-        assert_eq!(fixture.counts(), json!(remaining));
+        assert_eq!(fixture.restart_counts(), json!(remaining));
         assert!(!fixture.is_retained(LEADER), "{remaining}");
     }
 }

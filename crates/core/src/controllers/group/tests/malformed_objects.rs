@@ -1,4 +1,7 @@
-//! Planning with arbitrary stored objects never panics and never deletes a foreign pod.
+//! Planning with arbitrary stored objects never panics and never deletes another owner's pod.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use proptest::prelude::*;
@@ -148,7 +151,7 @@ proptest! {
     ) {
         let mut fixture = Fixture::new(spec);
         fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": {"annotations": annotations}}));
-        fixture.second = second;
+        fixture.now_seconds = second;
         for sts in stateful_sets {
             fixture.put(Kind::StatefulSet, sts);
         }

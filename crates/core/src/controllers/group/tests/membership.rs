@@ -1,4 +1,7 @@
 //! Pods that copy the labels and the owner reference of a member.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
@@ -20,8 +23,8 @@ fn copy(fixture: &mut Fixture, original: &str, name: &str, patch: Value) {
     fixture.put(Kind::Pod, pod);
 }
 
-/// Counts the leaders as the controllers do, and the members as the plugin does.
-fn counts(fixture: &Fixture) -> (usize, usize) {
+/// Counts the leaders as the controllers do, and the members as `kubectl lws` does.
+fn leaders_and_members(fixture: &Fixture) -> (usize, usize) {
     let (cache, key) = (&fixture.cache, key("x"));
     let mut pods: Vec<_> = cache.pods_of(&key).collect();
     retain_members(cache.lws(&key).unwrap(), &mut pods, |pod| pod.meta.clone());
@@ -43,20 +46,20 @@ fn copy_of_an_ordinal_leader_is_ignored() {
         let mut fixture = running_group();
         copy(&mut fixture, "x-0", name, json!({"metadata": metadata}));
         assert!(fixture.reconcile(name).writes().is_empty(), "{name}");
-        assert_eq!(counts(&fixture), (1, 3), "{name}");
+        assert_eq!(leaders_and_members(&fixture), (1, 3), "{name}");
     }
 }
 
 #[test]
 fn leader_gets_workers_only_once_its_ordinal_is_desired() {
     let mut fixture = running_group();
-    fixture.leader(7, REVISION, 3);
+    fixture.add_leader(7);
     let result = fixture.reconcile("x-7");
     assert_eq!(
         (result.writes(), result.requeue_seconds()),
         (vec![], Some(1))
     );
-    fixture.leader_sts(8, REVISION);
+    fixture.set_leader_sts(8, REVISION);
     fixture.assert_writes("x-7", ["create StatefulSet x-7"]);
 }
 
@@ -77,11 +80,11 @@ fn hash_leader_counts_only_if_a_replica_set_owns_or_will_adopt_it() {
         ),
         ("x-rs-b", json!({"ownerReferences": null}), 2),
     ] {
-        let mut fixture = hash::hash(json!({}));
-        hash::leader(&mut fixture, "x-rs-a", "key", 3);
+        let mut fixture = hash::hash_lws(json!({}));
+        hash::add_leader(&mut fixture, "x-rs-a", "key", 3);
         copy(&mut fixture, "x-rs-a", name, json!({"metadata": metadata}));
         assert!(fixture.reconcile(name).writes().is_empty(), "{name}");
-        assert_eq!(counts(&fixture).0, leaders, "{name}");
+        assert_eq!(leaders_and_members(&fixture).0, leaders, "{name}");
     }
 }
 
@@ -89,9 +92,9 @@ fn hash_leader_counts_only_if_a_replica_set_owns_or_will_adopt_it() {
 fn leader_cannot_choose_the_names_of_its_children() {
     for (policy, field) in [("Shared", "hostname"), ("UniquePerReplica", "subdomain")] {
         let spec = json!({"networkConfig": {"subdomainPolicy": policy}});
-        let (mut ordinal, mut hashed) = (Fixture::new(spec.clone()), hash::hash(spec));
-        ordinal.leader(0, REVISION, 3);
-        hash::leader(&mut hashed, "x-rs-a", "key", 3);
+        let (mut ordinal, mut hashed) = (Fixture::new(spec.clone()), hash::hash_lws(spec));
+        ordinal.add_leader(0);
+        hash::add_leader(&mut hashed, "x-rs-a", "key", 3);
         for (mut fixture, leader) in [(ordinal, "x-0"), (hashed, "x-rs-a")] {
             fixture.edit_pod(leader, json!({"spec": {field: "db"}}));
             let result = fixture.reconcile(leader);
@@ -111,22 +114,13 @@ fn copy_of_a_worker_never_recreates_the_group() {
             name,
             json!({"metadata": {"annotations": {annotation::SIZE: "10"}}}),
         );
-        assert_eq!(counts(&fixture), (1, 3), "{name}");
+        assert_eq!(leaders_and_members(&fixture), (1, 3), "{name}");
         fixture.restart(name);
-        assert!(
-            fixture.reconcile("x-0").writes().is_empty(),
-            "{name} restarted"
-        );
+        assert!(fixture.reconcile("x-0").writes().is_empty(), "{name}");
         fixture.terminate(Kind::Pod, name);
-        assert!(
-            fixture.reconcile("x-0").writes().is_empty(),
-            "{name} terminating"
-        );
+        assert!(fixture.reconcile("x-0").writes().is_empty(), "{name}");
         fixture.remove(Kind::Pod, name);
-        assert!(
-            fixture.reconcile("x-0").writes().is_empty(),
-            "{name} deleted"
-        );
+        assert!(fixture.reconcile("x-0").writes().is_empty(), "{name}");
         assert!(fixture.snapshot("x-0").tombstones.is_empty());
     }
 }
@@ -137,7 +131,7 @@ fn terminating_copy_of_a_worker_does_not_keep_a_leader_gated() {
     copy(&mut fixture, "x-0-1", "db-1", json!({}));
     fixture.terminate(Kind::Pod, "db-1");
     fixture.remove_group(0);
-    fixture.leader(0, REVISION, 3);
+    fixture.add_leader(0);
     fixture.edit_pod(
         "x-0",
         json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}}),

@@ -1,4 +1,7 @@
 //! The deadlines and safety limits of `failurePolicy.nodeLost`.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use serde_json::{Value, json};
 
@@ -14,6 +17,8 @@ pub(super) fn node(name: &str, ready: &str, since: i64) -> Node {
     serde_json::from_value::<wire::Node>(node).unwrap().into()
 }
 
+/// Gives a node's Ready condition the status `ready` from second `since`. Returns the keys to
+/// reconcile.
 pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i64) -> Triggers {
     fixture
         .cache
@@ -21,7 +26,7 @@ pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i6
 }
 
 /// Builds group 0, with each pod on a node of the same name.
-pub(super) fn spread(spec: Value) -> Fixture {
+pub(super) fn one_pod_per_node(spec: Value) -> Fixture {
     let mut fixture = Fixture::running(spec);
     bind_pods(&mut fixture);
     fixture
@@ -40,9 +45,9 @@ fn bind_pods(fixture: &mut Fixture) {
 pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
     fixture.edit_spec(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 30}}}));
     fixture.reconcile("x-0");
-    fixture.edit_pod("x-0", json!({"status": {"phase": "Running"}}));
+    fixture.set_phase("x-0", "Running");
     for ordinal in [1, 2] {
-        fixture.worker(0, ordinal, "r", 3);
+        fixture.add_worker(0, ordinal);
     }
     bind_pods(fixture);
     set_node(fixture, "x-0-1", "Unknown", 10);
@@ -52,7 +57,7 @@ pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
 }
 
 fn with_policy() -> Fixture {
-    spread(json!({
+    one_pod_per_node(json!({
         "failurePolicy": {"nodeLost": {"afterSeconds": 30, "forceDeleteAfterSeconds": 20}},
         "leaderWorkerTemplate": {"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 300}},
     }))
@@ -61,9 +66,9 @@ fn with_policy() -> Fixture {
 /// Asserts that nothing happens before `second`, and returns the checks and deletions then.
 #[track_caller]
 fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
-    fixture.second = second - 1;
+    fixture.now_seconds = second - 1;
     assert_waits(&fixture.reconcile("x-0"), 1);
-    fixture.second = second;
+    fixture.now_seconds = second;
     fixture.reconcile("x-0").writes()
 }
 
@@ -81,12 +86,12 @@ fn group_is_recreated_without_budget_or_backoff() {
             ([key("x-0")].into(), [key("x")].into())
         );
         assert_eq!(due_at(&mut fixture, 40), recreation(name));
-        assert_eq!(fixture.counts(), Value::Null);
+        assert_eq!(fixture.restart_counts(), Value::Null);
     }
 }
 
 #[test]
-fn peer_that_crashes_after_the_loss_is_not_charged() {
+fn pod_that_crashes_after_the_loss_uses_no_restart_budget() {
     let mut fixture = with_policy();
     set_node(&mut fixture, "x-0-1", "Unknown", 0);
     fixture.restart("x-0");
@@ -94,7 +99,7 @@ fn peer_that_crashes_after_the_loss_is_not_charged() {
 }
 
 #[test]
-fn pod_that_is_removed_with_its_node_is_not_charged() {
+fn pod_that_is_removed_with_its_node_uses_no_restart_budget() {
     let mut fixture = with_policy();
     fixture
         .cache
@@ -116,7 +121,7 @@ fn delay_restarts_after_a_cluster_wide_outage() {
     set_node(&mut fixture, "x-0-1", "Unknown", 0);
     set_node(&mut fixture, "other-1", "Unknown", 0);
     set_node(&mut fixture, "other-2", "Unknown", 0);
-    fixture.second = 1000;
+    fixture.now_seconds = 1000;
     assert_no_op(&fixture.reconcile("x-0"));
     let triggers = set_node(&mut fixture, "other-1", "True", 1000);
     assert!(triggers.groups.contains(&key("x-0")));
@@ -135,9 +140,9 @@ fn check_of_a_deleted_workers_node_requeues_the_group() {
 
 #[test]
 fn workers_of_a_stuck_leader_are_deleted_without_a_policy() {
-    let mut fixture = spread(json!({}));
+    let mut fixture = one_pod_per_node(json!({}));
     set_node(&mut fixture, "x-0", "Unknown", 0);
-    fixture.second = 300;
+    fixture.now_seconds = 300;
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.terminate(Kind::Pod, "x-0");
     assert_eq!(
@@ -185,7 +190,7 @@ fn force_deleted_leader_still_waits_for_its_workers() {
         "x-0",
         json!({"metadata": {"finalizers": ["foregroundDeletion"]}}),
     );
-    fixture.second = 50;
+    fixture.now_seconds = 50;
     assert!(matches!(
         fixture.reconcile("x-0").plan.plan.steps[1].intent,
         Intent::Delete {
@@ -218,7 +223,7 @@ fn force_deletion_has_safety_limits() {
                 json!({"metadata": {"deletionGracePeriodSeconds": 0, "finalizers": ["a/b"]}}),
             ),
         }
-        fixture.second = 1000;
+        fixture.now_seconds = 1000;
         assert!(fixture.reconcile("x-0").writes().is_empty(), "{limit}");
     }
 }

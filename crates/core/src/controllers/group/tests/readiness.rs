@@ -1,10 +1,13 @@
 //! The `group-ready` gate on Ordinal leaders and on workers.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. A readiness gate is *open* while its condition is True.
 
 use lws_api::names::GROUP_READY;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_no_op, key};
-use super::node_loss::{node, set_node, spread};
+use super::node_loss::{node, one_pod_per_node, set_node};
 use crate::cache::Change;
 use crate::model::Kind;
 
@@ -23,7 +26,7 @@ fn add_gate(fixture: &mut Fixture, pod: &str) {
 }
 
 fn with_gates(pods: &[&str]) -> Fixture {
-    let mut fixture = spread(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
+    let mut fixture = one_pod_per_node(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     for pod in pods {
         add_gate(&mut fixture, pod);
     }
@@ -83,7 +86,7 @@ fn any_broken_member_closes_all_gates() {
 #[test]
 fn workers_of_a_previous_leader_do_not_open_the_gate() {
     let mut fixture = with_gates(&[]);
-    fixture.leader(0, REVISION, 3);
+    fixture.add_leader(0);
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": "x-0"}}));
     add_gate(&mut fixture, "x-0");
     fixture.reconcile("x-0");
@@ -96,7 +99,7 @@ fn leader_does_not_wait_for_its_own_gate() {
         let mut fixture = Fixture::new(
             json!({"startupPolicy": "LeaderReady", "leaderWorkerTemplate": {"size": size}}),
         );
-        fixture.leader(0, REVISION, size);
+        fixture.add_leader_with(0, REVISION, size);
         add_gate(&mut fixture, "x-0");
         fixture.assert_writes("x-0", [expected]);
     }

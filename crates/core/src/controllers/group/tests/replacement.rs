@@ -1,11 +1,15 @@
 //! Parallel termination and the replacement scheduling gate.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. An
+//! *exhausted* group is stopped because it exceeded `maxGroupRestarts`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::json;
 
 use super::fixture::{Fixture, assert_no_op, owner};
 use crate::model::Kind;
-use crate::plan::{Intent, Propagation, Reason};
+use crate::plan::Reason;
 
 fn group(policy: &str) -> Fixture {
     Fixture::running(json!({"podTerminationPolicy": policy}))
@@ -22,21 +26,8 @@ fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
     fixture.terminate(Kind::Pod, "x-0");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), ["delete StatefulSet x-0"]);
-    let step = &result.steps()[0];
-    let Intent::Delete {
-        uid, propagation, ..
-    } = &step.intent
-    else {
-        panic!("expected a delete")
-    };
-    assert_eq!(
-        (uid.as_str(), *propagation, step.reason),
-        (
-            "workers of x-0#1",
-            Propagation::Foreground,
-            Reason::ParallelTermination
-        )
-    );
+    assert_eq!(result.foreground_deletion(), Some("workers of x-0#1"));
+    assert_eq!(result.steps()[0].reason, Reason::ParallelTermination);
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
@@ -63,11 +54,8 @@ fn leader_annotation_applies_once_the_lws_is_gone() {
         annotate_policy(&mut fixture, value);
         fixture.terminate(Kind::Pod, "x-0");
         fixture.remove(Kind::LeaderWorkerSet, "x");
-        assert_eq!(
-            fixture.reconcile("x-0").writes().len(),
-            usize::from(parallel),
-            "{value}"
-        );
+        let writes = fixture.reconcile("x-0").writes();
+        assert_eq!(writes.len(), usize::from(parallel), "{value}");
     }
 }
 
@@ -84,11 +72,8 @@ fn spec_or_annotation_applies_while_the_lws_terminates() {
         fixture.terminate(Kind::LeaderWorkerSet, "x");
         assert_no_op(&fixture.reconcile("x-0"));
         fixture.terminate(Kind::Pod, "x-0");
-        assert_eq!(
-            fixture.reconcile("x-0").writes().len(),
-            usize::from(parallel),
-            "{policy} {value}"
-        );
+        let writes = fixture.reconcile("x-0").writes();
+        assert_eq!(writes.len(), usize::from(parallel), "{policy} {value}");
     }
 }
 
@@ -105,8 +90,8 @@ fn parallel_policy_skips_exhausted_groups() {
 
 fn gated() -> Fixture {
     let mut fixture = Fixture::running(json!({"replicas": 3}));
-    fixture.leader(2, "r", 3);
-    fixture.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "theirs"}, {"name": REPLACEMENT_GATE}]}}));
+    fixture.add_leader(2);
+    fixture.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "third-party"}, {"name": REPLACEMENT_GATE}]}}));
     fixture
 }
 
@@ -126,7 +111,7 @@ fn gate_is_removed_when_the_index_is_free() {
     );
     assert_eq!(
         fixture.pod("x-2")["spec"]["schedulingGates"],
-        json!([{"name": "theirs"}])
+        json!([{"name": "third-party"}])
     );
     assert!(result.version_checks()[0]);
 }
@@ -134,14 +119,14 @@ fn gate_is_removed_when_the_index_is_free() {
 #[test]
 fn gate_stays_while_the_old_group_terminates() {
     let mut fixture = gated();
-    fixture.worker_sts(2);
-    fixture.worker(2, 1, "r", 3);
+    fixture.add_worker_sts(2);
+    fixture.add_worker(2, 1);
     fixture.set_owners(Kind::Pod, "x-2-1", &owner("StatefulSet", "x-2", "older"));
     fixture.terminate(Kind::Pod, "x-2-1");
-    fixture.second += 2;
+    fixture.now_seconds += 2;
     fixture.remove(Kind::StatefulSet, "x-2");
     let result = fixture.reconcile("x-2");
-    assert_eq!(result.writes(), Vec::<String>::new());
+    assert!(result.writes().is_empty());
     assert_eq!(
         result.events(),
         [
@@ -158,14 +143,14 @@ fn gate_stays_while_the_old_group_terminates() {
 fn gated_leader_gets_only_its_service() {
     let mut fixture =
         Fixture::new(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    fixture.leader(0, "r", 3);
+    fixture.add_leader(0);
     fixture.edit_pod(
         "x-0",
         json!({"spec": {"subdomain": "x-0", "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
-    fixture.worker_sts(0);
-    fixture.worker(0, 7, "r", 8);
-    fixture.second += 2;
+    fixture.add_worker_sts(0);
+    fixture.add_worker_with(0, 7, "r", 8);
+    fixture.now_seconds += 2;
     fixture.remove(Kind::StatefulSet, "x-0");
     fixture.assert_writes("x-0", ["create Service x-0"]);
     assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
@@ -185,13 +170,13 @@ fn retained_group_does_not_gate_other_indexes() {
 fn gate_does_not_wait_for_workers_that_nothing_deletes() {
     for (kind, name) in [(Kind::Pod, "x-2-1"), (Kind::StatefulSet, "x-2")] {
         let mut fixture = gated();
-        fixture.worker_sts(2);
-        fixture.worker(2, 1, "r", 3);
+        fixture.add_worker_sts(2);
+        fixture.add_worker(2, 1);
         fixture.edit(kind, name, json!({"metadata": {"ownerReferences": null}}));
         fixture.reconcile("x-2");
         assert_eq!(
             fixture.pod("x-2")["spec"]["schedulingGates"],
-            json!([{"name": "theirs"}])
+            json!([{"name": "third-party"}])
         );
     }
 }

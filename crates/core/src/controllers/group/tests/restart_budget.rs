@@ -1,4 +1,9 @@
 //! Restart counts, and the retention, recovery and release of exhausted groups.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
+//! An *exhausted* group is stopped because it exceeded `maxGroupRestarts`. A finalizer *retains*
+//! its pods until they are *released*.
 
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
@@ -8,12 +13,14 @@ use crate::model::Kind;
 use crate::plan::Reason;
 
 const FOREGROUND: &str = "foregroundDeletion";
+/// The writes that remove the finalizers of group 0, from the leader last.
+const RELEASE_GROUP: [&str; 3] = ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"];
 
 fn with_budget(limit: Value) -> Fixture {
     Fixture::running(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}))
 }
 
-fn is_marked(fixture: &Fixture, pod: &str) -> bool {
+fn is_marked_exhausted(fixture: &Fixture, pod: &str) -> bool {
     fixture.pod(pod)["metadata"]["annotations"][annotation::RESTART_BUDGET_EXHAUSTED] == "true"
 }
 
@@ -45,7 +52,7 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
             json!({"leaderWorkerTemplate": {"restartPolicy": policy, "maxGroupRestarts": limit}}),
         );
         if stored > 0 {
-            fixture.store_counts(&json!({"r/0": stored}).to_string());
+            fixture.set_restart_counts(&json!({"r/0": stored}).to_string());
         }
         if marked {
             fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
@@ -58,8 +65,8 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
         } else {
             json!(format!(r#"{{"r/0":{count}}}"#))
         };
-        assert_eq!(fixture.counts(), counts, "{case}");
-        assert_eq!(is_marked(&fixture, "x-0"), exhausted, "{case}");
+        assert_eq!(fixture.restart_counts(), counts, "{case}");
+        assert_eq!(is_marked_exhausted(&fixture, "x-0"), exhausted, "{case}");
         assert_eq!(fixture.is_retained("x-0"), exhausted, "{case}");
     }
 }
@@ -70,18 +77,18 @@ fn terminating_leader_is_neither_deleted_nor_counted() {
     fixture.restart("x-0-1");
     fixture.terminate(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
-    assert_eq!(fixture.counts(), Value::Null);
+    assert_eq!(fixture.restart_counts(), Value::Null);
 }
 
 #[test]
 fn each_group_has_its_own_count() {
     let mut fixture = with_budget(json!(3));
-    fixture.group(1);
+    fixture.add_group(1);
     fixture.restart("x-0-1");
     fixture.restart("x-1-1");
     fixture.reconcile("x-0");
     fixture.reconcile("x-1");
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1,"r/1":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1,"r/1":1}"#));
 }
 
 #[test]
@@ -105,10 +112,14 @@ fn restarts_are_counted_only_with_a_budget_or_backoff() {
         (json!({"restartBackoff": {"baseSeconds": 1}}), true),
     ] {
         let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": template}));
-        fixture.second = 500;
+        fixture.now_seconds = 500;
         fixture.restart("x-0-1");
         fixture.reconcile("x-0");
-        assert_eq!(fixture.counts() != Value::Null, counted, "{template}");
+        assert_eq!(
+            fixture.restart_counts() != Value::Null,
+            counted,
+            "{template}"
+        );
         assert!(fixture.is_terminating(Kind::Pod, "x-0"));
     }
 }
@@ -126,7 +137,7 @@ fn malformed_counts_block_recreation() {
         ),
     ] {
         let mut fixture = with_budget(json!(1));
-        fixture.store_counts(stored);
+        fixture.set_restart_counts(stored);
         fixture.restart("x-0-1");
         let result = fixture.reconcile("x-0");
         assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
@@ -136,10 +147,10 @@ fn malformed_counts_block_recreation() {
 #[test]
 fn exhaustion_marks_then_retains_then_deletes() {
     let mut fixture = with_budget(json!(0));
-    fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["theirs/x"]}}));
+    fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["third-party/x"]}}));
     fixture.set_owners(Kind::Pod, "x-0-2", &owner("StatefulSet", "other", "other"));
     fixture.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
-    fixture.worker(0, 3, "r", 3);
+    fixture.add_worker(0, 3);
     fixture.terminate(Kind::Pod, "x-0-3");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.version_checks(), [true, true, false]);
@@ -159,7 +170,10 @@ fn exhaustion_marks_then_retains_then_deletes() {
         Some("x-0-3")
     );
     let leader = &fixture.pod("x-0")["metadata"];
-    assert_eq!(leader["finalizers"], json!(["theirs/x", BUDGET_FINALIZER]));
+    assert_eq!(
+        leader["finalizers"],
+        json!(["third-party/x", BUDGET_FINALIZER])
+    );
     assert_eq!(
         leader["annotations"][annotation::RECOVER],
         Value::Null,
@@ -185,10 +199,9 @@ fn interrupted_exhaustion_is_resumed() {
     fixture.restart("x-0-1");
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
         "finalizers": [BUDGET_FINALIZER]}}));
-    let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["patch Pod x-0-1", "patch Pod x-0-2", "delete Pod x-0"]
+    fixture.assert_writes(
+        "x-0",
+        ["patch Pod x-0-1", "patch Pod x-0-2", "delete Pod x-0"],
     );
     assert_eq!(
         fixture.pod("x-0")["metadata"]["annotations"][annotation::RECOVER],
@@ -199,30 +212,26 @@ fn interrupted_exhaustion_is_resumed() {
 
 #[test]
 fn other_edits_do_not_release_an_exhausted_group() {
-    type Action = fn(&mut Fixture);
-    let actions: [(&str, Action); 7] = [
-        ("raise", |w| {
-            w.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 9}}))
-        }),
-        ("unset", |w| {
-            w.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": null}}))
-        }),
-        ("backoff", |w| {
-            w.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}))
-        }),
-        ("delete worker", |w| w.terminate(Kind::Pod, "x-0-1")),
-        ("delete leader", |w| w.terminate(Kind::Pod, "x-0")),
-        ("True", |w| w.annotate("x-0", annotation::RECOVER, "True")),
-        ("yes", |w| w.annotate("x-0", annotation::RECOVER, "yes")),
+    fn edit_template(fixture: &mut Fixture, patch: Value) {
+        fixture.edit_spec(json!({"leaderWorkerTemplate": patch}));
+    }
+    let edits: [fn(&mut Fixture); 7] = [
+        |fixture| edit_template(fixture, json!({"maxGroupRestarts": 9})),
+        |fixture| edit_template(fixture, json!({"maxGroupRestarts": null})),
+        |fixture| edit_template(fixture, json!({"restartBackoff": {}})),
+        |fixture| fixture.terminate(Kind::Pod, "x-0-1"),
+        |fixture| fixture.terminate(Kind::Pod, "x-0"),
+        |fixture| fixture.annotate("x-0", annotation::RECOVER, "True"),
+        |fixture| fixture.annotate("x-0", annotation::RECOVER, "yes"),
     ];
-    for (name, act) in actions {
+    for (row, edit) in edits.into_iter().enumerate() {
         let mut fixture = exhausted();
-        act(&mut fixture);
+        edit(&mut fixture);
         let result = fixture.reconcile("x-0");
         assert_eq!(
             (result.writes(), result.errors()),
             (vec![], vec![]),
-            "{name}"
+            "{row}"
         );
     }
 }
@@ -230,28 +239,31 @@ fn other_edits_do_not_release_an_exhausted_group() {
 #[test]
 fn budget_edits_apply_to_the_next_failure() {
     let mut fixture = with_budget(json!(2));
-    fixture.store_counts(r#"{"r/0":2}"#);
+    fixture.set_restart_counts(r#"{"r/0":2}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     assert_eq!(
-        (fixture.counts(), is_marked(&fixture, "x-0")),
+        (
+            fixture.restart_counts(),
+            is_marked_exhausted(&fixture, "x-0")
+        ),
         (json!(r#"{"r/0":3}"#), false)
     );
 
     let mut fixture = with_budget(json!(5));
-    fixture.store_counts(r#"{"r/0":4}"#);
+    fixture.set_restart_counts(r#"{"r/0":4}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
-    assert!(is_marked(&fixture, "x-0"));
+    assert!(is_marked_exhausted(&fixture, "x-0"));
 }
 
 #[test]
 fn recovery_clears_the_count_and_releases_the_leader_last() {
     let mut fixture = exhausted();
-    fixture.store_counts(r#"{"r/0":2,"r/1":1}"#);
+    fixture.set_restart_counts(r#"{"r/0":2,"r/1":1}"#);
     fixture.annotate("x-0", annotation::RECOVER, "true");
     let result = fixture.reconcile("x-0");
     assert_eq!(
@@ -263,11 +275,11 @@ fn recovery_clears_the_count_and_releases_the_leader_last() {
             "patch Pod x-0"
         ]
     );
-    assert_eq!(fixture.counts(), json!(r#"{"r/1":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/1":1}"#));
     let leader = &fixture.pod("x-0")["metadata"];
     assert_eq!(leader["finalizers"], json!([FOREGROUND]));
     assert_eq!(leader["annotations"][annotation::RECOVER], Value::Null);
-    assert!(!is_marked(&fixture, "x-0"));
+    assert!(!is_marked_exhausted(&fixture, "x-0"));
     assert_eq!(result.version_checks(), [true; 4]);
     let mut steps = result.steps().iter();
     assert!(steps.all(|step| step.reason == Reason::GroupReleased));
@@ -285,7 +297,7 @@ fn recovery_request_is_ignored_unless_exhausted() {
 
 #[test]
 fn scale_down_or_rollout_releases_the_group() {
-    for (replicas, partition, revision, requested) in [
+    for (replicas, partition, revision, released) in [
         (1, 0, "r", false),
         (0, 0, "r", true),
         (2, 0, "r2", true),
@@ -293,26 +305,18 @@ fn scale_down_or_rollout_releases_the_group() {
         (2, 0, "", false),
     ] {
         let mut fixture = exhausted();
-        fixture.store_counts(r#"{"r/0":1}"#);
-        fixture.leader_sts(replicas, revision);
-        fixture.edit(
-            Kind::StatefulSet,
-            "x",
-            json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}}),
-        );
+        fixture.set_restart_counts(r#"{"r/0":1}"#);
+        fixture.set_leader_sts(replicas, revision);
+        fixture.set_partition(partition);
         let result = fixture.reconcile("x-0");
-        let expected: &[&str] = if requested {
-            &["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
-        } else {
-            &[]
-        };
+        let expected: &[&str] = if released { &RELEASE_GROUP } else { &[] };
         assert_eq!(
             result.writes(),
             expected,
             "{replicas} {partition} {revision}"
         );
         assert_eq!(
-            fixture.counts(),
+            fixture.restart_counts(),
             json!(r#"{"r/0":1}"#),
             "the LeaderWorkerSet controller prunes the count"
         );
@@ -345,13 +349,13 @@ fn malformed_group_index_is_reported() {
 #[test]
 fn release_keeps_foreign_finalizers_and_annotations() {
     let mut fixture = exhausted();
-    fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["theirs/x", BUDGET_FINALIZER], "annotations": {"theirs": "y"}}}));
-    fixture.leader_sts(0, "r");
+    fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["third-party/x", BUDGET_FINALIZER], "annotations": {"third-party": "y"}}}));
+    fixture.set_leader_sts(0, "r");
     fixture.reconcile("x-0");
     let pod = &fixture.pod("x-0-1")["metadata"];
     assert_eq!(
-        (&pod["finalizers"], &pod["annotations"]["theirs"]),
-        (&json!(["theirs/x"]), &json!("y"))
+        (&pod["finalizers"], &pod["annotations"]["third-party"]),
+        (&json!(["third-party/x"]), &json!("y"))
     );
 }
 
@@ -359,11 +363,7 @@ fn release_keeps_foreign_finalizers_and_annotations() {
 fn deleting_the_lws_releases_the_group() {
     let mut fixture = exhausted();
     fixture.remove(Kind::LeaderWorkerSet, "x");
-    let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
-    );
+    fixture.assert_writes("x-0", RELEASE_GROUP);
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
@@ -378,34 +378,31 @@ fn workers_are_released_without_lws_and_leader() {
 #[test]
 fn failures_are_ignored_while_the_lws_terminates() {
     let mut fixture = with_budget(json!(1));
-    fixture.store_counts(r#"{"r/0":1}"#);
+    fixture.set_restart_counts(r#"{"r/0":1}"#);
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.restart("x-0-1");
     fixture.remove(Kind::Pod, "x-0-2");
     assert_no_op(&fixture.reconcile("x-0"));
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn recreating_the_lws_releases_its_old_groups() {
     let mut fixture = exhausted();
-    fixture.second = 100;
+    fixture.now_seconds = 100;
     let mut successor = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
     successor["metadata"]["uid"] = json!("another set");
     successor["metadata"]["creationTimestamp"] = Value::Null;
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::StatefulSet, "x");
     fixture.put(Kind::LeaderWorkerSet, successor);
-    fixture.assert_writes(
-        "x-0",
-        ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"],
-    );
+    fixture.assert_writes("x-0", RELEASE_GROUP);
 }
 
 #[test]
 fn pods_without_an_lws_are_ignored() {
     let mut fixture = Fixture::new(json!({}));
-    fixture.leader(0, "r", 1);
+    fixture.add_leader_with(0, "r", 1);
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.restart("x-0");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -421,7 +418,11 @@ fn worker_failures_and_leader_restarts_are_counted() {
             fixture.restart(pod);
         }
         fixture.reconcile("x-0");
-        assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#), "{pod} {deleted}");
+        assert_eq!(
+            fixture.restart_counts(),
+            json!(r#"{"r/0":1}"#),
+            "{pod} {deleted}"
+        );
     }
 }
 
@@ -431,8 +432,8 @@ fn count_survives_time_spec_edits_and_leader_deletion() {
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     fixture.remove_group(0);
-    fixture.group(0);
-    fixture.second = 100_000;
+    fixture.add_group(0);
+    fixture.now_seconds = 100_000;
     fixture.reconcile("x-0");
     for template in [
         json!({"maxGroupRestarts": 1}),
@@ -446,20 +447,20 @@ fn count_survives_time_spec_edits_and_leader_deletion() {
     fixture.reconcile("x-0");
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.reconcile("x-0");
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn interrupted_recreation_is_not_counted_or_delayed_again() {
     let mut fixture = with_budget(json!(1));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
-    fixture.second = 10;
+    fixture.now_seconds = 10;
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     // As if the manager had stopped between storing the count and deleting the leader.
     fixture.edit_pod("x-0", json!({"metadata": {"deletionTimestamp": null}}));
     fixture.assert_writes("x-0", ["delete Pod x-0"]);
-    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
+    assert_eq!(fixture.restart_counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
@@ -468,7 +469,7 @@ fn workers_are_released_when_their_exhausted_leader_is_gone() {
         let mut fixture = exhausted();
         fixture.remove(Kind::Pod, "x-0");
         if replaced {
-            fixture.leader(0, "r", 3);
+            fixture.add_leader(0);
         }
         fixture.assert_writes("x-0", ["patch Pod x-0-1", "patch Pod x-0-2"]);
         assert!(!fixture.is_retained("x-0-1"));

@@ -1,15 +1,25 @@
-//! Groups with the native gang scheduling provider.
+//! Groups with Kubernetes-native gang scheduling (Workload and PodGroup).
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, owner};
+use super::fixture::{Fixture, owner};
 use super::node_loss::start_and_lose_node;
 use crate::model::fixture::native;
 use crate::model::{Capabilities, Kind, ServedKinds};
 
 const WORKLOAD: &str = "w";
-const GROUP: &str = "w.x7k2p-0-r";
+/// The PodGroup of group 0: `<Workload>.<suffix unique to the leader>-<group index>-<revision>`.
+const POD_GROUP: &str = "w.x7k2p-0-r";
+/// The writes that start group 0. The patch removes the scheduling gate.
+const START_GROUP: [&str; 3] = [
+    "create PodGroup w.x7k2p-0-r",
+    "patch Pod x-0",
+    "create StatefulSet x-0",
+];
 
 /// Builds a LeaderWorkerSet, its Workload and a gated leader.
 fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
@@ -25,13 +35,13 @@ fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
             },
         }),
     );
-    admit(&mut fixture, "w.x7k2p");
+    add_gated_leader(&mut fixture, "w.x7k2p");
     fixture
 }
 
 /// Adds a gated leader with this workload name annotation.
-fn admit(fixture: &mut Fixture, workload: &str) {
-    fixture.leader(0, REVISION, 3);
+fn add_gated_leader(fixture: &mut Fixture, workload: &str) {
+    fixture.add_leader(0);
     fixture.edit_pod(
         "x-0",
         json!({
@@ -51,7 +61,7 @@ fn gang_of_three() -> Value {
     json!({"gang": {"minCount": 3}})
 }
 
-fn replica() -> Fixture {
+fn one_gang_per_group() -> Fixture {
     with_scheduling(
         json!({}),
         json!([{"name": "replica", "schedulingPolicy": {"gang": {"minCount": 3}}}]),
@@ -60,17 +70,9 @@ fn replica() -> Fixture {
 
 #[test]
 fn pod_group_precedes_gate_removal_and_workers() {
-    let mut fixture = replica();
-    let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        [
-            "create PodGroup w.x7k2p-0-r",
-            "patch Pod x-0",
-            "create StatefulSet x-0"
-        ]
-    );
-    let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
+    let mut fixture = one_gang_per_group();
+    fixture.assert_writes("x-0", START_GROUP);
+    let group = fixture.object(Kind::PodGroup, POD_GROUP).unwrap();
     assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
     assert_eq!(group["metadata"]["labels"][label::GROUP_INDEX], "0");
     let workers = fixture.object(Kind::StatefulSet, "x-0").expect("workers");
@@ -85,7 +87,7 @@ fn pod_group_precedes_gate_removal_and_workers() {
 
 #[test]
 fn pod_group_is_created_while_the_leader_is_gated() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.put(
         Kind::Pod,
         json!({
@@ -103,7 +105,7 @@ fn pod_group_is_created_while_the_leader_is_gated() {
 
 #[test]
 fn outdated_group_keeps_its_min_count() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     fixture.edit(
         Kind::Workload,
@@ -111,31 +113,31 @@ fn outdated_group_keeps_its_min_count() {
         json!({"spec": {"podGroupTemplates": [{"name": "replica", "schedulingPolicy": {"gang": {"minCount": 5}}}]}}),
     );
     fixture.reconcile("x-0");
-    let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
+    let group = fixture.object(Kind::PodGroup, POD_GROUP).unwrap();
     assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
 }
 
 #[test]
 fn min_count_comes_from_the_leader_without_a_revision() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.remove(Kind::ControllerRevision, "x-r-1");
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     fixture.reconcile("x-0");
-    let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
+    let group = fixture.object(Kind::PodGroup, POD_GROUP).unwrap();
     assert_eq!(group["spec"]["schedulingPolicy"], gang_of_three());
 }
 
 #[test]
 fn waits_for_a_missing_workload() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.remove(Kind::Workload, WORKLOAD);
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes(), [""; 0]);
+    assert!(result.writes().is_empty());
     assert_eq!(
         result.errors(),
         ["the Workload of the LeaderWorkerSet does not exist yet"]
     );
-    assert_eq!(result.events(), [""; 0]);
+    assert!(result.events().is_empty());
 }
 
 #[test]
@@ -145,19 +147,19 @@ fn scheduling_errors_keep_the_leader_gated() {
         ..native()
     };
     let with = |capabilities| {
-        let mut fixture = replica();
+        let mut fixture = one_gang_per_group();
         fixture.cache.set_capabilities(capabilities);
         fixture
     };
-    let mut dropped_by_pod = replica();
+    let mut dropped_by_pod = one_gang_per_group();
     dropped_by_pod.edit_pod("x-0", json!({"spec": {"schedulingGroup": null}}));
     let dropped_by_workload = with_scheduling(
         json!({"replica": {"schedulingConstraints": {"topology": [{"key": "rack"}]}}}),
         json!([{"name": "replica", "schedulingPolicy": {"gang": {"minCount": 3}}}]),
     );
-    let mut terminating = replica();
+    let mut terminating = one_gang_per_group();
     terminating.reconcile("x-0");
-    terminating.terminate(Kind::PodGroup, GROUP);
+    terminating.terminate(Kind::PodGroup, POD_GROUP);
     for (mut fixture, reason) in [
         (
             with(Capabilities::default()),
@@ -169,7 +171,7 @@ fn scheduling_errors_keep_the_leader_gated() {
         (terminating, "PodGroupCleanupBlocked"),
     ] {
         let result = fixture.reconcile("x-0");
-        assert_eq!(result.writes(), [""; 0], "{reason}");
+        assert!(result.writes().is_empty(), "{reason}");
         assert_eq!(result.errors().len(), 1, "{reason}");
         let events = result.events();
         assert!(events[0].starts_with(reason), "{reason}: {events:?}");
@@ -201,19 +203,19 @@ fn terminating_leader_pod_group_does_not_block_the_other() {
     );
 }
 
-/// Builds a group whose workers reference the Workload without the leader's incarnation suffix.
+/// Builds a group whose workers reference the Workload without the suffix of their leader.
 fn split(node: &str) -> Fixture {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.reconcile("x-0");
     fixture.remove(Kind::StatefulSet, "x-0");
-    fixture.worker_sts(0);
+    fixture.add_worker_sts(0);
     let template = json!({"metadata": {"annotations": {annotation::WORKLOAD_NAME: WORKLOAD}}});
     fixture.edit(
         Kind::StatefulSet,
         "x-0",
         json!({"spec": {"template": template}}),
     );
-    fixture.worker(0, 1, REVISION, 3);
+    fixture.add_worker(0, 1);
     fixture.edit_pod("x-0-1", json!({"spec": {"nodeName": node}}));
     fixture
 }
@@ -233,14 +235,14 @@ fn group_split_across_gangs_is_recreated() {
         split("n").reconcile("x-0").writes().is_empty(),
         "a worker is already scheduled"
     );
-    let mut whole = replica();
+    let mut whole = one_gang_per_group();
     whole.reconcile("x-0");
     assert!(whole.reconcile("x-0").writes().is_empty());
 }
 
 #[test]
 fn pod_group_uses_the_parent_template() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     fixture.remove(Kind::Workload, WORKLOAD);
     let job = |uid| json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": uid, "controller": true}]);
     let uses = json!({
@@ -248,7 +250,7 @@ fn pod_group_uses_the_parent_template() {
     });
     fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": uses}));
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes(), [""; 0]);
+    assert!(result.writes().is_empty());
     assert!(result.events()[0].starts_with("ParentWorkloadNotReady"));
     fixture.put(
         Kind::Workload,
@@ -260,15 +262,8 @@ fn pod_group_uses_the_parent_template() {
             },
         }),
     );
-    fixture.assert_writes(
-        "x-0",
-        [
-            "create PodGroup w.x7k2p-0-r",
-            "patch Pod x-0",
-            "create StatefulSet x-0",
-        ],
-    );
-    let group = fixture.object(Kind::PodGroup, GROUP).unwrap();
+    fixture.assert_writes("x-0", START_GROUP);
+    let group = fixture.object(Kind::PodGroup, POD_GROUP).unwrap();
     assert_eq!(
         group["spec"],
         json!({
@@ -287,9 +282,9 @@ fn pod_group_uses_the_parent_template() {
 
 #[test]
 fn group_that_loses_a_node_is_replaced_by_a_new_gang() {
-    let mut fixture = replica();
+    let mut fixture = one_gang_per_group();
     start_and_lose_node(&mut fixture);
-    admit(&mut fixture, "w.b4m9q");
+    add_gated_leader(&mut fixture, "w.b4m9q");
     fixture.assert_writes(
         "x-0",
         [

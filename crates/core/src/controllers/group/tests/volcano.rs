@@ -1,9 +1,12 @@
 //! Groups with the Volcano provider.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, assert_blocked, owner};
+use super::fixture::{Fixture, assert_blocked, owner};
 use super::hash;
 use super::node_loss::start_and_lose_node;
 use crate::model::fixture::volcano;
@@ -11,27 +14,27 @@ use crate::model::{Capabilities, Kind, ServedKinds};
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 
-const GROUP: &str = "x-0-r";
+/// The PodGroup of group 0: `<LeaderWorkerSet>-<group index>-<revision>`.
+const POD_GROUP: &str = "x-0-r";
 
 /// Builds a LeaderWorkerSet and a leader that references its PodGroup.
 fn with_volcano(spec: Value) -> Fixture {
     let mut fixture = Fixture::new(spec);
     fixture.cache.set_capabilities(volcano());
-    admit(&mut fixture);
+    add_annotated_leader(&mut fixture);
     fixture
 }
 
-fn admit(fixture: &mut Fixture) {
-    fixture.leader(0, REVISION, 3);
-    let named = json!({"metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: GROUP}}});
-    fixture.edit_pod("x-0", named);
+fn add_annotated_leader(fixture: &mut Fixture) {
+    fixture.add_leader(0);
+    fixture.annotate("x-0", annotation::VOLCANO_GROUP_NAME, POD_GROUP);
 }
 
 /// Adds a PodGroup with the desired name.
-fn put_group(fixture: &mut Fixture, owners: Value) {
+fn put_pod_group(fixture: &mut Fixture, owners: Value) {
     let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0"});
     let metadata =
-        json!({"name": GROUP, "uid": "group", "labels": labels, "ownerReferences": owners});
+        json!({"name": POD_GROUP, "uid": "group", "labels": labels, "ownerReferences": owners});
     fixture.put(Kind::VolcanoPodGroup, json!({"metadata": metadata}));
 }
 
@@ -42,12 +45,8 @@ fn leader_owner(fixture: &Fixture) -> Value {
 #[test]
 fn pod_group_precedes_the_workers_and_is_never_updated() {
     let mut fixture = with_volcano(json!({}));
-    let result = fixture.reconcile("x-0");
-    assert_eq!(
-        result.writes(),
-        ["create PodGroup x-0-r", "create StatefulSet x-0"]
-    );
-    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    fixture.assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
+    let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
     assert_eq!(group["apiVersion"], "scheduling.volcano.sh/v1beta1");
     assert_eq!(group["metadata"]["ownerReferences"], leader_owner(&fixture));
     assert_eq!(group["spec"], json!({"minMember": 3, "minResources": {}}));
@@ -56,7 +55,7 @@ fn pod_group_precedes_the_workers_and_is_never_updated() {
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
     let changed = json!({"metadata": {"annotations": {"volcano.sh/x": "y"}}});
     fixture.edit(Kind::LeaderWorkerSet, "x", changed);
-    assert_eq!(fixture.reconcile("x-0").writes(), [""; 0]);
+    assert!(fixture.reconcile("x-0").writes().is_empty());
 }
 
 #[test]
@@ -67,7 +66,7 @@ fn leader_ready_policy_sets_min_member_to_one() {
     ] {
         let mut fixture = with_volcano(spec);
         fixture.reconcile("x-0");
-        let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+        let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
         assert_eq!(group["spec"]["minMember"], members);
     }
 }
@@ -76,22 +75,22 @@ fn leader_ready_policy_sets_min_member_to_one() {
 fn existing_pod_group_must_be_owned_and_not_terminating() {
     let mut fixture = with_volcano(json!({}));
     let owners = leader_owner(&fixture);
-    put_group(&mut fixture, owners);
+    put_pod_group(&mut fixture, owners);
     fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
 
     fixture.remove(Kind::StatefulSet, "x-0");
-    fixture.terminate(Kind::VolcanoPodGroup, GROUP);
+    fixture.terminate(Kind::VolcanoPodGroup, POD_GROUP);
     let result = fixture.reconcile("x-0");
     assert_blocked(&result, "PodGroup x-0-r is being deleted");
-    assert_eq!(result.events(), [""; 0]);
+    assert!(result.events().is_empty());
 
-    put_group(&mut fixture, owner("Pod", "x-0", "before"));
+    put_pod_group(&mut fixture, owner("Pod", "x-0", "before"));
     let result = fixture.reconcile("x-0");
     assert_blocked(&result, "PodGroup x-0-r belongs to a previous Pod x-0");
-    assert_eq!(result.events(), [""; 0]);
+    assert!(result.events().is_empty());
 
     for owners in [json!([]), owner("LeaderWorkerSet", "x", "set")] {
-        put_group(&mut fixture, owners);
+        put_pod_group(&mut fixture, owners);
         let result = fixture.reconcile("x-0");
         let message = "PodGroup x-0-r exists and is not controlled by Pod x-0";
         assert_blocked(&result, message);
@@ -120,7 +119,7 @@ fn uncached_pod_group_is_checked_when_the_create_conflicts() {
             retry_after: None,
         };
         let existing = json!({"metadata": {
-            "name": GROUP, "uid": "group", "resourceVersion": "1",
+            "name": POD_GROUP, "uid": "group", "resourceVersion": "1",
             "ownerReferences": owners, "deletionTimestamp": deleted,
         }});
         for response in [Err(exists), Ok(existing)] {
@@ -146,7 +145,7 @@ fn pod_group_uses_the_size_of_its_revision() {
     let mut fixture = with_volcano(json!({}));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     fixture.reconcile("x-0");
-    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 3);
 }
 
@@ -169,7 +168,7 @@ fn exclusive_placement_sets_min_member_to_one() {
     fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
     fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
     fixture.reconcile("x-0");
-    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 1);
 }
 
@@ -179,9 +178,8 @@ fn exclusive_placement_sets_min_member_to_one() {
 fn leader_that_predates_the_provider_forms_no_gang() {
     for named in ["", "podgroup-1"] {
         let mut fixture = with_volcano(json!({}));
-        fixture.leader(0, REVISION, 3);
-        let named = json!({"metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: named}}});
-        fixture.edit_pod("x-0", named);
+        fixture.add_leader(0);
+        fixture.annotate("x-0", annotation::VOLCANO_GROUP_NAME, named);
         fixture.put(
             Kind::VolcanoPodGroup,
             json!({"metadata": {"name": "podgroup-1", "uid": "of-volcano"}}),
@@ -194,13 +192,13 @@ fn leader_that_predates_the_provider_forms_no_gang() {
         fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
         fixture.cache.set_capabilities(volcano());
         fixture.assert_writes("x-0", ["create PodGroup x-0-r"]);
-        let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+        let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
         assert_eq!(
             group["spec"],
             json!({"minMember": 1}),
             "nothing is reserved"
         );
-        assert_eq!(fixture.reconcile("x-0").writes(), [""; 0]);
+        assert!(fixture.reconcile("x-0").writes().is_empty());
     }
 }
 
@@ -209,12 +207,12 @@ fn ordinal_group_waits_for_its_lws_owned_pod_group() {
     let mut fixture = with_volcano(json!({"scheduling": {}}));
     let result = fixture.reconcile("x-0");
     assert_blocked(&result, "PodGroup x-0-r does not exist yet");
-    assert_eq!(result.events(), [""; 0]);
-    put_group(&mut fixture, owner("LeaderWorkerSet", "x", "set"));
+    assert!(result.events().is_empty());
+    put_pod_group(&mut fixture, owner("LeaderWorkerSet", "x", "set"));
     fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
     fixture.remove(Kind::StatefulSet, "x-0");
     let owners = leader_owner(&fixture);
-    put_group(&mut fixture, owners);
+    put_pod_group(&mut fixture, owners);
     assert_blocked(
         &fixture.reconcile("x-0"),
         "PodGroup x-0-r exists and is not controlled by LeaderWorkerSet x",
@@ -232,7 +230,7 @@ fn unsupported_settings_block_the_workers() {
     ] {
         let mut fixture = with_volcano(json!({"scheduling": scheduling}));
         let result = fixture.reconcile("x-0");
-        assert_eq!(result.writes(), [""; 0], "{scheduling}");
+        assert!(result.writes().is_empty(), "{scheduling}");
         let events = result.events();
         assert!(
             events[0].starts_with("UnsupportedProviderCapability: Volcano "),
@@ -240,7 +238,7 @@ fn unsupported_settings_block_the_workers() {
         );
     }
     let mut unnamed = with_volcano(json!({"scheduling": {}}));
-    unnamed.leader(0, REVISION, 3);
+    unnamed.add_leader(0);
     assert_blocked(
         &unnamed.reconcile("x-0"),
         "pod x-0 was created for another scheduler and does not reference its Volcano PodGroup; delete it to recreate its group",
@@ -250,9 +248,9 @@ fn unsupported_settings_block_the_workers() {
 #[test]
 fn gated_hash_leader_gets_only_its_pod_group() {
     for spec in [json!({}), json!({"scheduling": {}})] {
-        let mut fixture = hash::hash(spec);
+        let mut fixture = hash::hash_lws(spec);
         fixture.cache.set_capabilities(volcano());
-        hash::leader(&mut fixture, "x-rs-a", "key", 3);
+        hash::add_leader(&mut fixture, "x-rs-a", "key", 3);
         let gates = json!([{"name": REPLACEMENT_GATE}]);
         let named = json!({"annotations": {annotation::VOLCANO_GROUP_NAME: "x-key-r"}});
         fixture.edit_pod(
@@ -273,10 +271,10 @@ fn gated_hash_leader_gets_only_its_pod_group() {
 fn group_that_loses_a_node_is_replaced_once_its_pod_group_is_gone() {
     let mut fixture = with_volcano(json!({}));
     start_and_lose_node(&mut fixture);
-    admit(&mut fixture);
+    add_annotated_leader(&mut fixture);
     fixture.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     let result = fixture.reconcile("x-0");
     assert_blocked(&result, "PodGroup x-0-r belongs to a previous Pod x-0");
-    fixture.remove(Kind::VolcanoPodGroup, GROUP);
+    fixture.remove(Kind::VolcanoPodGroup, POD_GROUP);
     fixture.assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
 }

@@ -1,4 +1,7 @@
-//! Recording the workers of a group, and detecting their loss without a tombstone.
+//! Recording the workers of a group, and detecting their loss after a manager restart.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::annotation::WORKER_UIDS;
 use serde_json::{Value, json};
@@ -19,6 +22,7 @@ fn group(policy: &str) -> Fixture {
     fixture
 }
 
+/// Drops the tombstones, the in-memory records of deleted workers.
 fn restart_manager(fixture: &mut Fixture) {
     for tombstone in fixture.snapshot("x-0").tombstones {
         fixture
@@ -42,7 +46,7 @@ fn complete_group_is_recorded_once() {
         ("None", "Running", &Value::Null),
     ] {
         let mut fixture = group(policy);
-        fixture.edit_pod("x-0-1", json!({"status": {"phase": phase}}));
+        fixture.set_phase("x-0-1", phase);
         fixture.reconcile("x-0");
         assert_eq!(&record(&fixture), expected, "{policy} {phase}");
         assert!(fixture.reconcile("x-0").plan.plan.is_idle());
@@ -66,8 +70,8 @@ fn missing_or_replaced_worker_is_a_counted_failure() {
             fixture.reconcile("x-0");
             fixture.remove(Kind::Pod, "x-0-1");
             if replaced {
-                fixture.worker(0, 1, "r", 3);
-                fixture.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
+                fixture.add_worker(0, 1);
+                fixture.set_phase("x-0-1", "Pending");
             }
             restart_manager(&mut fixture);
             fixture.assert_writes("x-0", COUNT_AND_DELETE);
@@ -96,10 +100,7 @@ fn unusable_record_is_replaced() {
         let mut fixture = group(ON_RESTART);
         fixture.reconcile("x-0");
         let valid = record(&fixture);
-        fixture.edit_pod(
-            "x-0",
-            json!({"metadata": {"annotations": {WORKER_UIDS: value}}}),
-        );
+        fixture.annotate("x-0", WORKER_UIDS, &value);
         fixture.reconcile("x-0");
         assert_eq!(record(&fixture), valid);
     }
@@ -112,7 +113,7 @@ fn group_restored_from_a_backup_is_recorded_again_without_failing() {
     fixture.reconcile("x-0");
     let annotations = fixture.pod("x-0")["metadata"]["annotations"].clone();
     fixture.remove_group(0);
-    fixture.group(0);
+    fixture.add_group(0);
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": annotations}}));
     fixture.reconcile("x-0");
     assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
