@@ -1,4 +1,5 @@
-//! Reconciles the PodDisruptionBudgets of `disruptionPolicy`, for both kinds of sets.
+//! Reconciles the PodDisruptionBudgets of `disruptionPolicy`, for a *set*: a LeaderWorkerSet or a
+//! DisaggregatedSet.
 //!
 //! A *scope* is the set of leaders that one budget counts: those of a LeaderWorkerSet, or those of
 //! one role in one slice of a DisaggregatedSet, across revisions. See `docs/design/evictions.md`.
@@ -187,8 +188,8 @@ impl Budgets {
     }
 
     fn coverage(&self, name: &str, scope: &Scope) -> Coverage<'_> {
-        let namesake = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
-        if let Some(pdb) = namesake {
+        let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
+        if let Some(pdb) = same_name {
             let is_labeled = scope
                 .selector
                 .iter()
@@ -205,7 +206,7 @@ impl Budgets {
         }
         match self.owned.get(name) {
             Some(pdb) => Coverage::Owned(pdb),
-            None if namesake.is_some() => Coverage::NameConflict,
+            None if same_name.is_some() => Coverage::NameConflict,
             None => Coverage::Missing,
         }
     }

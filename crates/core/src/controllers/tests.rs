@@ -1,4 +1,6 @@
 //! Tests of how the controllers handle unsupported fields in a stored spec.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
@@ -9,9 +11,12 @@ use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::tests::fixture as ds;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    converged, demo_with, reconcile, without_children,
+    converged, default_lws, demo_with, reconcile, two_ready_groups, without_children,
 };
 use crate::model::unsupported::Unsupported;
+
+/// The revision hash of the DisaggregatedSet that [`ds::nginx`] builds.
+const DS_REVISION: &str = "907fa611";
 
 fn find<S: DeserializeOwned + Serialize>(spec: &Value) -> Unsupported {
     Unsupported::find(spec, &S::deserialize(spec).unwrap())
@@ -32,7 +37,7 @@ fn lists_only_what_decoding_drops() {
 
 #[test]
 fn reports_once_and_clears_the_condition() {
-    let (object, mut conditions) = (demo_with(json!({})), Vec::new());
+    let (object, mut conditions) = (default_lws(), Vec::new());
     let found = find::<LeaderWorkerSetSpec>(&json!({"future": 1}));
     for (found, expected) in [
         (&found, (true, 1)),
@@ -64,7 +69,7 @@ fn lws_scales_but_rolls_only_if_its_template_is_supported() {
             .writes()
             .join(",");
         assert_eq!(writes.contains("StatefulSet"), rolls, "{spec}");
-        let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+        let mut snapshot = converged(two_ready_groups(default_lws()));
         snapshot.lws = object.into();
         let written = reconcile(&snapshot).body("StatefulSet")["spec"].take();
         let size =
@@ -77,7 +82,7 @@ fn lws_scales_but_rolls_only_if_its_template_is_supported() {
 #[test]
 fn undecodable_spec_changes_only_the_status() {
     let undecodable = Unsupported::undecodable("spec.replicas: too large");
-    let mut lws = demo_with(json!({}));
+    let mut lws = default_lws();
     lws.unsupported = undecodable.clone();
     let steps = reconcile(&without_children(lws.clone())).plan.plan.steps;
     assert_eq!(steps.len(), 1);
@@ -93,7 +98,7 @@ fn undecodable_spec_changes_only_the_status() {
     assert!(reconcile(&without_children(lws)).writes().is_empty());
 
     let mut object = ds::nginx(json!({}), json!({}));
-    let mut child = ds::built_child(&object, 0, "907fa611", "prefill");
+    let mut child = ds::built_child(&object, 0, DS_REVISION, "prefill");
     std::sync::Arc::make_mut(&mut child.lws).unsupported = undecodable.clone();
     let with_bad_child = ds::snapshot(object.clone(), vec![child]);
     object.unsupported = undecodable;
@@ -112,7 +117,7 @@ fn disaggregated_set_acts_only_on_what_it_understands() {
     ] {
         let mut object = ds::nginx(json!({}), json!({}));
         let children =
-            ["prefill", "decode"].map(|role| ds::built_child(&object, 0, "907fa611", role));
+            ["prefill", "decode"].map(|role| ds::built_child(&object, 0, DS_REVISION, role));
         object.spec.roles[0].spec.as_mut().unwrap().replicas = Some(7);
         object.unsupported = find::<DisaggregatedSetSpec>(&json!({"roles": [role]}));
         let writes = [Vec::new(), children.to_vec()].map(|children| {

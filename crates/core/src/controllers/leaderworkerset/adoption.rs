@@ -3,6 +3,8 @@
 //! An orphan belongs to the LWS only if its name, labels and selector are those that the controller
 //! would give it. A restore creates objects in any order, so nothing waits for a missing leader:
 //! the rest of its group is deleted, and is recreated if the leader appears.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

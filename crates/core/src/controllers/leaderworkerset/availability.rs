@@ -41,7 +41,7 @@ impl Availability {
     }
 
     /// Returns the time at which a leader's group becomes available, or `None` if it is unready.
-    pub(super) fn of(&self, leader: &Pod) -> Option<Timestamp> {
+    pub(super) fn available_at(&self, leader: &Pod) -> Option<Timestamp> {
         *self.0.get(&leader.meta.uid)?
     }
 

@@ -102,18 +102,18 @@ fn reconcile(
     claim: &VolumeClaim,
 ) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &claim.meta);
-    let (root_kind, root) = match &retention.parent {
+    let (policy_owner_kind, policy_owner) = match &retention.parent {
         Some(ds) => (Kind::DisaggregatedSet, &ds.meta),
         None => (Kind::LeaderWorkerSet, &lws.meta),
     };
-    let group = group_of(lws, &root.uid, claim)?;
+    let group = group_of(lws, &policy_owner.uid, claim)?;
     let Policy {
         when_deleted,
         when_scaled,
     } = retention.policy;
 
-    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == root.uid.as_str();
-    if when_scaled && is_marked && is_scaled_down(snapshot, running, group) {
+    let is_annotated = meta.annotation(annotation::DELETE_WHEN_SCALED) == policy_owner.uid.as_str();
+    if when_scaled && is_annotated && is_scaled_down(snapshot, running, group) {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue));
     }
@@ -129,19 +129,19 @@ fn reconcile(
     let previous =
         leader_sts.and_then(|sts| sts.meta.annotation(annotation::REPLICAS).parse().ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
-    let should_mark = when_scaled && (is_marked || i64::from(group) < i64::from(replicas));
+    let should_annotate = when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
     let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
-    if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
+    if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
         return None;
     }
-    if controller == when_deleted.then_some(&root.uid) && is_marked == should_mark {
+    if controller == when_deleted.then_some(&policy_owner.uid) && is_annotated == should_annotate {
         return None;
     }
 
     let mut owners = claim.other_owners.clone();
-    owners.extend(when_deleted.then(|| controller_reference(root_kind, root)));
+    owners.extend(when_deleted.then(|| controller_reference(policy_owner_kind, policy_owner)));
     let labels: BTreeMap<&str, &str> = ds_label::INJECTED
         .into_iter()
         .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
@@ -149,10 +149,11 @@ fn reconcile(
     let body = json!({"metadata": {
         "ownerReferences": owners,
         "labels": labels,
-        "annotations": {annotation::DELETE_WHEN_SCALED: should_mark.then_some(root.uid.as_str())},
+        "annotations": {annotation::DELETE_WHEN_SCALED: should_annotate.then_some(policy_owner.uid.as_str())},
     }});
     // No group may be replaced while its StatefulSet still owns a claim.
-    let on_error = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
+    let on_error = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != policy_owner.uid)
+    {
         OnError::SkipToStatus
     } else {
         OnError::Continue
@@ -166,15 +167,15 @@ pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
     claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
-/// Returns the group index of a claim that the LWS manages. `root` is the UID of the object that
-/// the policy refers to.
-fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
+/// Returns the group index of a claim that the LWS manages. `policy_owner` is the UID of the LWS or
+/// DisaggregatedSet that the policy refers to.
+fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
     let is_owned = match &claim.meta.controller_ref {
         Some(owner) if owner.kind == Kind::StatefulSet.name() => {
             owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
         }
-        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *root,
+        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *policy_owner,
         None => {
             let templates = lws.spec.leader_worker_template.claim_templates();
             templates.iter().any(|known| known.name() == template)

@@ -1,4 +1,7 @@
-//! Events about a LeaderWorkerSet. Those that upstream also emits keep its exact wording.
+//! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
+//! exact wording.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use super::revision::RevisionReason;
 use super::rollout::{RolloutStep, StsState};
@@ -69,7 +72,7 @@ pub(super) fn service_not_created(lws: &Lws) -> Event {
 }
 
 /// Describes a name conflict with a workload that the LWS does not control.
-pub(super) fn foreign_leaders(lws: &Lws, kind: Kind) -> String {
+pub(super) fn workload_name_conflict(lws: &Lws, kind: Kind) -> String {
     let key = lws.key();
     format!(
         "{} {key} already exists and is not controlled by LeaderWorkerSet {}",
@@ -79,7 +82,7 @@ pub(super) fn foreign_leaders(lws: &Lws, kind: Kind) -> String {
 }
 
 /// Describes a name conflict with a Service that the LWS does not control.
-pub(super) fn foreign_service(lws: &Lws) -> String {
+pub(super) fn service_name_conflict(lws: &Lws) -> String {
     let key = lws.key();
     format!(
         "service {key} is not controlled by LeaderWorkerSet {}",
@@ -87,7 +90,7 @@ pub(super) fn foreign_service(lws: &Lws) -> String {
     )
 }
 
-/// Reports the groups that a lowered partition releases. Returns `None` if it was not lowered.
+/// Reports the groups that a lower partition lets Kubernetes update, or `None` if it is not lower.
 pub(super) fn updating(
     lws: &Lws,
     current: StsState,

@@ -2,6 +2,8 @@
 //!
 //! A recreated leader reuses its name, so a worker StatefulSet counts only if the current leader
 //! pod controls it.
+//!
+//! A *revision key* is the value of the `template-revision-hash` label.
 
 use std::collections::BTreeSet;
 

@@ -14,7 +14,7 @@ mod status;
 
 pub(crate) use leaders::{is_replaced, is_surplus};
 pub(super) use plan::{HashStatusInput, plan};
-pub(super) use status::state;
+pub(super) use status::summarize;
 
 #[cfg(test)]
 mod tests;

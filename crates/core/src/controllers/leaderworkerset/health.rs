@@ -1,4 +1,7 @@
 //! Explains why a LeaderWorkerSet does not reach its desired state.
+//!
+//! An *exhausted* group is stopped because it exceeded `maxGroupRestarts`. A *revision key* is the
+//! value of the `template-revision-hash` label.
 
 use std::collections::BTreeMap;
 

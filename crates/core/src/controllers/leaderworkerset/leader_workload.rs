@@ -72,7 +72,7 @@ impl LeaderWorkload<'_> {
         self.meta.annotation(annotation::REPLICAS).parse().ok()
     }
 
-    /// Returns the recorded baseline of the rollout.
+    /// Returns the recorded baseline: the number of groups before the rollout.
     pub fn baseline(&self) -> Option<u32> {
         self.meta
             .annotation(annotation::ROLLOUT_BASELINE)
@@ -137,6 +137,7 @@ pub(crate) enum WorkloadOwnership<'a> {
     Missing,
     /// Controlled by the LWS, or an orphan that it can adopt.
     Owned(LeaderWorkload<'a>),
+    /// Neither controlled by the LWS nor adoptable.
     Foreign,
 }
 

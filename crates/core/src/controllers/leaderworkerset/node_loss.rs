@@ -1,4 +1,7 @@
 //! Reports the pods on lost nodes, and keeps them from blocking the replacement of Hash groups.
+//!
+//! A node is *lost* if it is not Ready or was deleted. An *exhausted* group is stopped because it
+//! exceeded `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 
@@ -42,12 +45,13 @@ impl NodeLoss {
     /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
     /// capacity that a replacement could use.
     pub(super) fn is_stuck(&self, pod: &Pod) -> bool {
-        // Foreground deletion keeps a stopped leader until its last worker is gone.
-        let waits_for_peer =
+        // A released pod has stopped, and only finalizers keep it. Foreground deletion keeps such a
+        // leader until its last worker is gone.
+        let waits_for_workers =
             pod.is_released && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
         pod.meta.is_terminating()
             && !pod.is_exhausted()
-            && (self.nodes.contains(&pod.node) || waits_for_peer)
+            && (self.nodes.contains(&pod.node) || waits_for_workers)
     }
 
     /// Sets or removes the `NodeLost` condition. Returns an event if its message is new.

@@ -154,7 +154,7 @@ impl<'a> OrdinalPlanner<'a> {
         Some(self.builder.push(step.on_error(OnError::SkipToStatus)))
     }
 
-    /// Replaces the old groups that the limits release but the StatefulSet controller leaves.
+    /// Replaces old groups that are due for an update but that the StatefulSet controller skips.
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of the old groups. It also never updates a leader below the partition.
@@ -178,7 +178,7 @@ impl<'a> OrdinalPlanner<'a> {
         }
         let indexes =
             BTreeSet::from_iter(rollout::replaceable(self.limits, self.next, &self.states));
-        // The group controller releases the leader of an exhausted group.
+        // The group controller removes a group that has exhausted its restart budget.
         let deletions: Vec<Step> = leaders
             .filter(|leader| !leader.is_exhausted())
             .filter_map(|leader| {

@@ -2,6 +2,8 @@
 //!
 //! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
 //! replaced. The status is planned afterwards, from the outcome of these writes.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::time::Duration;
 

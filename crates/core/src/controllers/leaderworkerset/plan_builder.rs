@@ -1,4 +1,7 @@
 //! The reconcile steps that both identities share: ownership, revision, leader workload, Service.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods. A *revision
+//! key* is the value of the `template-revision-hash` label.
 
 mod ownership;
 mod service;
@@ -193,7 +196,7 @@ impl<'a> PlanBuilder<'a> {
             WorkloadOwnership::Foreign => {
                 self.report_blocked(
                     events::leaders_not_created(self.lws, self.kind),
-                    events::foreign_leaders(self.lws, self.kind),
+                    events::workload_name_conflict(self.lws, self.kind),
                 );
                 None
             }
@@ -225,7 +228,7 @@ impl<'a> PlanBuilder<'a> {
     fn create(&mut self, body: Value) -> usize {
         let on_already_exists = OnAlreadyExists::AcceptIfControlled {
             controller: controller(self.lws),
-            foreign: events::foreign_leaders(self.lws, self.kind),
+            foreign: events::workload_name_conflict(self.lws, self.kind),
         };
         let intent = Intent::Create {
             target: self.target(self.kind),

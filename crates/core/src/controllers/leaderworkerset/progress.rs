@@ -1,4 +1,6 @@
 //! Describes the rollout of a LeaderWorkerSet for `progressDeadlineSeconds`.
+//!
+//! A *revision key* is the value of the `template-revision-hash` label.
 
 use jiff::Timestamp;
 use lws_api::names::label;

@@ -3,6 +3,8 @@
 //! A revision is identified by its *key*, the `template-revision-hash` label that workloads and
 //! pods also carry. Revisions are compared semantically, because upstream or another release may
 //! have serialized the same template differently, and an upgrade must not restart pods.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -269,17 +269,17 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
     };
     // A group may have failed since the partition was lowered, so check the floor again.
-    let spare = rollout.serving(replicas).saturating_sub(rollout.floor);
+    let spare_serving = rollout.serving(replicas).saturating_sub(rollout.floor);
     // Deleting a released, unready group lowers neither count.
     let mut indexes: Vec<u32> = old(partition..replicas, false, u32::MAX).collect();
     if on_delete {
         // Missing groups are being replaced already.
         let below = limits.user_partition.min(partition)..partition;
-        let missing = count_others(groups, below.clone(), |_| true);
-        let slots = rollout.kept(partition).saturating_sub(rollout.floor);
-        indexes.extend(old(below, false, slots.saturating_sub(missing)));
+        let missing = count_except(groups, below.clone(), |_| true);
+        let spare_kept = rollout.kept(partition).saturating_sub(rollout.floor);
+        indexes.extend(old(below, false, spare_kept.saturating_sub(missing)));
     }
-    indexes.extend(old(partition..replicas, true, spare));
+    indexes.extend(old(partition..replicas, true, spare_serving));
     indexes
 }
 
@@ -390,7 +390,7 @@ impl Rollout<'_> {
         if self.replicas < desired {
             return desired;
         }
-        let waiting = count_others(
+        let waiting = count_except(
             self.groups,
             self.limits.user_partition..partition,
             |group| group.is_updated,
@@ -434,14 +434,14 @@ impl Rollout<'_> {
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
     fn needs_on_delete(self, partition: u32) -> bool {
-        let held = self.limits.user_partition;
-        let broken = count_others(self.groups, held..partition, |group| {
+        let user_partition = self.limits.user_partition;
+        let broken = count_except(self.groups, user_partition..partition, |group| {
             group.is_ready || group.is_updated
         });
         // `OnDelete` would also update a missing leader that the user's partition holds back.
         broken > 0
             && self.kept(partition) > self.floor
-            && count_others(self.groups, 0..held, |_| true) == 0
+            && count_except(self.groups, 0..user_partition, |_| true) == 0
     }
 
     /// Counts the ready groups that `partition` leaves running.
@@ -458,7 +458,7 @@ impl Rollout<'_> {
     ///
     /// A missing group counts as old because the StatefulSet recreates it from the old template.
     fn kept(self, partition: u32) -> u32 {
-        count_others(self.groups, 0..partition, |group| group.is_updated)
+        count_except(self.groups, 0..partition, |group| group.is_updated)
             .saturating_add(self.done())
     }
 
@@ -470,7 +470,7 @@ impl Rollout<'_> {
 
 /// Counts the desired groups that are missing, not ready or not updated.
 fn unready(desired: u32, groups: &GroupStates) -> u32 {
-    count_others(groups, 0..desired, GroupState::is_done)
+    count_except(groups, 0..desired, GroupState::is_done)
 }
 
 fn count(groups: &GroupStates, indexes: Range<u32>, matches: impl Fn(GroupState) -> bool) -> u32 {
@@ -482,7 +482,7 @@ fn count(groups: &GroupStates, indexes: Range<u32>, matches: impl Fn(GroupState)
 }
 
 /// Counts the indexes whose group is missing or does not match.
-fn count_others(
+fn count_except(
     groups: &GroupStates,
     indexes: Range<u32>,
     matches: impl Fn(GroupState) -> bool,

@@ -1,4 +1,6 @@
 //! Adds the gang scheduling provider's steps to the plan of a LeaderWorkerSet.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,6 @@
 //! Collects the cached objects that a LeaderWorkerSet reconcile reads.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -136,15 +138,13 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::cache::Change;
-    use crate::controllers::leaderworkerset::tests::fixture::{demo_with, running};
+    use crate::controllers::leaderworkerset::tests::fixture::{default_lws, two_ready_groups};
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
-        let mut expected = running(demo_with(json!({})), (2, 0), "NN");
+        let mut expected = two_ready_groups(default_lws());
         let mut cache = Cache::default();
         let key = expected.lws.key();
         assert_eq!(observe(key, &cache), None);

@@ -2,6 +2,9 @@
 //!
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods. A *revision
+//! key* is the value of the `template-revision-hash` label.
 
 use std::collections::BTreeSet;
 
@@ -51,12 +54,12 @@ pub fn plan_status(
         .as_ref()
         .and_then(|workload| outcome.responses.get(workload.step?)?.as_ref());
     let succeeded = plan.plan.errors.is_empty() && outcome.is_complete();
-    let mut state = match &status_input.group_input {
+    let mut summary = match &status_input.group_input {
         GroupStatusInput::Ordinal(group_input) => {
             let replicas = response.map_or(group_input.replicas, replicas);
             status_builder::summarize_groups(&group_input.groups, group_input.limits, replicas)
         }
-        GroupStatusInput::Hash(group_input) => hash::state(
+        GroupStatusInput::Hash(group_input) => hash::summarize(
             snapshot,
             group_input,
             key,
@@ -74,23 +77,23 @@ pub fn plan_status(
     // Deployment tools read `Stalled` only for an observed generation.
     let is_observed = succeeded || rejection.is_some();
     let is_applied = succeeded && rejection.is_none();
-    state.is_update_done &= plan.rejection.is_none();
+    summary.is_update_done &= plan.rejection.is_none();
     if let Some(message) = rejection {
-        state.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
+        summary.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
     } else {
-        state.progress = progress::track(snapshot, status_input, &state, now);
+        summary.progress = progress::track(snapshot, status_input, &summary, now);
     }
     let error = error.map(|message| Event::warning(lws, "FailedUpdate", Action::Update, message));
     let events = error.iter().chain(&plan.plan.events).chain(&outcome.events);
-    health::diagnose(&mut state, snapshot, key, events);
-    if state.stalled.is_none() {
-        state.stalled = state.missed_deadline(lws, now);
+    health::diagnose(&mut summary, snapshot, key, events);
+    if summary.stalled.is_none() {
+        summary.stalled = summary.missed_deadline(lws, now);
     }
-    let mut update = status_builder::build_status(lws, &state, is_observed, now);
+    let mut update = status_builder::build_status(lws, &summary, is_observed, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     let conditions = &mut update.status.conditions;
-    health::set_conditions(conditions, &state, lws.meta.generation, now);
+    health::set_conditions(conditions, &summary, lws.meta.generation, now);
     let scheduling = status_input.scheduling.as_ref();
     let scheduling_event =
         scheduling.and_then(|input| input.update_condition(lws, outcome, conditions, now));
@@ -101,7 +104,7 @@ pub fn plan_status(
         .report(lws, lws.meta.generation, conditions, now);
     let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
     update.warnings.extend(warnings.into_iter().flatten());
-    let is_update_done = succeeded && state.is_update_done;
+    let is_update_done = succeeded && summary.is_update_done;
     let mut steps = Vec::from_iter(write_status(snapshot, status_input, outcome, update));
     let writes_status = !steps.is_empty();
     if is_applied {

@@ -99,60 +99,54 @@ pub(super) struct DesiredCondition {
     message: &'static str,
 }
 
-const fn true_condition(
-    kind: &'static str,
-    reason: &'static str,
-    message: &'static str,
-) -> DesiredCondition {
-    DesiredCondition {
-        kind,
-        is_true: true,
-        reason,
-        message,
-    }
-}
-
-const fn false_condition(
-    kind: &'static str,
-    reason: &'static str,
-    message: &'static str,
-) -> DesiredCondition {
-    DesiredCondition {
-        kind,
-        is_true: false,
-        reason,
-        message,
-    }
-}
-
-pub(super) const AVAILABLE: DesiredCondition =
-    true_condition("Available", "AllGroupsReady", "All replicas are ready");
-pub(super) const PROGRESSING: DesiredCondition = true_condition(
-    "Progressing",
-    "GroupsProgressing",
-    "Replicas are progressing",
-);
-pub(super) const UPDATING: DesiredCondition = true_condition(
-    "UpdateInProgress",
-    "GroupsUpdating",
-    "Rolling Upgrade is in progress",
-);
-pub(super) const DEGRADED: DesiredCondition =
-    true_condition("Degraded", EXHAUSTED, RECOVERY_STOPPED);
-pub(super) const NOT_DEGRADED: DesiredCondition = false_condition(
-    "Degraded",
-    "AsExpected",
-    "No replica has exhausted its restart budget",
-);
-pub(super) const NOT_AVAILABLE: DesiredCondition =
-    false_condition("Available", EXHAUSTED, "Not all replicas are ready");
-pub(super) const NOT_PROGRESSING: DesiredCondition =
-    false_condition("Progressing", EXHAUSTED, RECOVERY_STOPPED);
-pub(super) const NOT_UPDATING: DesiredCondition = false_condition(
-    "UpdateInProgress",
-    EXHAUSTED,
-    "No rolling update is in progress",
-);
+pub(super) const AVAILABLE: DesiredCondition = DesiredCondition {
+    kind: "Available",
+    is_true: true,
+    reason: "AllGroupsReady",
+    message: "All replicas are ready",
+};
+pub(super) const PROGRESSING: DesiredCondition = DesiredCondition {
+    kind: "Progressing",
+    is_true: true,
+    reason: "GroupsProgressing",
+    message: "Replicas are progressing",
+};
+pub(super) const UPDATING: DesiredCondition = DesiredCondition {
+    kind: "UpdateInProgress",
+    is_true: true,
+    reason: "GroupsUpdating",
+    message: "Rolling Upgrade is in progress",
+};
+pub(super) const DEGRADED: DesiredCondition = DesiredCondition {
+    kind: "Degraded",
+    is_true: true,
+    reason: EXHAUSTED,
+    message: RECOVERY_STOPPED,
+};
+pub(super) const NOT_DEGRADED: DesiredCondition = DesiredCondition {
+    kind: "Degraded",
+    is_true: false,
+    reason: "AsExpected",
+    message: "No replica has exhausted its restart budget",
+};
+pub(super) const NOT_AVAILABLE: DesiredCondition = DesiredCondition {
+    kind: "Available",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: "Not all replicas are ready",
+};
+pub(super) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
+    kind: "Progressing",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: RECOVERY_STOPPED,
+};
+pub(super) const NOT_UPDATING: DesiredCondition = DesiredCondition {
+    kind: "UpdateInProgress",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: "No rolling update is in progress",
+};
 
 /// Returns the conditions to set, in order, with `Degraded` last.
 fn desired_conditions(counts: GroupCounts, limits: RolloutLimits) -> Vec<DesiredCondition> {

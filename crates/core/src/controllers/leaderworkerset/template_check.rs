@@ -1,4 +1,6 @@
 //! Keeps an LWS on its previous revision while the API server rejects the new template.
+//!
+//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::sync::Arc;
 
@@ -39,8 +41,9 @@ impl PlanBuilder<'_> {
         }
     }
 
-    /// Returns the baseline to keep while a rollout waits for a valid template. Replicas that were
-    /// added together with the rejected one do not count against its budget until they are ready.
+    /// Returns the baseline (the number of groups before the rollout) to keep while a rollout waits
+    /// for a valid template. Replicas that were added together with the rejected one do not count
+    /// against `maxUnavailable` until they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         find_true(&self.lws.status.conditions, STALLED)
             .filter(|stalled| stalled.reason == dry_run::TEMPLATE_REJECTED)?;

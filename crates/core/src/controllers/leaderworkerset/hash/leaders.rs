@@ -1,4 +1,6 @@
 //! Classifies and counts the leader pods of a LeaderWorkerSet with Hash identity.
+//!
+//! A *slot* is one of the `spec.replicas` places for a group.
 
 use std::sync::Arc;
 
@@ -38,7 +40,7 @@ impl LeaderState {
     }
 
     /// Returns whether the group's restart count is still unavailable to a replacement.
-    pub(crate) fn owns_count(self) -> bool {
+    pub(crate) fn owns_restart_count(self) -> bool {
         self != Self::Terminating
     }
 }

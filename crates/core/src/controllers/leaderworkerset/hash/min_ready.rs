@@ -41,7 +41,7 @@ pub(super) fn unconfirmed<'a>(
 /// group, but not the period that the Deployment measures.
 fn worker_delay(snapshot: &Snapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
     let period = snapshot.lws.spec.min_ready_seconds;
-    let delay = match snapshot.availability.of(leader) {
+    let delay = match snapshot.availability.available_at(leader) {
         Some(group) => group.duration_since(available_at([leader], period)?),
         None => now.duration_since(leader.ready_transition?),
     };

@@ -3,6 +3,9 @@
 //! Leader scheduling gates are removed here because groups are reconciled concurrently and could
 //! each take the same free slot. Reconciles of one LWS are serialized, and each waits until the
 //! cache has observed the writes of the previous one.
+//!
+//! A *slot* is one of the `spec.replicas` places for a group. To *admit* a leader is to remove its
+//! gate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +64,7 @@ pub(in crate::controllers::leaderworkerset) fn plan(
 struct HashPlanner<'a> {
     builder: PlanBuilder<'a>,
     limits: RolloutLimits,
+    /// The number of groups before the rollout; `None` without a rollout.
     baseline: Option<u32>,
     /// The ready leaders of new groups that are not available yet.
     unconfirmed: Vec<&'a Pod>,
@@ -102,11 +106,10 @@ impl<'a> HashPlanner<'a> {
         let leaders = self.builder.leader_template(pod_group);
         let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
         apply_baseline(&mut desired, self.limits, self.baseline);
-        let is_rolling = self.baseline.is_some();
-        let unconfirmed = if is_rolling {
-            self.unconfirmed.as_slice()
-        } else {
-            &[]
+        // Only a rollout has a baseline.
+        let unconfirmed: &[&Pod] = match self.baseline {
+            Some(_) => &self.unconfirmed,
+            None => &[],
         };
         min_ready::apply(&mut desired, self.builder.snapshot, unconfirmed, now);
         let workload = self.builder.write_workload(desired, Vec::new());

@@ -1,13 +1,15 @@
 //! Decides which gated Hash leaders may be scheduled.
 //!
 //! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
-//! resources. New leaders therefore start with a scheduling gate. One is admitted if:
+//! resources. New leaders therefore start with a scheduling gate. One is *admitted* (ungated) if:
 //!
 //! 1. its revision is current, or the rollout still depends on old groups,
-//! 2. its ReplicaSet has a free slot, and
+//! 2. its ReplicaSet has a free *slot*, one of `spec.replicas` places for a group, and
 //! 3. it does not have to wait for another group to release its resources.
 //!
 //! All gated leaders are decided from one snapshot, so two never take the same slot.
+//!
+//! [`LeaderState`] defines when a leader is live or exhausted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -166,21 +168,26 @@ fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
         .saturating_sub(input.max_groups)
 }
 
+/// The identity of a group: its index label, or without one the name of its leader.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum GroupId<'a> {
+    Index(&'a str),
+    LeaderName(&'a str),
+}
+
 /// Counts the groups that still have a pod but no live leader.
-fn torn_down_groups(pods: &[Arc<Pod>]) -> usize {
+fn torn_down_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();
-    // A group is identified by its index (`true`), or else by its leader's name (`false`).
-    let group = |pod: &'_ Arc<Pod>| -> (String, bool) {
-        let index = pod.meta.label(label::GROUP_INDEX);
-        if !index.is_empty() {
-            return (index.to_owned(), true);
-        }
+    let group = |pod: &'a Arc<Pod>| {
         let leader = leader_name(pod);
-        match by_name.get(leader) {
-            Some(index) if !index.is_empty() => ((*index).to_owned(), true),
-            Some(_) | None => (leader.to_owned(), false),
+        match (
+            pod.meta.label(label::GROUP_INDEX),
+            by_name.get(leader).copied(),
+        ) {
+            ("", None | Some("")) => GroupId::LeaderName(leader),
+            ("", Some(index)) | (index, _) => GroupId::Index(index),
         }
     };
     let live: BTreeSet<_> = leaders(pods)

@@ -2,6 +2,9 @@
 //!
 //! A recreated group gets a new index. It inherits the count of a deleted group, or it would never
 //! reach `maxGroupRestarts`.
+//!
+//! A *slot* is one of the `spec.replicas` places for a group. [`LeaderState`] defines when a leader
+//! is gated or exhausted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +20,7 @@ use crate::model::restart_counts::RestartCounts;
 pub(super) fn owned(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
     let owners = leaders
         .iter()
-        .filter(|leader| LeaderState::from_pod(leader).owns_count());
+        .filter(|leader| LeaderState::from_pod(leader).owns_restart_count());
     owners.map(|leader| key(leader)).collect()
 }
 

@@ -19,7 +19,7 @@ use crate::model::{Deployment, DeploymentStatus, Pod};
 
 /// Summarizes the progress towards `revision_key`. `written` is the response to this reconcile's
 /// write of the Deployment, which is newer than the snapshot.
-pub(in crate::controllers::leaderworkerset) fn state(
+pub(in crate::controllers::leaderworkerset) fn summarize(
     snapshot: &Snapshot,
     group_input: &HashStatusInput,
     revision_key: &str,
@@ -102,14 +102,14 @@ impl Progress {
         let is_rolling = counts.updated < counts.replicas
             || (!revision.is_empty() && leaders.iter().any(|leader| is_older(leader, revision)));
         let is_complete = leaders.is_empty()
-            || number(in_revision(leaders, revision).count()) >= i64::from(desired);
+            || to_i64(in_revision(leaders, revision).count()) >= i64::from(desired);
         let is_observed =
             deployment.is_some_and(|found| counts.observed_generation >= found.meta.generation);
         Self {
             desired: desired.into(),
             counts,
-            exhausted: number(exhausted().count()),
-            exhausted_ready: number(exhausted().filter(still_ready).count()),
+            exhausted: to_i64(exhausted().count()),
+            exhausted_ready: to_i64(exhausted().filter(still_ready).count()),
             is_rolling,
             is_current: is_observed && !is_rolling && is_complete,
             awaits_min_ready: false,
@@ -170,6 +170,6 @@ fn is_older(leader: &Pod, revision: &str) -> bool {
     !leader.meta.is_terminating() && leader.meta.label(label::REVISION) != revision
 }
 
-fn number(count: usize) -> i64 {
+fn to_i64(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::model::{CompactMap, Pod, wire};
 use crate::resources::string_map;
 
-/// The default revision of the fixtures.
+/// The current revision. `r0` is an outdated one.
 const REVISION: &str = "r1";
 
 /// Returns the timestamp `second` seconds into a test.
@@ -101,23 +101,27 @@ fn ready(group: &str) -> Arc<Pod> {
     leader
 }
 
-/// Returns one pod per letter, oldest first, in the groups `g0`, `g1` and so on.
-///
-/// Leaders: `R` ready, `T` terminating, `X` exhausted, `g` gated, `o` gated and outdated, `s` gated
-/// in a second ReplicaSet. `w` is a worker whose leader is gone.
-fn pods_from(codes: &str) -> Vec<Arc<Pod>> {
-    let pod = |(code, age): (char, i64)| {
+/// Parses a list such as `2 ready, 1 gated` into pods, oldest first, in the groups `g0`, `g1` and
+/// so on. All but `leaderless-worker` are leaders.
+fn pods_from(list: &str) -> Vec<Arc<Pod>> {
+    let pod = |(state, age): (&str, i64)| {
         let group = format!("g{age}");
-        match code {
-            'R' => ready(&group),
-            'T' => terminating(&group),
-            'X' => exhausted(&group, age),
-            'w' => worker(&group, true),
-            'g' => gated(&group, age),
-            'o' => labeled(gated(&group, age), label::REVISION, "r0"),
-            's' => labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
-            _ => panic!("unknown pod code {code}"),
+        match state {
+            "ready" => ready(&group),
+            "terminating" => terminating(&group),
+            "exhausted" => exhausted(&group, age),
+            "leaderless-worker" => worker(&group, true),
+            "gated" => gated(&group, age),
+            "gated-outdated" => labeled(gated(&group, age), label::REVISION, "r0"),
+            "gated-in-other-replicaset" => {
+                labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2")
+            }
+            _ => panic!("unknown pod state {state}"),
         }
     };
-    codes.chars().zip(0..).map(pod).collect()
+    let states = list.split(", ").flat_map(|item| {
+        let (count, state) = item.split_once(' ').unwrap();
+        std::iter::repeat_n(state, count.parse().unwrap())
+    });
+    states.zip(0..).map(pod).collect()
 }

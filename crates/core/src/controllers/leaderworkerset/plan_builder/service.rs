@@ -1,4 +1,6 @@
 //! Reconciles the headless Service that all groups share.
+//!
+//! [`Ownership`] defines when an existing Service is owned, leftover or foreign.
 
 use std::sync::Arc;
 
@@ -28,7 +30,7 @@ impl PlanBuilder<'_> {
             Ownership::Foreign if service.is_reusable_for(&shared_selector(self.lws)) => {}
             Ownership::Foreign => self.report_blocked(
                 events::service_not_created(self.lws),
-                events::foreign_service(self.lws),
+                events::service_name_conflict(self.lws),
             ),
         }
     }
@@ -40,7 +42,7 @@ impl PlanBuilder<'_> {
             on_already_exists: OnAlreadyExists::AcceptIfSelectorMatches {
                 controller: controller(self.lws),
                 selector: shared_selector(self.lws),
-                foreign: events::foreign_service(self.lws),
+                foreign: events::service_name_conflict(self.lws),
             },
             upgrade_managed_fields: false,
         };

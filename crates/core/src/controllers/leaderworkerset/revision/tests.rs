@@ -1,7 +1,10 @@
+//! Lookup and comparison of revisions. A *revision key* is the value of the
+//! `template-revision-hash` label.
+
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::key_of;
+use crate::controllers::leaderworkerset::tests::fixture::{default_lws, key_of};
 use crate::resources::tests::{demo, demo_with, lws};
 
 fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revision> {
@@ -309,7 +312,7 @@ fn placement_field_and_annotation_give_the_same_revision() {
     assert_ne!(key_of(&on("zone")), key_of(&annotated));
     assert_eq!(
         key_of(&field(json!({"type": "None"}))),
-        key_of(&demo_with(json!({})))
+        key_of(&default_lws())
     );
     let old = restore(&on("zone"), &owned("old", 1, &annotated.spec)).unwrap();
     assert_eq!(old.group_topology(), Some("rack"));

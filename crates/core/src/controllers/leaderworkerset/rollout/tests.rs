@@ -3,6 +3,9 @@
 //! Groups are written as one letter each, index 0 first: `O` old and ready, `o` old and unready,
 //! `N` new and ready, `n` new and unready, `-` missing. Each step lists the StatefulSet's
 //! `(replicas, partition)`, the groups, and the expected next `(replicas, partition)`.
+//!
+//! `config(4, 1, 0)` is `replicas: 4`, `maxUnavailable: 1` and `maxSurge: 0`. The [parent
+//! module](super) defines *baseline*, *floor* and *released*.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -64,13 +67,19 @@ impl Config {
         self.scaled(input, groups, self.limits().desired_replicas, output)
     }
 
-    /// Checks the step after `spec.replicas` changed from `annotated`.
-    fn scaled(&self, input: (u32, u32), groups: &str, annotated: u32, output: (u32, u32)) -> &Self {
-        self.check(input, groups, annotated, false, output)
+    /// Checks the step after `spec.replicas` changed from `previous_replicas`.
+    fn scaled(
+        &self,
+        input: (u32, u32),
+        groups: &str,
+        previous_replicas: u32,
+        output: (u32, u32),
+    ) -> &Self {
+        self.check(input, groups, previous_replicas, false, output)
     }
 
     /// Checks the step after a template change.
-    fn updated(&self, input: (u32, u32), groups: &str, output: (u32, u32)) -> &Self {
+    fn template_changed(&self, input: (u32, u32), groups: &str, output: (u32, u32)) -> &Self {
         self.check(input, groups, input.0, true, output)
     }
 
@@ -78,7 +87,7 @@ impl Config {
         &self,
         input: (u32, u32),
         groups: &str,
-        annotated: u32,
+        previous_replicas: u32,
         changed: bool,
         output: (u32, u32),
     ) -> &Self {
@@ -89,7 +98,7 @@ impl Config {
         let current = StsState {
             replicas: input.0,
             partition: input.1,
-            desired_replicas: annotated,
+            desired_replicas: previous_replicas,
             ..StsState::default()
         };
         let result = next_step(self.limits(), Some(current), changed, &states(groups));
@@ -122,7 +131,7 @@ fn states(groups: &str) -> GroupStates {
 fn replaces_one_group_at_a_time() {
     config(4, 1, 0)
         .created((4, 0))
-        .updated((4, 0), "OOOO", (4, 4))
+        .template_changed((4, 0), "OOOO", (4, 4))
         .step((4, 4), "OOOO", (4, 3))
         .step((4, 3), "OOOn", (4, 3))
         .step((4, 3), "OOO-", (4, 3))
@@ -139,7 +148,7 @@ fn replaces_one_group_at_a_time() {
 #[test]
 fn replaces_two_groups_at_a_time() {
     config(4, 2, 0)
-        .updated((4, 0), "OOOO", (4, 4))
+        .template_changed((4, 0), "OOOO", (4, 4))
         .step((4, 4), "OOOO", (4, 2))
         .step((4, 2), "OOnN", (4, 1))
         .step((4, 2), "OONn", (4, 1))
@@ -149,14 +158,14 @@ fn replaces_two_groups_at_a_time() {
 #[test]
 fn large_max_unavailable_releases_all_groups() {
     config(4, 10, 0)
-        .updated((4, 0), "OOOO", (4, 4))
+        .template_changed((4, 0), "OOOO", (4, 4))
         .step((4, 4), "OOOO", (4, 0));
 }
 
 #[test]
 fn ready_surge_group_releases_another_old_group() {
     config(4, 1, 1)
-        .updated((4, 0), "OOOO", (5, 4))
+        .template_changed((4, 0), "OOOO", (5, 4))
         .step((5, 4), "OOOO-", (5, 3))
         .step((5, 4), "OOOOn", (5, 3))
         .step((5, 3), "OOOnN", (5, 2))
@@ -170,7 +179,7 @@ fn ready_surge_group_releases_another_old_group() {
 #[test]
 fn zero_max_unavailable_waits_for_the_surge_group() {
     config(4, 0, 1)
-        .updated((4, 0), "OOOO", (5, 4))
+        .template_changed((4, 0), "OOOO", (5, 4))
         .step((5, 4), "OOOOn", (5, 4))
         .step((5, 4), "OOOON", (5, 3))
         .step((5, 3), "OOOnN", (5, 3))
@@ -184,7 +193,7 @@ fn zero_max_unavailable_waits_for_the_surge_group() {
 #[test]
 fn surge_is_removed_once_max_unavailable_covers_the_rest() {
     config(4, 2, 2)
-        .updated((4, 0), "OOOO", (6, 4))
+        .template_changed((4, 0), "OOOO", (6, 4))
         .step((6, 4), "OOOO--", (6, 2))
         .step((6, 2), "OOnnnn", (6, 2))
         .step((6, 2), "OOnnNn", (6, 1))
@@ -199,7 +208,7 @@ fn surge_is_removed_once_max_unavailable_covers_the_rest() {
 fn surge_is_capped_at_replicas() {
     assert_eq!(config(2, 1, 4).limits().max_surge, 2);
     config(2, 1, 4)
-        .updated((2, 0), "OO", (3, 2))
+        .template_changed((2, 0), "OO", (3, 2))
         .step((3, 2), "OO-", (3, 1))
         .step((3, 1), "OnN", (3, 0))
         .step((3, 0), "nNN", (2, 0));
@@ -208,7 +217,7 @@ fn surge_is_capped_at_replicas() {
 #[test]
 fn unready_group_below_the_partition_counts_as_unavailable() {
     config(4, 2, 0)
-        .updated((4, 0), "OoOO", (4, 4))
+        .template_changed((4, 0), "OoOO", (4, 4))
         .step((4, 4), "OoOO", (4, 3))
         .step((4, 3), "OoON", (4, 1))
         .step((4, 2), "OoNN", (4, 0));
@@ -237,20 +246,20 @@ fn partition_passes_no_ready_group_at_the_floor() {
 #[test]
 fn without_a_recorded_baseline_added_groups_count_as_unavailable() {
     let case = config(6, 1, 0);
-    case.updated((4, 0), "OOOO", (6, 4));
+    case.template_changed((4, 0), "OOOO", (6, 4));
     for groups in ["OOOO--", "OOOOnn", "OOOOnN", "OOOONn"] {
         case.step((6, 4), groups, (6, 4));
     }
     case.step((6, 4), "OOOONN", (6, 3));
     config(6, 3, 0)
-        .updated((4, 0), "OOOO", (6, 4))
+        .template_changed((4, 0), "OOOO", (6, 4))
         .step((6, 4), "OOOO--", (6, 3));
     config(4, 1, 2)
-        .updated((2, 0), "OO", (4, 2))
+        .template_changed((2, 0), "OO", (4, 2))
         .step((4, 2), "OO--", (6, 2))
         .step((6, 2), "OOnn--", (6, 2))
         .step((6, 2), "OONNNN", (5, 0));
-    config(3, 0, 1).updated((2, 0), "OO", (3, 2));
+    config(3, 0, 1).template_changed((2, 0), "OO", (3, 2));
 }
 
 #[test]
@@ -272,7 +281,7 @@ fn scaling_during_a_rollout_releases_no_extra_group() {
         .step((3, 1), "OnN", (3, 0))
         .step((3, 0), "nNN", (2, 0));
     config(3, 1, 2)
-        .updated((6, 0), "OOOOOO", (5, 3))
+        .template_changed((6, 0), "OOOOOO", (5, 3))
         .step((5, 3), "OOOOO", (5, 2))
         .step((5, 3), "OOOnn", (5, 2));
 }
@@ -280,10 +289,10 @@ fn scaling_during_a_rollout_releases_no_extra_group() {
 #[test]
 fn second_template_change_resets_the_partition() {
     config(4, 1, 2)
-        .updated((4, 0), "OOOO", (6, 4))
+        .template_changed((4, 0), "OOOO", (6, 4))
         .step((6, 4), "OOOO--", (6, 3))
         .step((6, 3), "OOOnNN", (6, 1))
-        .updated((6, 1), "OOOOOO", (6, 4))
+        .template_changed((6, 1), "OOOOOO", (6, 4))
         .step((6, 4), "OOOOOO", (6, 3));
 }
 
@@ -293,7 +302,7 @@ fn rollout_stops_at_the_user_partition() {
         .partition(4)
         .created((6, 4))
         .step((6, 4), "NNNNNN", (6, 4))
-        .updated((6, 4), "OOOOOO", (6, 6))
+        .template_changed((6, 4), "OOOOOO", (6, 6))
         .step((6, 6), "OOOOOO", (6, 5))
         .step((6, 5), "OOOOON", (6, 4))
         .step((6, 4), "OOOONN", (6, 4));
@@ -314,7 +323,7 @@ fn surge_stays_while_the_user_partition_holds_old_groups() {
         .created((3, 2))
         .step((3, 2), "---", (3, 2))
         .step((4, 2), "NNnn", (3, 2))
-        .updated((3, 2), "OOO", (4, 3))
+        .template_changed((3, 2), "OOO", (4, 3))
         .step((4, 3), "OOO-", (4, 2))
         .step((4, 2), "OONN", (4, 2));
     config(3, 1, 1)
@@ -329,7 +338,7 @@ fn percentages_round_unavailable_down_and_surge_up() {
         (case.limits().max_unavailable, case.limits().max_surge),
         (2, 3)
     );
-    case.updated((10, 0), "OOOOOOOOOO", (13, 10))
+    case.template_changed((10, 0), "OOOOOOOOOO", (13, 10))
         .step((13, 10), "OOOOOOOOOO---", (13, 8))
         .step((13, 8), "OOOOOOOOnnNNN", (13, 5));
 }
@@ -337,14 +346,14 @@ fn percentages_round_unavailable_down_and_surge_up() {
 #[test]
 fn single_replica_surges_only_with_zero_max_unavailable() {
     config(1, 0, 1)
-        .updated((1, 0), "O", (2, 1))
+        .template_changed((1, 0), "O", (2, 1))
         .step((2, 1), "O-", (2, 1))
         .step((2, 1), "ON", (2, 0))
         .step((2, 0), "nN", (2, 0))
         .step((2, 0), "NN", (1, 0));
     for surge in [1, 0] {
         config(1, 1, surge)
-            .updated((1, 0), "O", (1, 1))
+            .template_changed((1, 0), "O", (1, 1))
             .step((1, 1), "O", (1, 0));
     }
 }
@@ -353,7 +362,7 @@ fn single_replica_surges_only_with_zero_max_unavailable() {
 fn scales_without_a_rollout_including_to_and_from_zero() {
     let zero = Config::percent(0, "1%", "50%");
     zero.created((0, 0))
-        .updated((0, 0), "", (0, 0))
+        .template_changed((0, 0), "", (0, 0))
         .scaled((2, 0), "NN", 2, (0, 0));
     config(3, 1, 0).scaled((0, 0), "", 0, (3, 0));
     config(3, 1, 1).scaled((5, 0), "NNNNN", 5, (3, 0));
@@ -388,7 +397,7 @@ fn surge_shrinks_with_the_remaining_groups() {
 #[test]
 fn limits_that_round_to_zero_allow_one_unavailable_group() {
     Config::percent(2, "25%", "0%")
-        .updated((2, 0), "OO", (2, 2))
+        .template_changed((2, 0), "OO", (2, 2))
         .step((2, 2), "OO", (2, 1))
         .step((2, 1), "ON", (2, 0))
         .step((2, 0), "NN", (2, 0));
@@ -480,7 +489,7 @@ fn extreme_values_are_clamped() {
         }
     );
     let huge = config(i32::MAX, 0, i32::MAX);
-    huge.updated((5, 0), "OOOOO", (2_147_483_647, 5));
+    huge.template_changed((5, 0), "OOOOO", (2_147_483_647, 5));
     huge.check((2_147_483_647, 7), "", 1, false, (2_147_483_647, 7));
 }
 
@@ -506,7 +515,7 @@ fn next(config: &Config, partition: u32, baseline: u32, groups: &str) -> (Rollou
 
 #[test]
 fn added_groups_use_no_budget() {
-    for (table, baseline, floor, groups, released) in [
+    for (case, baseline, floor, groups, released) in [
         (config(2, 1, 0), 1, 0, "On", vec![0]),
         (config(8, 1, 0), 4, 3, "OOOOnnnn", vec![3]),
         (config(8, 1, 0), 4, 3, "OOOO----", vec![3]),
@@ -516,9 +525,9 @@ fn added_groups_use_no_budget() {
         (config(8, 0, 1), 4, 4, "OOOOnnnnn", vec![]),
         (config(8, 0, 1), 4, 4, "OOOOnnnnN", vec![3]),
     ] {
-        assert_eq!(table.limits().floor(Some(baseline)), floor, "{groups}");
+        assert_eq!(case.limits().floor(Some(baseline)), floor, "{groups}");
         assert_eq!(
-            next(&table, baseline, baseline, groups).1,
+            next(&case, baseline, baseline, groups).1,
             released,
             "{groups}"
         );
@@ -559,7 +568,7 @@ fn groups_added_while_paused_are_not_all_replaced_at_once() {
 
 #[test]
 fn unready_old_groups_are_replaced_out_of_order() {
-    for (table, groups, on_delete, released) in [
+    for (case, groups, on_delete, released) in [
         (config(3, 1, 0), "oOO", true, vec![0]),
         (config(3, 1, 0), "-OO", true, vec![]),
         (config(3, 1, 0), "nOO", false, vec![]),
@@ -572,7 +581,7 @@ fn unready_old_groups_are_replaced_out_of_order() {
         (config(3, 1, 0).partition(1), "OoO", true, vec![1]),
         (config(3, 1, 0).partition(1), "-oO", false, vec![]),
     ] {
-        let (next, indexes) = next(&table, 3, 3, groups);
+        let (next, indexes) = next(&case, 3, 3, groups);
         assert_eq!((next.on_delete, indexes), (on_delete, released), "{groups}");
     }
 }
@@ -586,7 +595,7 @@ fn surge_is_added_only_to_replace_old_groups() {
 
 #[test]
 fn surge_groups_that_the_floor_needs_stay() {
-    config(3, 0, 1).updated((4, 2), "OOoO", (4, 4));
+    config(3, 0, 1).template_changed((4, 2), "OOoO", (4, 4));
     config(4, 1, 2).step((6, 0), "nnNNnN", (6, 0));
 }
 
@@ -600,8 +609,8 @@ proptest! {
     fn no_step_takes_ready_groups_below_the_floor(
         unavailable in 0..4i32, surge in 2..5i32, baseline in 0..8u32, groups in "[OoNn-]{5,7}",
     ) {
-        let table = config(5, unavailable, surge);
-        let (next, _) = next(&table, 7, baseline, &groups);
+        let case = config(5, unavailable, surge);
+        let (next, _) = next(&case, 7, baseline, &groups);
         let ready: Vec<_> = states(&groups).into_iter().filter(|(_, it)| it.is_ready).collect();
         let left = ready.iter().filter(|(index, group)| {
             *index < next.replicas && (group.is_updated || *index < next.partition)

@@ -1,3 +1,7 @@
+//! A LeaderWorkerSet with Kubernetes-native gang scheduling (Workload and PodGroup).
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
+
 mod volcano;
 
 use std::sync::Arc;
@@ -8,8 +12,8 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, cached_map, demo_with, reconcile, reconcile_with, rejecting, running,
-    without_children,
+    NOW, Reconciled, cached_map, default_lws, demo_with, reconcile, reconcile_with, rejecting,
+    two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::native;
@@ -20,6 +24,7 @@ use crate::scheduling::native::resources::{pod_group, workload};
 use crate::scheduling::native::templates;
 use crate::scheduling::{PodGroupScope, pod_group_name, workload_name};
 
+/// The `spec.scheduling` that makes all pods of the LeaderWorkerSet one gang.
 const LWS_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
 
 fn with_scheduling(scheduling: &str) -> Value {
@@ -27,7 +32,7 @@ fn with_scheduling(scheduling: &str) -> Value {
 }
 
 /// Builds a new LeaderWorkerSet with this `spec.scheduling` and the native provider.
-fn new(scheduling: &str) -> Snapshot {
+fn new_lws(scheduling: &str) -> Snapshot {
     let mut snapshot = without_children(demo_with(with_scheduling(scheduling)));
     snapshot.gangs.capabilities = native();
     snapshot
@@ -52,7 +57,7 @@ fn add_workload(snapshot: &mut Snapshot, patch: Value) {
     snapshot.gangs.workloads.push(Arc::new(stored));
 }
 
-fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
+fn add_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
     let lws = snapshot.lws.clone();
     let stored = snapshot.gangs.workloads[0].clone();
     let template = templates(&lws).remove(0);
@@ -75,7 +80,7 @@ fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
 }
 
 /// Makes every leader reference the PodGroup `<pod>-group`.
-fn admit(snapshot: &mut Snapshot) {
+fn assign_pod_groups(snapshot: &mut Snapshot) {
     for leader in &mut snapshot.leaders {
         let pod = Arc::make_mut(leader);
         pod.meta.annotations = cached_map(json!({
@@ -89,12 +94,12 @@ fn admit(snapshot: &mut Snapshot) {
 
 /// Builds 2 running groups with their Workload and replica-level PodGroups.
 fn two_groups() -> Snapshot {
-    let mut snapshot = running(demo_with(with_scheduling("{}")), (2, 0), "NN");
+    let mut snapshot = two_ready_groups(demo_with(with_scheduling("{}")));
     snapshot.gangs.capabilities = native();
     add_workload(&mut snapshot, json!({}));
-    admit(&mut snapshot);
+    assign_pod_groups(&mut snapshot);
     for name in ["demo-0-group", "demo-1-group"] {
-        add_group(&mut snapshot, name, json!({}));
+        add_pod_group(&mut snapshot, name, json!({}));
         snapshot.gangs.referenced.insert(name.into());
     }
     snapshot
@@ -113,13 +118,13 @@ fn reason(result: &Reconciled) -> String {
 
 #[test]
 fn workload_is_created_before_the_leaders() {
-    let result = reconcile(&new("{}"));
+    let result = reconcile(&new_lws("{}"));
     assert_eq!(
         result.writes(),
         [
             "create ControllerRevision revision_missing",
             "create Workload workload_missing",
-            "create+claim StatefulSet leader_workload_missing",
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
@@ -136,15 +141,15 @@ fn workload_is_created_before_the_leaders() {
 
 #[test]
 fn leader_template_is_annotated_with_level_and_workload() {
-    let result = reconcile(&new("{}"));
+    let result = reconcile(&new_lws("{}"));
     let annotations = result.leader_annotations();
     assert_eq!(
         annotations[annotation::WORKLOAD_AWARE_SCHEDULING],
         "replica"
     );
-    let name = workload_name(&new("{}").lws);
+    let name = workload_name(&new_lws("{}").lws);
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(name));
-    let without = reconcile(&without_children(demo_with(json!({}))));
+    let without = reconcile(&without_children(default_lws()));
     let annotations = without.leader_annotations();
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
     assert_eq!(condition(&without), [""; 3]);
@@ -152,7 +157,7 @@ fn leader_template_is_annotated_with_level_and_workload() {
 
 #[test]
 fn lws_level_pod_group_is_created_before_the_leaders() {
-    let mut snapshot = new(LWS_GANG);
+    let mut snapshot = new_lws(LWS_GANG);
     let first = reconcile(&snapshot);
     assert_eq!(
         first.writes(),
@@ -172,7 +177,7 @@ fn lws_level_pod_group_is_created_before_the_leaders() {
         second.writes()[1..3],
         [
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_workload_missing"
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing"
         ]
     );
     let group = second.body("PodGroup");
@@ -194,10 +199,10 @@ fn lws_level_pod_group_is_created_before_the_leaders() {
 
 #[test]
 fn scale_up_raises_min_count_before_adding_leaders() {
-    let mut snapshot = new(LWS_GANG);
+    let mut snapshot = new_lws(LWS_GANG);
     add_workload(&mut snapshot, json!({}));
     let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
-    add_group(&mut snapshot, &name, json!({}));
+    add_pod_group(&mut snapshot, &name, json!({}));
     Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(4);
     let scaled = reconcile(&snapshot);
     assert_eq!(
@@ -205,7 +210,7 @@ fn scale_up_raises_min_count_before_adding_leaders() {
         [
             "patch Workload workload_differs",
             "patch PodGroup pod_group_differs",
-            "create+claim StatefulSet leader_workload_missing"
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing"
         ]
     );
     assert_eq!(
@@ -217,8 +222,8 @@ fn scale_up_raises_min_count_before_adding_leaders() {
 #[test]
 fn up_to_date_objects_cause_no_writes() {
     let result = reconcile(&two_groups());
-    assert_eq!(result.writes_to("Workload"), [""; 0]);
-    assert_eq!(result.writes_to("PodGroup"), [""; 0]);
+    assert!(result.writes_to("Workload").is_empty());
+    assert!(result.writes_to("PodGroup").is_empty());
 }
 
 #[test]
@@ -230,17 +235,17 @@ fn scheduling_errors_block_the_leader_workload() {
         },
         ..native()
     };
-    let mut several = new("{}");
+    let mut several = new_lws("{}");
     add_workload(&mut several, json!({}));
     add_workload(&mut several, json!({"metadata": {"name": "second"}}));
-    let mut drifted = new("{}");
+    let mut drifted = new_lws("{}");
     add_workload(
         &mut drifted,
         json!({"spec": {"podGroupTemplates": [{"name": "replica", "schedulingPolicy": {"basic": {}}}]}}),
     );
     let two_levels = r#"{"schedulingPolicy": {"gang": {}}, "replica": {}}"#;
     let with = |capabilities| {
-        let mut snapshot = new("{}");
+        let mut snapshot = new_lws("{}");
         snapshot.gangs.capabilities = capabilities;
         snapshot
     };
@@ -257,14 +262,14 @@ fn scheduling_errors_block_the_leader_workload() {
         ("schedulingGroup dropped", dropped, "APINotAvailable"),
         (
             "two levels",
-            new(two_levels),
+            new_lws(two_levels),
             "InvalidSchedulingConfiguration",
         ),
         ("two Workloads", several, "InvalidSchedulingConfiguration"),
         ("drift", drifted, "InvalidSchedulingConfiguration"),
     ] {
         let result = reconcile(&snapshot);
-        assert_eq!(result.writes_to("StatefulSet"), [""; 0], "{name}");
+        assert!(result.writes_to("StatefulSet").is_empty(), "{name}");
         let [status, reason, message] = condition(&result);
         assert_eq!([status, reason], ["False", expected], "{name}");
         assert_eq!(result.plan.plan.errors[0].message, message, "{name}");
@@ -276,7 +281,7 @@ fn scheduling_errors_block_the_leader_workload() {
 
 #[test]
 fn failed_write_blocks_the_leaders_and_is_reported() {
-    let failed = reconcile_with(&new("{}"), rejecting("Workload"));
+    let failed = reconcile_with(&new_lws("{}"), rejecting("Workload"));
     assert_eq!(condition(&failed), ["False", "WorkloadCreateFailed", "no"]);
     assert_eq!(
         failed.outcome.written.len(),
@@ -289,9 +294,9 @@ fn failed_write_blocks_the_leaders_and_is_reported() {
 fn errors_of_single_groups_are_reported_without_blocking() {
     let mut snapshot = two_groups();
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    add_group(&mut snapshot, "demo-0-group", gone);
+    add_pod_group(&mut snapshot, "demo-0-group", gone);
     let foreign = json!({"metadata": {"ownerReferences": []}});
-    add_group(&mut snapshot, "demo-1-group", foreign);
+    add_pod_group(&mut snapshot, "demo-1-group", foreign);
     snapshot.applied = None;
     let result = reconcile(&snapshot);
     assert_eq!(
@@ -315,12 +320,12 @@ fn errors_of_single_groups_are_reported_without_blocking() {
 fn plan_cleanup(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
     let planned = plan(snapshot, now);
     let deletes = planned.plan.steps.iter().filter(|step| {
-        let is_fenced = matches!(
+        let has_preconditions = matches!(
             &step.intent,
             Intent::Delete { uid, resource_version, .. }
                 if uid.as_str() == "old-uid" && resource_version.as_deref() == Some("80")
         );
-        step.intent.target().kind.name() == "PodGroup" && is_fenced
+        step.intent.target().kind.name() == "PodGroup" && has_preconditions
     });
     (
         deletes.count(),
@@ -331,7 +336,7 @@ fn plan_cleanup(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
 #[test]
 fn unused_pod_group_is_deleted_after_the_grace_period() {
     let mut snapshot = two_groups();
-    add_group(&mut snapshot, "old", json!({}));
+    add_pod_group(&mut snapshot, "old", json!({}));
     assert_eq!(plan_cleanup(&snapshot, NOW), (0, Some(30)));
     let unneeded = plan(&snapshot, NOW).unneeded;
     assert_eq!(unneeded, ["old-uid".into()]);
@@ -343,14 +348,14 @@ fn unused_pod_group_is_deleted_after_the_grace_period() {
         json!({"metadata": {"ownerReferences": []}}),
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     ] {
-        add_group(&mut snapshot, "old", patch);
+        add_pod_group(&mut snapshot, "old", patch);
         assert_eq!(
             plan_cleanup(&snapshot, later(60)),
             (0, None),
             "foreign or terminating"
         );
     }
-    add_group(&mut snapshot, "old", json!({}));
+    add_pod_group(&mut snapshot, "old", json!({}));
     snapshot.gangs.referenced.insert("old".into());
     assert_eq!(
         plan_cleanup(&snapshot, later(60)),
@@ -361,10 +366,10 @@ fn unused_pod_group_is_deleted_after_the_grace_period() {
 
 #[test]
 fn lws_level_pod_group_is_kept_while_pods_exist() {
-    let mut snapshot = new(LWS_GANG);
+    let mut snapshot = new_lws(LWS_GANG);
     add_workload(&mut snapshot, json!({}));
     let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
-    add_group(&mut snapshot, &name, json!({}));
+    add_pod_group(&mut snapshot, &name, json!({}));
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
     Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(0);
     assert_eq!(plan(&snapshot, NOW).unneeded.len(), 1);
@@ -374,13 +379,13 @@ fn lws_level_pod_group_is_kept_while_pods_exist() {
 
 #[test]
 fn terminating_lws_gets_no_scheduling_objects() {
-    let mut snapshot = new("{}");
+    let mut snapshot = new_lws("{}");
     Arc::make_mut(&mut snapshot.lws).meta.deletion_timestamp = Some(NOW);
     assert!(reconcile(&snapshot).writes().is_empty());
 }
 
 /// Builds a new LeaderWorkerSet that uses a template of a parent Workload.
-fn delegated(scheduling: &str) -> Snapshot {
+fn with_parent_workload(scheduling: &str) -> Snapshot {
     let mut patch = with_scheduling(scheduling);
     let annotations = json!({"annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}});
     json_patch::merge(&mut patch, &json!({"metadata": annotations}));
@@ -399,22 +404,22 @@ fn delegated(scheduling: &str) -> Snapshot {
 
 #[test]
 fn lws_with_a_parent_workload_creates_only_pod_groups() {
-    let replica = reconcile(&delegated("{}"));
+    let replica = reconcile(&with_parent_workload("{}"));
     assert_eq!(
         replica.writes()[1],
-        "create+claim StatefulSet leader_workload_missing"
+        "create+upgrade-managed-fields StatefulSet leader_workload_missing"
     );
     let annotations = replica.leader_annotations();
-    let own = workload_name(&delegated("{}").lws);
+    let own = workload_name(&with_parent_workload("{}").lws);
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(own));
     assert_eq!(reason(&replica), "SchedulingPrerequisitesCreated");
 
-    let whole = reconcile(&delegated(LWS_GANG));
+    let whole = reconcile(&with_parent_workload(LWS_GANG));
     assert_eq!(
         whole.writes()[1..3],
         [
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_workload_missing"
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing"
         ]
     );
     let group = whole.body("PodGroup");
@@ -435,13 +440,13 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
 
 #[test]
 fn unusable_parent_workload_blocks_the_leaders() {
-    let mut unknown = delegated("{}");
+    let mut unknown = with_parent_workload("{}");
     let error = scheduling::SchedulingError::new(
         scheduling::SchedulingReason::ParentNotReady,
         "no Workload",
     );
     unknown.gangs.parent = Some(Err(error));
-    let roles = delegated(r#"{"replica": {"leader": {}}}"#);
+    let roles = with_parent_workload(r#"{"replica": {"leader": {}}}"#);
     for (snapshot, expected) in [
         (unknown, "ParentWorkloadNotReady"),
         (roles, "InvalidSchedulingConfiguration"),

@@ -1,11 +1,14 @@
+//! Replica counts and conditions with Ordinal identity. An *exhausted* group is stopped because it
+//! exceeded `maxGroupRestarts`.
+
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::{describe_conditions, format_conditions};
+use crate::controllers::leaderworkerset::tests::fixture::{
+    NOW, describe_conditions, format_conditions,
+};
 use crate::resources::status::lws_status_patch;
 use crate::resources::tests::{demo, lws};
-
-const LATER: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// Returns one group per letter: `O` old, `N` new, lowercase if unready, `-` missing.
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
@@ -29,7 +32,7 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
 /// Builds the status of an LWS with two desired groups after a successful reconcile.
 fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> StatusUpdate {
     let state = summarize_groups(&groups(codes, exhausted), limits(2, 0), 2);
-    build_status(lws, &state, true, LATER)
+    build_status(lws, &state, true, NOW)
 }
 
 fn limits(desired_replicas: u32, user_partition: u32) -> RolloutLimits {
@@ -42,13 +45,13 @@ fn limits(desired_replicas: u32, user_partition: u32) -> RolloutLimits {
     }
 }
 
-/// Parses `Available=T Degraded=F` into conditions of generation 1 with placeholder messages.
+/// Parses `Available=True Degraded=False` into conditions of generation 1.
 fn stored(conditions: &str) -> Vec<Condition> {
     let one = |text: &str| {
         let (kind, status) = text.split_once('=').unwrap();
         Condition {
             type_: kind.to_owned(),
-            status: if status == "T" { "True" } else { "False" }.to_owned(),
+            status: status.to_owned(),
             reason: format!("Old{kind}"),
             message: format!("old {kind}"),
             observed_generation: Some(1),
@@ -66,12 +69,14 @@ fn lws_with(conditions: Vec<Condition>) -> Lws {
 
 #[test]
 fn counts_and_conditions_follow_the_groups() {
-    let starting = "Available=F Degraded=F Progressing=T UpdateInProgress=F";
-    let available = "Available=T Degraded=F Progressing=F UpdateInProgress=F";
-    let rolling = "Available=F Degraded=F Progressing=T UpdateInProgress=T";
-    let stopped = "Available=F Degraded=T Progressing=F UpdateInProgress=F";
-    let degraded = |conditions: &str| conditions.replace("Degraded=F", "Degraded=T");
-    let lws = lws_with(stored("Available=T Progressing=T UpdateInProgress=T"));
+    let starting = "Available=False Degraded=False Progressing=True UpdateInProgress=False";
+    let available = "Available=True Degraded=False Progressing=False UpdateInProgress=False";
+    let rolling = "Available=False Degraded=False Progressing=True UpdateInProgress=True";
+    let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
+    let degraded = |conditions: &str| conditions.replace("Degraded=False", "Degraded=True");
+    let lws = lws_with(stored(
+        "Available=True Progressing=True UpdateInProgress=True",
+    ));
     // (replicas, partition), groups, exhausted index, (ready, updated, update done), conditions
     for ((replicas, partition), codes, exhausted, counts, expected) in [
         ((2, 0), "nn", None, (0, 2, false), starting),
@@ -90,7 +95,7 @@ fn counts_and_conditions_follow_the_groups() {
     ] {
         let groups = groups(codes, exhausted.as_slice());
         let state = summarize_groups(&groups, limits(replicas, partition), 5);
-        let status = build_status(&lws, &state, true, LATER).status;
+        let status = build_status(&lws, &state, true, NOW).status;
         let (ready, updated) = (status.ready_replicas, status.updated_replicas);
         assert_eq!((ready, updated, state.is_update_done), counts, "{codes}");
         assert_eq!(format_conditions(&status.conditions), expected, "{codes}");
@@ -130,7 +135,7 @@ fn conditions_have_the_expected_reasons_and_messages() {
     );
     // A condition that turns false keeps its reason, but not its message.
     assert_eq!(
-        describe("N-", &[], "Available=T")[0],
+        describe("N-", &[], "Available=True")[0],
         "Available False OldAvailable: The desired replicas are not all available and up to date"
     );
 }
@@ -138,28 +143,36 @@ fn conditions_have_the_expected_reasons_and_messages() {
 #[test]
 fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
     for (before, new, after) in [
-        ("", AVAILABLE, "Available=T"),
-        ("Progressing=T", AVAILABLE, "Available=T Progressing=F"),
-        ("Available=T", UPDATING, "Available=F UpdateInProgress=T"),
+        ("", AVAILABLE, "Available=True"),
         (
-            "Progressing=T",
-            UPDATING,
-            "Progressing=T UpdateInProgress=T",
+            "Progressing=True",
+            AVAILABLE,
+            "Available=True Progressing=False",
         ),
-        ("Available=F", AVAILABLE, "Available=T"),
-        ("", NOT_DEGRADED, "Degraded=F"),
-        ("Available=T", DEGRADED, "Available=T Degraded=T"),
+        (
+            "Available=True",
+            UPDATING,
+            "Available=False UpdateInProgress=True",
+        ),
+        (
+            "Progressing=True",
+            UPDATING,
+            "Progressing=True UpdateInProgress=True",
+        ),
+        ("Available=False", AVAILABLE, "Available=True"),
+        ("", NOT_DEGRADED, "Degraded=False"),
+        ("Available=True", DEGRADED, "Available=True Degraded=True"),
     ] {
         let mut conditions = stored(before);
-        assert!(set_condition(&mut conditions, new, 2, LATER), "{new:?}");
+        assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
         let current = match new {
             UPDATING => vec![UPDATING, PROGRESSING],
             _ => vec![AVAILABLE, new],
         };
-        clear_others(&mut conditions, &current, LATER);
+        clear_others(&mut conditions, &current, NOW);
         assert_eq!(format_conditions(&conditions), after);
         assert!(
-            !set_condition(&mut conditions, new, 2, LATER),
+            !set_condition(&mut conditions, new, 2, NOW),
             "setting {new:?} twice changes nothing"
         );
     }
@@ -171,7 +184,7 @@ fn transition_time_changes_only_with_the_status() {
     let created = "2026-01-01T00:00:00Z".parse().unwrap();
     set_condition(&mut conditions, AVAILABLE, 1, created);
     assert!(
-        set_condition(&mut conditions, AVAILABLE, 2, LATER),
+        set_condition(&mut conditions, AVAILABLE, 2, NOW),
         "a new generation is a change"
     );
     assert_eq!(conditions[0].last_transition_time.0, created);
@@ -179,14 +192,16 @@ fn transition_time_changes_only_with_the_status() {
     let mut lws = lws_with(conditions);
     lws.meta.generation = 3;
     let conditions = status_for(&lws, "", &[]).status.conditions;
-    assert_eq!(conditions[0].last_transition_time.0, LATER);
+    assert_eq!(conditions[0].last_transition_time.0, NOW);
     assert_eq!(conditions[0].observed_generation, Some(3));
     assert_eq!(conditions[0].reason, "AllGroupsReady");
 }
 
 #[test]
 fn every_condition_gets_the_current_generation() {
-    let mut object = lws_with(stored("WorkloadSchedulingCreated=T UpdateInProgress=F"));
+    let mut object = lws_with(stored(
+        "WorkloadSchedulingCreated=True UpdateInProgress=False",
+    ));
     object.meta.generation = 9;
     let status = status_for(&object, "NN", &[]).status;
     assert!(
@@ -291,7 +306,7 @@ fn failed_reconcile_keeps_the_observed_generation() {
     (object.meta.generation, object.status.observed_generation) = (5, 4);
     let state = summarize_groups(&[], limits(2, 0), 0);
     for (is_observed, expected) in [(true, 5), (false, 4)] {
-        let status = build_status(&object, &state, is_observed, LATER).status;
+        let status = build_status(&object, &state, is_observed, NOW).status;
         assert_eq!(status.observed_generation, expected);
     }
 }

@@ -1,3 +1,10 @@
+//! Reconciles that cannot write the leader StatefulSet. A *leftover* is terminating or belongs to a
+//! deleted owner of the same name. A *foreign* one is unrelated to the LeaderWorkerSet.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,7 +12,7 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    as_stored, cached_map, demo_with, reconcile, running, stateful_set, without_children,
+    Replicas, as_stored, cached_map, demo_with, reconcile, running, stateful_set, without_children,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::ownership::leader_selector;
@@ -61,7 +68,7 @@ fn orphaned_stateful_set_is_adopted() {
         result.writes()[1..3],
         [
             "patch LeaderWorkerSet leader_workload_orphaned",
-            "claim+apply StatefulSet leader_workload_differs"
+            "upgrade-managed-fields+apply StatefulSet leader_workload_differs"
         ]
     );
     let owner = &result.body("StatefulSet")["metadata"]["ownerReferences"][0];
@@ -71,7 +78,7 @@ fn orphaned_stateful_set_is_adopted() {
     let crate::plan::Intent::Apply { uid, .. } = &result.plan.plan.steps[2].intent else {
         panic!("no apply")
     };
-    assert_eq!(uid.as_str(), "demo-set-uid");
+    assert_eq!(uid.as_str(), "demo-workload-uid");
 }
 
 #[test]
@@ -133,7 +140,7 @@ fn terminating_lws_deletes_workers_only_with_parallel_policy() {
             "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
             "spec": {"podTerminationPolicy": policy},
         }));
-        let mut snapshot = running(object, (2, 0), "NNN");
+        let mut snapshot = running(object, Replicas(2).partition(0), "NNN");
         let labels = cached_map(json!({label::NAME: "demo", label::ROLE: "worker"}));
         for object in snapshot.stateful_sets.values_mut() {
             Arc::make_mut(object).meta.labels = labels.clone();

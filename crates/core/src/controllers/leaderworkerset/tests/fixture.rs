@@ -22,15 +22,31 @@ pub(crate) use crate::resources::tests::demo_with;
 
 pub(crate) const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
+/// The replica count of a leader StatefulSet, for `Replicas(4).partition(3)`.
+pub(crate) struct Replicas(pub u32);
+
+impl Replicas {
+    /// Returns `(replicas, partition)`.
+    pub fn partition(self, partition: u32) -> (u32, u32) {
+        (self.0, partition)
+    }
+}
+
+/// Returns the LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. [`demo_with`] patches it.
+pub(crate) fn default_lws() -> Lws {
+    demo_with(json!({}))
+}
+
+/// Returns the revision key of the spec: the value of the `template-revision-hash` label.
 pub(crate) fn key_of(lws: &Lws) -> String {
     revision_hash(&canonical(&revision_data(&lws.spec)))
 }
 
-/// Formats conditions as `Available=T Degraded=F`, sorted by type.
+/// Formats conditions as `Available=True Degraded=False`, sorted by type.
 pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
     let mut list: Vec<_> = conditions
         .iter()
-        .map(|c| format!("{}={}", c.type_, &c.status[..1]))
+        .map(|c| format!("{}={}", c.type_, c.status))
         .collect();
     list.sort();
     list.join(" ")
@@ -94,9 +110,13 @@ pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
     snapshot
 }
 
-/// Returns [`running`] after one reconcile, with the apply recorded and the status stored.
-pub(crate) fn converged(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
-    let mut snapshot = running(lws, current, groups);
+/// Returns a snapshot with two ready groups of the current revision.
+pub(crate) fn two_ready_groups(lws: Lws) -> Snapshot {
+    running(lws, Replicas(2).partition(0), "NN")
+}
+
+/// Returns `snapshot` after one reconcile, with the apply recorded and the status stored.
+pub(crate) fn converged(mut snapshot: Snapshot) -> Snapshot {
     let result = reconcile(&snapshot);
     snapshot.applied = result.status_plan.applied.clone();
     store_status(&mut snapshot, &result);
@@ -105,7 +125,7 @@ pub(crate) fn converged(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot
 
 /// Returns the default LWS, [`converged`] with two ready groups.
 pub(crate) fn steady_state() -> Snapshot {
-    converged(demo_with(json!({})), (2, 0), "NN")
+    converged(two_ready_groups(default_lws()))
 }
 
 /// Applies the status patch of a reconcile to the snapshot.
@@ -139,7 +159,7 @@ pub(crate) fn leader_sts(
 /// Adds the metadata that the API server assigns.
 pub(crate) fn as_stored(mut object: Value) -> Value {
     object["metadata"]["uid"] = json!(format!(
-        "{}-set-uid",
+        "{}-workload-uid",
         object["metadata"]["name"].as_str().unwrap()
     ));
     object["metadata"]["resourceVersion"] = json!("50");
@@ -245,15 +265,11 @@ impl Reconciled {
         )
     }
 
-    /// Returns the `(partition, replicas)` written to the leader StatefulSet.
-    pub fn partition_and_replicas(&self) -> (u64, u64) {
-        let spec = self.body("StatefulSet")["spec"].clone();
-        (
-            spec["updateStrategy"]["rollingUpdate"]["partition"]
-                .as_u64()
-                .unwrap(),
-            spec["replicas"].as_u64().unwrap(),
-        )
+    /// Returns the `(replicas, partition)` written to the leader StatefulSet.
+    pub fn written_sts(&self) -> (u32, u32) {
+        let spec = self.body("StatefulSet")["spec"].take();
+        let partition = &spec["updateStrategy"]["rollingUpdate"]["partition"];
+        serde_json::from_value(json!([spec["replicas"], partition])).unwrap()
     }
 
     /// Returns the pod annotations written to the leader StatefulSet.
@@ -284,12 +300,12 @@ fn format_step(step: &Step) -> String {
         Create {
             upgrade_managed_fields: true,
             ..
-        } => "create+claim",
+        } => "create+upgrade-managed-fields",
         Create { .. } => "create",
         Apply {
             upgrade_managed_fields: true,
             ..
-        } => "claim+apply",
+        } => "upgrade-managed-fields+apply",
         Apply { .. } => "apply",
         DryRun { .. } => "dry-run",
         Verify { .. } => "verify",
@@ -354,7 +370,7 @@ fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});
     json_patch::merge(&mut object, &identity);
     if object["metadata"].get("uid").is_none() {
-        object["metadata"]["uid"] = json!(format!("{}-set-uid", request.target().key.name));
+        object["metadata"]["uid"] = json!(format!("{}-workload-uid", request.target().key.name));
     }
     object["metadata"]["generation"] = json!(1);
     if let (Request::Apply { .. }, Some(sts)) = (request, &snapshot.leader_sts) {
@@ -382,6 +398,7 @@ pub(crate) fn failure(kind: ErrorKind, message: &str) -> Failure {
     }
 }
 
+/// Rejects every request for an object of `kind` with the message `no`.
 pub(crate) fn rejecting(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
     move |request| {
         (request.target().kind.name() == kind).then(|| failure(ErrorKind::Rejected, "no"))

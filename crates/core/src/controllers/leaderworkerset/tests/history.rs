@@ -1,11 +1,18 @@
 //! `revisionHistoryLimit`, revision numbers, change causes and undo.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
 
 use std::sync::Arc;
 
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
-use super::fixture::{add_group, body, converged, demo_with, key_of, reconcile, revision, running};
+use super::fixture::{
+    Replicas, add_group, body, converged, demo_with, key_of, reconcile, revision, running,
+    two_ready_groups,
+};
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
@@ -24,7 +31,7 @@ fn oldest_unused_revisions_are_pruned() {
         (Some(3), None, ""),
     ] {
         let lws = demo_with(json!({"spec": {"revisionHistoryLimit": limit}}));
-        let mut snapshot = converged(lws, (2, 0), "NN");
+        let mut snapshot = converged(two_ready_groups(lws));
         for (key, number) in [("a", 2), ("b", 3), ("c", 1)] {
             snapshot.revisions.push(revision(&sized(9), key, number));
         }
@@ -50,7 +57,7 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
     ] {
         let metadata = json!({"annotations": {CHANGE_CAUSE: cause}});
         let lws = demo_with(json!({"metadata": metadata, "spec": {"revisionHistoryLimit": 1}}));
-        let mut snapshot = converged(lws.clone(), (2, 0), "NN");
+        let mut snapshot = converged(two_ready_groups(lws.clone()));
         snapshot.revisions = vec![
             revision(&sized(3), &key_of(&lws), 1),
             revision(&sized(9), "old", other),
@@ -66,7 +73,7 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
 /// Upstream serializes templates differently, so its keys are not the hash of the restored spec.
 #[test]
 fn rollback_keeps_the_key_of_an_equivalent_revision() {
-    let mut snapshot = running(sized(9), (2, 1), "On");
+    let mut snapshot = running(sized(9), Replicas(2).partition(1), "On");
     snapshot.revisions.push(revision(&sized(3), "old", 0));
     snapshot.lws = Arc::new(sized(3));
     let written = reconcile(&snapshot).body("StatefulSet");

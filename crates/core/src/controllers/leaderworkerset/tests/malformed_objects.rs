@@ -1,11 +1,15 @@
 //! Reconciles of objects with arbitrary numbers, labels and annotations.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready, `-` missing.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::fixture::{cached_map, demo_with, leader, reconcile, running};
+use super::fixture::{Replicas, cached_map, demo_with, leader, reconcile, running};
 
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
@@ -40,7 +44,7 @@ proptest! {
                 "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition, "maxUnavailable": unavailable, "maxSurge": surge}},
             },
         }));
-        let mut snapshot = running(object, (2, 0), &groups);
+        let mut snapshot = running(object, Replicas(2).partition(0), &groups);
         Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
         let [replicas, partition, pods, available] = current;
         let leader_sts = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
@@ -54,7 +58,7 @@ proptest! {
             (Arc::make_mut(object).replicas, Arc::make_mut(object).status.available) = (available, available);
         }
         let result = reconcile(&snapshot);
-        let (partition, replicas) = result.partition_and_replicas();
+        let (replicas, partition) = result.written_sts();
         prop_assert!(i32::try_from(partition).is_ok() && i32::try_from(replicas).is_ok());
     }
 }

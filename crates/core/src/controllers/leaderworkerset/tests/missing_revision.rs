@@ -1,44 +1,48 @@
 //! Reconciles in which the leader StatefulSet's revision is deleted or not cached yet.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
 use std::sync::Arc;
 
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::fixture::{as_stored, demo_with, key_of, reconcile, running, stateful_set};
+use super::fixture::{
+    Replicas, as_stored, default_lws, demo_with, key_of, reconcile, stateful_set, two_ready_groups,
+};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Lws;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
-fn with_unseen_revision(stored: Value) -> Snapshot {
-    let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
+fn with_unknown_revision(stored: Value) -> Snapshot {
+    let mut snapshot = two_ready_groups(default_lws());
     snapshot.revisions.clear();
     snapshot.applied = None;
     let mut object = as_stored(stored);
-    object["metadata"]["labels"][label::REVISION] = json!("unseen");
-    object["spec"]["template"]["metadata"]["labels"][label::REVISION] = json!("unseen");
+    object["metadata"]["labels"][label::REVISION] = json!("unknown");
+    object["spec"]["template"]["metadata"]["labels"][label::REVISION] = json!("unknown");
     snapshot.leader_sts = Some(Arc::new(stateful_set(object)));
     snapshot
 }
 
 fn stored_leader_sts(lws: &Lws) -> Value {
-    leader_sts(&LeaderSts::new(LeaderTemplate::new(lws, "unseen"), 2))
+    leader_sts(&LeaderSts::new(LeaderTemplate::new(lws, "unknown"), 2))
 }
 
 #[test]
 fn server_defaults_do_not_start_a_rollout() {
-    let mut object = stored_leader_sts(&demo_with(json!({})));
+    let mut object = stored_leader_sts(&default_lws());
     let template = &mut object["spec"]["template"];
     template["metadata"]["creationTimestamp"] = Value::Null;
     template["spec"]["dnsPolicy"] = json!("ClusterFirst");
     template["spec"]["containers"][0]["terminationMessagePath"] = json!("/dev/termination-log");
-    let result = reconcile(&with_unseen_revision(object));
-    assert_eq!(result.partition_and_replicas(), (0, 2));
+    let result = reconcile(&with_unknown_revision(object));
+    assert_eq!(result.written_sts(), Replicas(2).partition(0));
     assert_eq!(
         result.body("ControllerRevision")["metadata"]["labels"][label::REVISION],
-        "unseen"
+        "unknown"
     );
 }
 
@@ -49,9 +53,9 @@ fn template_change_starts_a_rollout() {
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"containers": [{"name": "c", "image": "before"}]}}}}}),
     ];
     for before in edits {
-        let snapshot = with_unseen_revision(stored_leader_sts(&demo_with(before.clone())));
+        let snapshot = with_unknown_revision(stored_leader_sts(&demo_with(before.clone())));
         let result = reconcile(&snapshot);
-        assert_eq!(result.partition_and_replicas(), (2, 2), "{before}");
+        assert_eq!(result.written_sts(), Replicas(2).partition(2), "{before}");
         assert_eq!(
             result.body("StatefulSet")["metadata"]["labels"][label::REVISION],
             key_of(&snapshot.lws)

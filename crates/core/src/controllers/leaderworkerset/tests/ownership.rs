@@ -1,10 +1,15 @@
 //! Adoption and deletion of orphans and PersistentVolumeClaims.
+//!
+//! The worker claim `data-demo-2-1` has template `data`, LWS `demo`, group 2 and worker index 1.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, body, demo_with, leader, leader_sts, reconcile, running, service, stateful_set,
+    NOW, Replicas, body, default_lws, demo_with, leader, leader_sts, reconcile, running, service,
+    stateful_set,
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::{observe, plan};
@@ -67,7 +72,11 @@ fn owner(kind: &str, name: &str, controller: bool) -> Value {
 fn step_for(kind: Kind, object: &Value) -> Option<Step> {
     let (lws, mut cache) = (lws_with_claim("1Gi"), Cache::default());
     cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
-    cache.apply_stateful_sets(Change::Applied(leader_sts(&lws, "r", (2, 0))));
+    cache.apply_stateful_sets(Change::Applied(leader_sts(
+        &lws,
+        "r",
+        Replicas(2).partition(0),
+    )));
     cache.apply_pods(Change::Applied(leader_of("0", "r")));
     let meta = serde_json::from_value(object["metadata"].clone()).unwrap();
     match kind {
@@ -134,33 +143,36 @@ fn resolves_only_orphans_of_this_lws() {
 
 #[test]
 fn adopts_and_deletes_only_claims_that_this_set_used() {
-    let marked = |claim, uid| {
+    let delete_when_scaled = |claim, uid| {
         merged(
             claim,
             json!({"metadata": {"annotations": {annotation::DELETE_WHEN_SCALED: uid}}}),
         )
     };
-    let beyond = || labeled("data-demo-2-1", "2");
+    let scaled_down = || labeled("data-demo-2-1", "2");
     for (claim, expected) in [
-        (marked(beyond(), "demo-uid"), Some(Reason::ClaimScaledDown)),
-        (marked(beyond(), "earlier-set"), None),
-        (beyond(), None),
+        (
+            delete_when_scaled(scaled_down(), "demo-uid"),
+            Some(Reason::ClaimScaledDown),
+        ),
+        (delete_when_scaled(scaled_down(), "earlier-set"), None),
+        (scaled_down(), None),
         (labeled("data-demo-1-1", "1"), Some(Reason::ClaimDiffers)),
         (
-            owned_by(beyond(), json!([owner("StatefulSet", "demo-2", true)])),
+            owned_by(scaled_down(), json!([owner("StatefulSet", "demo-2", true)])),
             Some(Reason::ClaimDiffers),
         ),
         (
-            marked(labeled("data-demo-1-1", "1"), "demo-uid"),
+            delete_when_scaled(labeled("data-demo-1-1", "1"), "demo-uid"),
             Some(Reason::ClaimDiffers),
         ),
         (
-            marked(labeled("copy-of-data-demo-2-1", "2"), "demo-uid"),
+            delete_when_scaled(labeled("copy-of-data-demo-2-1", "2"), "demo-uid"),
             None,
         ),
         (labeled("data-demo-2-1", "3"), None),
         (
-            owned_by(beyond(), json!([owner("StatefulSet", "db", true)])),
+            owned_by(scaled_down(), json!([owner("StatefulSet", "db", true)])),
             None,
         ),
     ] {
@@ -189,7 +201,7 @@ fn takes_a_claim_from_its_stateful_set_and_keeps_other_owners() {
 }
 
 #[test]
-fn tool_metadata_is_not_inherited_and_is_removed_from_existing_workers() {
+fn deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_workers() {
     let built = workers("0", "r");
     assert_eq!(built["metadata"]["annotations"], json!({"note": "a"}));
     assert_eq!(built["metadata"]["labels"].get(APPLY_SET), None);
@@ -204,7 +216,7 @@ fn tool_metadata_is_not_inherited_and_is_removed_from_existing_workers() {
 
 #[test]
 fn leaders_keep_their_claim_templates_with_a_warning() {
-    let mut snapshot = running(lws_with_claim("1Gi"), (2, 0), "");
+    let mut snapshot = running(lws_with_claim("1Gi"), Replicas(2).partition(0), "");
     snapshot.lws = lws_with_claim("2Gi").into();
     let result = reconcile(&snapshot);
     let claim = &result.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
@@ -219,8 +231,8 @@ fn leaders_keep_their_claim_templates_with_a_warning() {
 
 #[test]
 fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
-    for (stored, has_volume) in [(lws_with_claim("1Gi"), true), (demo_with(json!({})), false)] {
-        let mut snapshot = running(stored, (2, 0), "");
+    for (stored, has_volume) in [(lws_with_claim("1Gi"), true), (default_lws(), false)] {
+        let mut snapshot = running(stored, Replicas(2).partition(0), "");
         snapshot.lws = lws_with_claim("2Gi").into();
         let steps = plan(&snapshot, NOW).plan.steps;
         let pod = steps.iter().find_map(|step| match &step.intent {

@@ -1,11 +1,17 @@
 //! `minReadySeconds` and `progressDeadlineSeconds` with Ordinal identity.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::fixture::{NOW, converged, demo_with, reconcile, running, store_status};
+use super::fixture::{
+    NOW, Replicas, converged, demo_with, reconcile, running, store_status, two_ready_groups,
+};
 use crate::controllers::leaderworkerset::Snapshot;
 
 /// Makes a group become available `seconds` from now.
@@ -20,9 +26,13 @@ fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot 
 fn new_group_releases_an_old_one_only_once_it_is_available() {
     let lws = demo_with(json!({"spec": {"replicas": 3, "minReadySeconds": 30}}));
     for (group, seconds, partition, available) in [(2, 7, 2, 2), (2, 0, 1, 3), (0, 7, 1, 2)] {
-        let snapshot = available_in(running(lws.clone(), (3, 2), "OON"), group, seconds);
+        let snapshot = available_in(
+            running(lws.clone(), Replicas(3).partition(2), "OON"),
+            group,
+            seconds,
+        );
         let result = reconcile(&snapshot);
-        assert_eq!(result.partition_and_replicas(), (partition, 3));
+        assert_eq!(result.written_sts(), Replicas(3).partition(partition));
         assert_eq!(result.status()["readyReplicas"], 3);
         assert_eq!(result.status()["availableReplicas"], available);
         let delay = (seconds > 0).then(|| Duration::from_secs(seconds));
@@ -34,7 +44,7 @@ fn new_group_releases_an_old_one_only_once_it_is_available() {
 fn rollout_is_incomplete_until_its_last_group_is_available() {
     let lws = demo_with(json!({"spec": {"minReadySeconds": 30}}));
     for (seconds, is_done) in [(1, false), (0, true)] {
-        let snapshot = available_in(running(lws.clone(), (2, 0), "NN"), 0, seconds);
+        let snapshot = available_in(two_ready_groups(lws.clone()), 0, seconds);
         let result = reconcile(&snapshot);
         assert_eq!(result.condition("Available").is_some(), is_done);
         assert_eq!(result.condition("Reconciling").is_none(), is_done);
@@ -44,7 +54,7 @@ fn rollout_is_incomplete_until_its_last_group_is_available() {
 #[test]
 fn missed_deadline_is_reported_once_and_cleared_by_progress() {
     let lws = demo_with(json!({"spec": {"progressDeadlineSeconds": 60}}));
-    let mut snapshot = converged(lws, (2, 1), "On");
+    let mut snapshot = converged(running(lws, Replicas(2).partition(1), "On"));
     let deadline = Duration::from_secs(60);
     assert_eq!(reconcile(&snapshot).plan.plan.requeue_after, Some(deadline));
 
@@ -75,7 +85,8 @@ fn missed_deadline_is_reported_once_and_cleared_by_progress() {
     assert_eq!(again.plan.plan.requeue_after, None);
 
     for groups in ["ON", "NN"] {
-        let status = reconcile(&running((*snapshot.lws).clone(), (2, 0), groups)).status();
+        let lws = (*snapshot.lws).clone();
+        let status = reconcile(&running(lws, Replicas(2).partition(0), groups)).status();
         assert!(!status.to_string().contains("Deadline"), "{status}");
     }
 }
@@ -91,7 +102,8 @@ fn clock_stops_once_the_rollout_reaches_its_partition() {
     ] {
         let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
         let spec = json!({"progressDeadlineSeconds": 60, "rolloutStrategy": strategy});
-        let snapshot = running(demo_with(json!({"spec": spec})), (2, partition), groups);
+        let lws = demo_with(json!({"spec": spec}));
+        let snapshot = running(lws, Replicas(2).partition(partition), groups);
         let status = reconcile(&snapshot).status();
         let since = &status["rolloutProgress"]["lastProgressTime"];
         assert_eq!(since.is_string(), runs, "{groups} at {partition}");

@@ -1,3 +1,9 @@
+//! Creation of the children of a LeaderWorkerSet, and applies of its leader StatefulSet.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use lws_api::names::annotation::POD_TERMINATION_POLICY;
@@ -5,8 +11,9 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Reconciled, cached_map, change_leader_sts, demo_with, failure, key_of, reconcile,
-    reconcile_with, rejecting, running, steady_state, without_children,
+    NOW, Reconciled, Replicas, cached_map, change_leader_sts, default_lws, demo_with, failure,
+    key_of, reconcile, reconcile_with, rejecting, running, steady_state, two_ready_groups,
+    without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::plan::Intent;
@@ -15,14 +22,14 @@ use crate::plan::outcome::ErrorKind;
 
 #[test]
 fn first_reconcile_creates_all_children_in_order() {
-    let object = demo_with(json!({}));
+    let object = default_lws();
     let key = key_of(&object);
     let result = reconcile(&without_children(object));
     assert_eq!(
         result.writes(),
         [
             "create ControllerRevision revision_missing",
-            "create+claim StatefulSet leader_workload_missing",
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
@@ -35,7 +42,7 @@ fn first_reconcile_creates_all_children_in_order() {
             "Normal GroupsProgressing Created leader statefulset demo".to_owned(),
         ]
     );
-    assert_eq!(result.partition_and_replicas(), (0, 2));
+    assert_eq!(result.written_sts(), Replicas(2).partition(0));
     assert_eq!(
         result.status_writes(),
         ["patch LeaderWorkerSet status_differs"]
@@ -58,26 +65,26 @@ fn steady_state_causes_no_writes() {
 
 #[test]
 fn any_change_to_the_stateful_set_triggers_an_apply() {
-    let changes: [fn(&mut crate::model::StatefulSet); 5] = [
-        |object| object.meta.generation += 1,
-        |object| object.metadata_hash += 1,
-        |object| object.meta.uid = "recreated".into(),
-        |object| object.needs_managed_fields_upgrade = true,
-        |object| object.replicas = 5,
-    ];
-    for (number, change) in changes.into_iter().enumerate() {
+    let writes_after = |change: fn(&mut crate::model::StatefulSet)| {
         let mut snapshot = steady_state();
         change_leader_sts(&mut snapshot, change);
-        if number == 4 {
-            change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
-        }
-        let expected = if number == 3 {
-            "claim+apply StatefulSet leader_workload_differs"
-        } else {
-            "apply StatefulSet leader_workload_differs"
-        };
-        assert_eq!(reconcile(&snapshot).writes(), [expected], "change {number}");
+        reconcile(&snapshot).writes()
+    };
+    for writes in [
+        writes_after(|sts| sts.meta.generation += 1),
+        writes_after(|sts| sts.metadata_hash += 1),
+        writes_after(|sts| sts.meta.uid = "recreated".into()),
+        writes_after(|sts| {
+            sts.replicas = 5;
+            sts.meta.generation += 1;
+        }),
+    ] {
+        assert_eq!(writes, ["apply StatefulSet leader_workload_differs"]);
     }
+    assert_eq!(
+        writes_after(|sts| sts.needs_managed_fields_upgrade = true),
+        ["upgrade-managed-fields+apply StatefulSet leader_workload_differs"]
+    );
 }
 
 #[test]
@@ -92,13 +99,11 @@ fn first_apply_after_a_restart_is_conditional() {
         })
     };
     let mut snapshot = steady_state();
-    change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
+    change_leader_sts(&mut snapshot, |sts| sts.meta.generation += 1);
     assert_eq!(version(&snapshot), Some(false), "later applies");
     snapshot.applied = None;
     assert_eq!(version(&snapshot), Some(true), "first apply");
-    change_leader_sts(&mut snapshot, |object| {
-        object.needs_managed_fields_upgrade = true
-    });
+    change_leader_sts(&mut snapshot, |sts| sts.needs_managed_fields_upgrade = true);
     assert_eq!(version(&snapshot), Some(true), "managed fields upgrade");
 }
 
@@ -110,7 +115,7 @@ fn apply_without_a_response_clears_the_record() {
         reconcile(&snapshot).status_plan.applied.is_some(),
         "no apply needed"
     );
-    change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
+    change_leader_sts(&mut snapshot, |sts| sts.meta.generation += 1);
     let lost = |request: &Request| {
         matches!(request, Request::Apply { .. }).then(|| failure(ErrorKind::Unknown, "timed out"))
     };
@@ -119,10 +124,10 @@ fn apply_without_a_response_clears_the_record() {
 
 #[test]
 fn only_successful_writes_are_recorded() {
-    let new = without_children(demo_with(json!({})));
-    for snapshot in [&new, &running(demo_with(json!({})), (2, 0), "NN")] {
+    let new = without_children(default_lws());
+    for snapshot in [&new, &two_ready_groups(default_lws())] {
         let applied = reconcile(snapshot).status_plan.applied.unwrap();
-        assert_eq!(applied.uid.as_str(), "demo-set-uid");
+        assert_eq!(applied.uid.as_str(), "demo-workload-uid");
         assert_eq!(applied.generation, 1);
     }
     let taken = |request: &Request| {
@@ -156,7 +161,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     );
     assert_eq!(generation(&service), 3);
 
-    let update = reconcile_with(&running(object(), (2, 0), "NN"), rejecting("StatefulSet"));
+    let update = reconcile_with(&two_ready_groups(object()), rejecting("StatefulSet"));
     assert_eq!(
         update.events(),
         ["Warning FailedUpdate Failed to update leader statefulset demo: no"]
@@ -177,7 +182,7 @@ fn termination_annotation(snapshot: &Snapshot) -> Value {
 #[test]
 fn termination_annotation_changes_only_with_a_new_revision() {
     let parallel = || demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
-    let mut annotated = running(demo_with(json!({})), (2, 0), "NN");
+    let mut annotated = two_ready_groups(default_lws());
     let mut rolled = annotated.clone();
     let annotations = cached_map(json!({POD_TERMINATION_POLICY: "Parallel"}));
     change_leader_sts(&mut annotated, |sts| sts.template_annotations = annotations);
@@ -185,8 +190,8 @@ fn termination_annotation_changes_only_with_a_new_revision() {
     rolled.lws = Arc::new(demo_with(json!({"spec": spec})));
     for (name, snapshot, expected) in [
         ("new LWS", without_children(parallel()), Some("Parallel")),
-        ("default", without_children(demo_with(json!({}))), None),
-        ("stays absent", running(parallel(), (2, 0), "NN"), None),
+        ("default", without_children(default_lws()), None),
+        ("stays absent", two_ready_groups(parallel()), None),
         ("stays present", annotated, Some("Parallel")),
         ("new revision", rolled, Some("Parallel")),
     ] {
@@ -198,7 +203,7 @@ fn termination_annotation_changes_only_with_a_new_revision() {
 fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
     let parallel = demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
     for (groups, expected) in [("NO", Value::Null), ("OO", json!("Parallel"))] {
-        let mut snapshot = running(parallel.clone(), (2, 1), groups);
+        let mut snapshot = running(parallel.clone(), Replicas(2).partition(1), groups);
         let labels = cached_map(json!({label::REVISION: "old"}));
         change_leader_sts(&mut snapshot, |sts| sts.meta.labels = labels);
         assert_eq!(termination_annotation(&snapshot), expected, "{groups}");
@@ -229,7 +234,7 @@ fn changed_topology_starts_a_rollout() {
         template["labels"][label::REVISION],
         key_of(&snapshot.lws).as_str()
     );
-    assert_eq!(result.partition_and_replicas(), (2, 2));
+    assert_eq!(result.written_sts(), Replicas(2).partition(2));
 }
 
 #[test]
@@ -258,7 +263,7 @@ fn deleted_stateful_set_is_recreated_with_the_same_revision() {
     let result = reconcile(&snapshot);
     assert_eq!(
         result.writes(),
-        ["create+claim StatefulSet leader_workload_missing"]
+        ["create+upgrade-managed-fields StatefulSet leader_workload_missing"]
     );
     let labels = &result.body("StatefulSet")["metadata"]["labels"];
     assert_eq!(labels[label::REVISION], key_of(&snapshot.lws).as_str());

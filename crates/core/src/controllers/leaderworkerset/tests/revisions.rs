@@ -1,10 +1,17 @@
+//! Creation and cleanup of revisions and restart counts. Restart counts are keyed by
+//! `<revision>/<group index>`.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use super::fixture::{
-    body, change_leader_sts, converged, demo_with, failure, key_of, reconcile, reconcile_with,
-    rejecting, revision, running, steady_state,
+    Replicas, body, change_leader_sts, converged, default_lws, demo_with, failure, key_of,
+    reconcile, reconcile_with, rejecting, revision, running, steady_state, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
@@ -16,8 +23,8 @@ fn rollback_requires_an_up_to_date_lws() {
     let edited = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"size": 4}}, "metadata": {"generation": 2}}),
     );
-    let mut snapshot = running(edited, (2, 0), "NN");
-    let cached = demo_with(json!({}));
+    let mut snapshot = two_ready_groups(edited);
+    let cached = default_lws();
     snapshot
         .revisions
         .push(revision(&cached, &key_of(&cached), 0));
@@ -41,7 +48,7 @@ fn rollback_requires_an_up_to_date_lws() {
 
 #[test]
 fn deleted_revision_is_recreated_without_a_rollout() {
-    let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = two_ready_groups(default_lws());
     let key = key_of(&snapshot.lws);
     snapshot.revisions.clear();
     let result = reconcile(&snapshot);
@@ -56,7 +63,7 @@ fn deleted_revision_is_recreated_without_a_rollout() {
             "Normal CreatingRevision Creating missing revision with key {key} for existing LeaderWorkerSet"
         )]
     );
-    assert_eq!(result.partition_and_replicas(), (0, 2));
+    assert_eq!(result.written_sts(), Replicas(2).partition(0));
 }
 
 #[test]
@@ -77,10 +84,10 @@ const COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
 
 #[test]
 fn restart_counts_are_pruned_before_scaling_down() {
-    let key = key_of(&demo_with(json!({})));
+    let key = key_of(&default_lws());
     let counts = format!(r#"{{"{key}/0":1,"{key}/4":2}}"#);
     let object = demo_with(json!({"metadata": {"annotations": {COUNTS: counts}}}));
-    let snapshot = running(object, (5, 0), "NNNNN");
+    let snapshot = running(object, Replicas(5).partition(0), "NNNNN");
     let done = reconcile(&snapshot);
     assert_eq!(done.writes()[0], "patch LeaderWorkerSet counts_obsolete");
     assert_eq!(
@@ -113,7 +120,7 @@ fn restart_counts_are_pruned_before_scaling_down() {
 #[test]
 fn invalid_restart_counts_do_not_block_the_apply() {
     let object = demo_with(json!({"metadata": {"annotations": {COUNTS: "broken"}}}));
-    let result = reconcile(&running(object, (5, 0), "NNNNN"));
+    let result = reconcile(&running(object, Replicas(5).partition(0), "NNNNN"));
     assert_eq!(
         result.writes(),
         ["apply StatefulSet leader_workload_differs"]
@@ -128,7 +135,8 @@ fn invalid_restart_counts_do_not_block_the_apply() {
 fn after_rollout(partition: u32) -> Snapshot {
     let annotation = json!({"metadata": {"annotations": {COUNTS: r#"{"old/0":1}"#}},
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}});
-    let mut snapshot = converged(demo_with(annotation), (2, partition), "NN");
+    let lws = demo_with(annotation);
+    let mut snapshot = converged(running(lws, Replicas(2).partition(partition), "NN"));
     let other = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}}));
     let mut foreign = (*revision(&other, "foreign", 3)).clone();
     foreign.meta.controller_ref = None;
@@ -166,8 +174,8 @@ fn revisions_stay_while_the_partition_holds_groups_back() {
 #[test]
 fn revisions_stay_until_the_stateful_set_completes_its_rollout() {
     let behind: [fn(&mut crate::model::StatefulSet); 2] = [
-        |object| object.status.current_revision = "before".into(),
-        |object| object.status.observed_generation = 0,
+        |sts| sts.status.current_revision = "before".into(),
+        |sts| sts.status.observed_generation = 0,
     ];
     for change in behind {
         let mut snapshot = after_rollout(0);

@@ -1,15 +1,25 @@
+//! The writes and events of Ordinal rollouts. An old group is *released* once the partition allows
+//! its update.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{NOW, cached_map, change_leader_sts, demo_with, key_of, reconcile, running};
+use super::fixture::{
+    NOW, Replicas, cached_map, change_leader_sts, default_lws, demo_with, key_of, reconcile,
+    running, two_ready_groups,
+};
 use crate::controllers::leaderworkerset::Snapshot;
 
 #[test]
 fn template_change_starts_a_rollout() {
-    let old = demo_with(json!({}));
-    let mut snapshot = running(old, (2, 0), "NN");
+    let old = default_lws();
+    let mut snapshot = two_ready_groups(old);
     snapshot.lws = Arc::new(demo_with(
         json!({"metadata": {"generation": 2}, "spec": {"leaderWorkerTemplate": {"size": 4}}}),
     ));
@@ -28,7 +38,7 @@ fn template_change_starts_a_rollout() {
             "Normal CreatingRevision Creating revision with key {key} for updated LWS"
         )]
     );
-    assert_eq!(result.partition_and_replicas(), (2, 2));
+    assert_eq!(result.written_sts(), Replicas(2).partition(2));
     assert_eq!(
         result.body("StatefulSet")["metadata"]["labels"][label::REVISION],
         key.as_str()
@@ -49,28 +59,28 @@ fn event_names_the_updated_groups() {
         reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
-        events(1, (4, 4), "OOOO"),
+        events(1, Replicas(4).partition(4), "OOOO"),
         ["Normal GroupsUpdating Updating replica 3"]
     );
     assert_eq!(
-        events(2, (4, 4), "OOOO"),
+        events(2, Replicas(4).partition(4), "OOOO"),
         ["Normal GroupsUpdating Updating replicas 2 to 3 (inclusive)"]
     );
-    assert!(events(1, (4, 3), "OOOn").is_empty());
+    assert!(events(1, Replicas(4).partition(3), "OOOn").is_empty());
 }
 
 #[test]
 fn event_names_the_removed_groups() {
-    let reclaimed = |current, groups: &str| {
+    let events = |current, groups: &str| {
         let object = demo_with(json!({"spec": {"replicas": 2}}));
         reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
-        reclaimed((3, 0), "NNN"),
+        events(Replicas(3).partition(0), "NNN"),
         ["Normal GroupsProgressing deleting surge replica demo-2"]
     );
     assert_eq!(
-        reclaimed((5, 0), "NNNNN"),
+        events(Replicas(5).partition(0), "NNNNN"),
         ["Normal GroupsProgressing deleting surge replicas from demo-2 to demo-4"]
     );
 }
@@ -80,20 +90,21 @@ fn raised_partition_emits_no_event() {
     let object = demo_with(
         json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 3}}}}),
     );
-    let result = reconcile(&running(object, (4, 1), "ONNN"));
-    assert_eq!(result.partition_and_replicas(), (3, 4));
+    let result = reconcile(&running(object, Replicas(4).partition(1), "ONNN"));
+    assert_eq!(result.written_sts(), Replicas(4).partition(3));
     assert!(result.events().is_empty());
 }
 
 #[test]
 fn terminating_group_counts_as_unavailable() {
-    let mut snapshot = running(demo_with(json!({"spec": {"replicas": 4}})), (4, 3), "OOON");
-    assert_eq!(reconcile(&snapshot).partition_and_replicas(), (2, 4));
+    let lws = demo_with(json!({"spec": {"replicas": 4}}));
+    let mut snapshot = running(lws, Replicas(4).partition(3), "OOON");
+    assert_eq!(reconcile(&snapshot).written_sts(), Replicas(4).partition(2));
     let leader = Arc::make_mut(&mut snapshot.leaders[0]);
     leader.meta.deletion_timestamp = Some(NOW);
     assert_eq!(
-        reconcile(&snapshot).partition_and_replicas(),
-        (3, 4),
+        reconcile(&snapshot).written_sts(),
+        Replicas(4).partition(3),
         "it is still Ready"
     );
 }
@@ -102,13 +113,13 @@ fn terminating_group_counts_as_unavailable() {
 fn applied(mut snapshot: Snapshot) -> Snapshot {
     let sts = snapshot.leader_sts.as_ref().unwrap();
     let mut owner = sts.meta.controller_ref.clone().unwrap();
-    owner.uid = "demo-set-uid".into();
+    owner.uid = "demo-workload-uid".into();
     for leader in &mut snapshot.leaders {
         Arc::make_mut(leader).meta.controller_ref = Some(owner.clone());
     }
     snapshot.applied = reconcile(&snapshot).status_plan.applied;
     let hash = snapshot.applied.as_ref().unwrap().metadata_hash;
-    change_leader_sts(&mut snapshot, |object| object.metadata_hash = hash);
+    change_leader_sts(&mut snapshot, |sts| sts.metadata_hash = hash);
     snapshot
 }
 
@@ -119,7 +130,7 @@ const DELETION: [&str; 2] = [
 
 #[test]
 fn leader_below_the_partition_is_deleted_only_under_on_delete() {
-    let mut snapshot = applied(running(demo_with(json!({})), (2, 2), "oO"));
+    let mut snapshot = applied(running(default_lws(), Replicas(2).partition(2), "oO"));
     let switch = reconcile(&snapshot);
     assert_eq!(switch.writes(), ["patch StatefulSet group_blocks_rollout"]);
     assert_eq!(
@@ -127,19 +138,19 @@ fn leader_below_the_partition_is_deleted_only_under_on_delete() {
         "OnDelete"
     );
 
-    change_leader_sts(&mut snapshot, |object| object.on_delete = true);
+    change_leader_sts(&mut snapshot, |sts| sts.on_delete = true);
     let mut snapshot = applied(snapshot);
     assert_eq!(reconcile(&snapshot).writes(), DELETION);
-    change_leader_sts(&mut snapshot, |object| {
-        object.status.observed_generation = 0
-    });
+    change_leader_sts(&mut snapshot, |sts| sts.status.observed_generation = 0);
     assert!(reconcile(&snapshot).writes().is_empty());
 }
 
 #[test]
 fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
-    let writes =
-        |groups| reconcile(&applied(running(demo_with(json!({})), (2, 1), groups))).writes();
+    let writes = |groups| {
+        let snapshot = running(default_lws(), Replicas(2).partition(1), groups);
+        reconcile(&applied(snapshot)).writes()
+    };
     assert_eq!(writes("oo"), DELETION);
     assert!(writes("OO").is_empty());
 }
@@ -147,11 +158,11 @@ fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
 #[test]
 fn recreated_stateful_set_protects_existing_leaders() {
     for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 2), ("", 0)] {
-        let mut snapshot = running(demo_with(json!({})), (2, 0), groups);
+        let mut snapshot = running(default_lws(), Replicas(2).partition(0), groups);
         snapshot.leader_sts = None;
         assert_eq!(
-            reconcile(&snapshot).partition_and_replicas(),
-            (partition, 2),
+            reconcile(&snapshot).written_sts(),
+            Replicas(2).partition(partition),
             "{groups}"
         );
     }
@@ -160,12 +171,12 @@ fn recreated_stateful_set_protects_existing_leaders() {
 #[test]
 fn invalid_replicas_annotation_is_not_treated_as_scaling() {
     for (text, partition) in [("2", 1), ("x", 1), ("", 1), ("7", 2)] {
-        let mut snapshot = running(demo_with(json!({})), (2, 2), "OO");
+        let mut snapshot = running(default_lws(), Replicas(2).partition(2), "OO");
         let annotations = cached_map(json!({annotation::REPLICAS: text}));
         change_leader_sts(&mut snapshot, |sts| sts.meta.annotations = annotations);
         assert_eq!(
-            reconcile(&snapshot).partition_and_replicas(),
-            (partition, 2),
+            reconcile(&snapshot).written_sts(),
+            Replicas(2).partition(partition),
             "{text:?}"
         );
     }

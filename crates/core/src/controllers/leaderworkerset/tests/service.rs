@@ -1,9 +1,16 @@
+//! The shared headless Service. A *leftover* is terminating or belongs to a deleted owner of the
+//! same name.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::fixture::{converged, demo_with, reconcile, service, steady_state};
+use super::fixture::{
+    Replicas, converged, demo_with, reconcile, service, steady_state, two_ready_groups,
+};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
 
@@ -102,15 +109,15 @@ fn subdomain_policy_change_creates_but_never_deletes_the_service() {
         ),
         ("Shared", "UniquePerReplica", vec![]),
     ] {
-        let mut snapshot = converged(with(old), (2, 0), "NN");
+        let mut snapshot = converged(two_ready_groups(with(old)));
         if old == "UniquePerReplica" {
             snapshot.service = None;
         }
         snapshot.lws = Arc::new(with(new));
         let result = reconcile(&snapshot);
         assert_eq!(
-            result.partition_and_replicas(),
-            (2, 2),
+            result.written_sts(),
+            Replicas(2).partition(2),
             "a rollout to {new}"
         );
         assert_eq!(result.writes_to("Service"), writes, "to {new}");
@@ -119,11 +126,9 @@ fn subdomain_policy_change_creates_but_never_deletes_the_service() {
 
 #[test]
 fn unique_subdomains_need_no_shared_service() {
-    let mut snapshot = converged(
-        demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}})),
-        (2, 0),
-        "NN",
-    );
+    let mut snapshot = converged(two_ready_groups(demo_with(
+        json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
+    )));
     snapshot.service = None;
     assert!(reconcile(&snapshot).writes().is_empty());
 }

@@ -1,11 +1,18 @@
+//! Group states and conditions with Ordinal identity. An *exhausted* group is stopped because it
+//! exceeded `maxGroupRestarts`.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, add_group, body, cached_map, converged, demo_with, key_of, leader, reconcile,
-    reconcile_with, rejecting, running, steady_state,
+    NOW, Replicas, add_group, body, cached_map, converged, default_lws, demo_with, key_of, leader,
+    reconcile, reconcile_with, rejecting, running, steady_state, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{Snapshot, plan, plan_status};
@@ -24,7 +31,7 @@ fn exhaust(leader: &mut Arc<Pod>) {
 #[test]
 fn group_state_depends_on_leader_and_workers() {
     let ready_and_updated = |change: fn(&mut Pod, &mut StatefulSet)| {
-        let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
+        let mut snapshot = running(default_lws(), Replicas(1).partition(1), "N");
         let workers = Arc::make_mut(snapshot.stateful_sets.values_mut().next().unwrap());
         change(Arc::make_mut(&mut snapshot.leaders[0]), workers);
         let group = groups_of(&snapshot)[0];
@@ -47,7 +54,7 @@ fn group_state_depends_on_leader_and_workers() {
 #[test]
 fn only_a_leader_created_with_size_one_needs_no_workers() {
     for (size, expected) in [("3", false), ("1", true)] {
-        let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
+        let mut snapshot = running(default_lws(), Replicas(1).partition(1), "N");
         snapshot.stateful_sets.clear();
         let annotations = cached_map(json!({annotation::SIZE: size}));
         Arc::make_mut(&mut snapshot.leaders[0]).meta.annotations = annotations;
@@ -84,7 +91,7 @@ fn mislabeled_leaders_are_ignored_and_logged() {
 
 #[test]
 fn replicas_come_from_the_write_response() {
-    let snapshot = running(demo_with(json!({})), (2, 0), "NN");
+    let snapshot = two_ready_groups(default_lws());
     let replicas = |response: Option<Value>| {
         let outcome = Outcome {
             responses: vec![response],
@@ -141,7 +148,7 @@ fn lws_is_reconciling_until_available_or_stalled() {
     ] {
         let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
         let object = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
-        let mut snapshot = running(object, (2, partition), groups);
+        let mut snapshot = running(object, Replicas(2).partition(partition), groups);
         if let Some(index) = exhausted {
             exhaust(&mut snapshot.leaders[index]);
         }
@@ -155,8 +162,8 @@ fn lws_is_reconciling_until_available_or_stalled() {
 
 #[test]
 fn rejected_children_are_a_replica_failure() {
-    let new = super::fixture::without_children(demo_with(json!({})));
-    let mut ready = running(demo_with(json!({})), (2, 0), "NN");
+    let new = super::fixture::without_children(default_lws());
+    let mut ready = two_ready_groups(default_lws());
     ready.service = None;
     for (snapshot, kind) in [
         (&new, "ControllerRevision"),
@@ -185,7 +192,7 @@ fn varying_error_messages_do_not_rewrite_the_status() {
 
 #[test]
 fn exhausted_group_sets_degraded() {
-    let mut snapshot = converged(demo_with(json!({})), (2, 0), "N");
+    let mut snapshot = converged(running(default_lws(), Replicas(2).partition(0), "N"));
     add_group(&mut snapshot, 1, "old", false);
     exhaust(&mut snapshot.leaders[1]);
     let degraded = reconcile(&snapshot).condition("Degraded").unwrap();
@@ -198,7 +205,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         (vec![3, 1, 0], vec![0, 1, 3]),
         (vec![3, 0, 2, 5, 6, 7, 4], vec![0, 2, 3]),
     ] {
-        let mut snapshot = running(demo_with(json!({})), (4, 0), "");
+        let mut snapshot = running(default_lws(), Replicas(4).partition(0), "");
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
@@ -210,7 +217,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
 
 #[test]
 fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
-    let mut snapshot = converged(demo_with(json!({"spec": {"replicas": 2}})), (2, 0), "NN");
+    let mut snapshot = steady_state();
     let ready = snapshot.leaders.clone();
     for (count, status, reason, warnings) in [
         (2, "True", "GroupUnschedulable", 1),

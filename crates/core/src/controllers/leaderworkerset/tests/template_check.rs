@@ -1,9 +1,18 @@
+//! The server-side dry run of a changed template.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{Reconciled, demo_with, failure, key_of, reconcile, reconcile_with, running};
+use super::fixture::{
+    Reconciled, Replicas, default_lws, demo_with, failure, key_of, reconcile, reconcile_with,
+    running, two_ready_groups,
+};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
@@ -15,7 +24,7 @@ const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
 
 /// Returns an LWS of two groups that just got a new template and a third replica.
 fn edited() -> Snapshot {
-    let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = two_ready_groups(default_lws());
     let spec = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 4}});
     snapshot.lws = Arc::new(demo_with(json!({"spec": spec})));
     snapshot
@@ -59,11 +68,8 @@ fn stalled_lws_scales_on_its_previous_revision() {
         record(&mut snapshot, &first);
         let second = reconcile(&snapshot);
         let metadata = second.body("StatefulSet")["metadata"].clone();
-        assert_eq!(second.partition_and_replicas(), (0, 3));
-        assert_eq!(
-            metadata["labels"][label::REVISION],
-            key_of(&demo_with(json!({})))
-        );
+        assert_eq!(second.written_sts(), Replicas(3).partition(0));
+        assert_eq!(metadata["labels"][label::REVISION], key_of(&default_lws()));
         assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "2");
         let mut steps = second.plan.plan.steps.iter();
         assert_eq!(
@@ -95,11 +101,11 @@ fn rejected_spec_does_not_promote_a_canary() {
             "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}},
         }}))
     };
-    let mut snapshot = running(lws(3, 3), (4, 3), "OOON");
+    let mut snapshot = running(lws(3, 3), Replicas(4).partition(3), "OOON");
     snapshot.lws = Arc::new(lws(4, 0));
     let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
-    assert_eq!(reconcile(&snapshot).partition_and_replicas(), (3, 4));
+    assert_eq!(reconcile(&snapshot).written_sts(), Replicas(4).partition(3));
 }
 
 #[test]
@@ -123,7 +129,7 @@ fn lws_scales_while_the_dry_run_keeps_failing() {
     let second = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert!(record(&mut snapshot, &second));
     let third = denied(&snapshot, ErrorKind::Unknown, "timeout");
-    assert_eq!(third.partition_and_replicas(), (0, 3));
+    assert_eq!(third.written_sts(), Replicas(3).partition(0));
     assert!(!third.outcome.written.is_empty());
     let recovered = reconcile(&snapshot);
     assert!(!record(&mut snapshot, &recovered));

@@ -1,4 +1,11 @@
 //! Complete reconciles of a LeaderWorkerSet with Hash identity.
+//!
+//! The [parent module](super) builds the pods; `r0` is an outdated revision. An *admitted* leader
+//! has no scheduling gate. A *held* one keeps it because there are enough groups, a *deferred* one
+//! until other groups are gone. A *leftover* is terminating or belongs to a deleted owner of the
+//! same name.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
 use std::sync::Arc;
 
@@ -81,7 +88,7 @@ fn new_lws_gets_revision_deployment_and_service() {
         result.writes(),
         [
             "create ControllerRevision revision_missing",
-            "create+claim Deployment leader_workload_missing",
+            "create+upgrade-managed-fields Deployment leader_workload_missing",
             "create Service service_missing"
         ]
     );
@@ -111,7 +118,7 @@ fn steady_state_causes_no_writes() {
     assert_eq!(first.writes(), ["apply Deployment leader_workload_differs"]);
     snapshot.applied = first.status_plan.applied.clone();
     let again = reconcile(&snapshot);
-    assert_eq!(again.writes(), Vec::<String>::new());
+    assert!(again.writes().is_empty());
 }
 
 #[test]
@@ -122,7 +129,7 @@ fn waits_for_a_leftover_deployment() {
     ] {
         let snapshot = with_deployment_metadata(change);
         let result = reconcile(&snapshot);
-        assert_eq!(result.writes(), Vec::<String>::new());
+        assert!(result.writes().is_empty());
         assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 5);
     }
 }
@@ -133,7 +140,7 @@ fn foreign_deployment_is_reported_and_left_unchanged() {
         json!({"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true});
     let snapshot = with_deployment_metadata(json!({"ownerReferences": [owner]}));
     let result = reconcile(&snapshot);
-    assert_eq!(result.writes(), Vec::<String>::new(), "no gate is removed");
+    assert!(result.writes().is_empty(), "no gate is removed");
     let message = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
     assert_eq!(result.events(), [message]);
 }
@@ -146,16 +153,15 @@ fn orphaned_deployment_is_adopted() {
         [
             "patch Pod gate_removed",
             "patch LeaderWorkerSet leader_workload_orphaned",
-            "claim+apply Deployment leader_workload_differs"
+            "upgrade-managed-fields+apply Deployment leader_workload_differs"
         ]
     );
 }
 
 #[test]
 fn failed_deployment_writes_are_reported() {
-    let reject_deployment = |request: &_| rejecting("Deployment")(request);
     let settled = running(hash_lws(json!({})), Vec::new());
-    let updated = reconcile_with(&settled, reject_deployment);
+    let updated = reconcile_with(&settled, rejecting("Deployment"));
     assert_eq!(
         updated.events()[0],
         "Warning FailedUpdate Failed to update leader deployment demo: no"
@@ -165,12 +171,12 @@ fn failed_deployment_writes_are_reported() {
     let resized = json!({"spec": {"leaderWorkerTemplate": {"size": 4}}});
     changed.lws = Arc::new(hash_lws(resized));
     assert!(
-        !is_available(&reconcile_with(&changed, reject_deployment)),
+        !is_available(&reconcile_with(&changed, rejecting("Deployment"))),
         "the Deployment still has the old template"
     );
     let mut new = settled;
     new.deployment = None;
-    let created = reconcile_with(&new, reject_deployment);
+    let created = reconcile_with(&new, rejecting("Deployment"));
     assert_eq!(
         created.events()[0],
         "Warning FailedCreate Failed to create leader deployment demo: no"
@@ -357,7 +363,7 @@ fn unrevisioned_fields_update_the_deployment_in_place() {
 
 #[test]
 fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
-    for (from, to, unavailable, surge, floor) in [
+    for (from, to, unavailable, surge, min_ready_groups) in [
         (1, 2, json!(1), 0, 0),
         (4, 8, json!(1), 0, 3),
         (4, 8, json!("25%"), 0, 3),
@@ -373,7 +379,7 @@ fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
         let body = reconcile(&snapshot).body("Deployment");
         assert_eq!(
             body["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
-            to - floor
+            to - min_ready_groups
         );
         assert_eq!(
             body["metadata"]["annotations"][annotation::ROLLOUT_BASELINE],
@@ -425,20 +431,21 @@ fn worker_failure_that_the_leader_missed_extends_the_period() {
     still_unready.availability.0.insert("new".into(), None);
     for snapshot in [snapshot, still_unready] {
         let deployment = reconcile(&snapshot).body("Deployment");
+        // The workers' delay, `minReadySeconds`, and the margin for a manager outage.
         assert_eq!(deployment["spec"]["minReadySeconds"], 140 + 30 + 120);
     }
 }
 
 #[test]
 fn deployment_waits_until_the_controller_confirms_a_new_group() {
-    for (min_ready, seconds, other, expected) in [
+    for (min_ready, seconds, other_revision, expected) in [
         (30, 5, "r0", 150),
         (30, 0, "r0", 30),
         (30, 5, REVISION, 30),
         (900, 0, "r0", 900),
         (i32::MAX, 5, "r0", i32::MAX - 1),
     ] {
-        let other = labeled(admitted("other"), label::REVISION, other);
+        let other = labeled(admitted("other"), label::REVISION, other_revision);
         let result = reconcile(&with_new_group(min_ready, seconds, vec![other]));
         let spec = &result.body("Deployment")["spec"];
         assert_eq!(spec["minReadySeconds"], expected);

@@ -1,6 +1,7 @@
 //! Removal of the scheduling gate from leaders.
 //!
-//! Pods are written as one letter each. `pods_from` in the parent module lists the letters.
+//! [`pods_from`] parses the pod lists, and [`LeaderState`] defines their states. A *slot* is one of
+//! the `spec.replicas` places for a group.
 
 use std::sync::Arc;
 
@@ -39,62 +40,108 @@ fn decide_by_name(
     decisions
 }
 
-/// Returns one letter per gated leader, in name order: `a` admitted, `h` held, `d` deferred.
+/// Returns the [`GateDecision`] of each gated leader, in name order.
 fn decisions(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy) -> String {
     decide_by_name(pods, REVISION, replicas, policy)
         .into_iter()
         .map(|(_, decision)| match decision {
-            GateDecision::Admit => 'a',
-            GateDecision::Hold => 'h',
-            GateDecision::Defer { .. } => 'd',
+            GateDecision::Admit => "admit",
+            GateDecision::Hold => "hold",
+            GateDecision::Defer { .. } => "defer",
         })
-        .collect()
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
-fn g1() -> Arc<Pod> {
+fn gated_leader() -> Arc<Pod> {
     gated("g1", 10)
 }
 
 #[test]
 fn leaders_wait_for_a_slot_and_for_terminating_groups() {
-    for (codes, replicas, post_termination, immediate) in [
-        ("RRRTg", 4, "d", "a"),
-        ("RRTgg", 4, "ad", "aa"),
-        ("RRTTgg", 4, "dd", "aa"),
-        ("RRRwg", 4, "d", "a"),
-        ("RRRg", 4, "a", "a"),
-        ("wgg", 9, "ad", "aa"),
-        ("wwgg", 9, "dd", "aa"),
-        ("RRRXg", 4, "h", "h"),
-        ("RRRXgg", 5, "ah", "ah"),
-        ("RRRRg", 4, "h", "h"),
-        ("RRo", 4, "h", "h"),
-        ("gggg", 4, "aaaa", "aaaa"),
-        ("RRRRs", 4, "a", "a"),
-        ("RRRXgs", 4, "ha", "ha"),
+    for (states, replicas, post_termination, immediate) in [
+        ("3 ready, 1 terminating, 1 gated", 4, "defer", "admit"),
+        (
+            "2 ready, 1 terminating, 2 gated",
+            4,
+            "admit defer",
+            "admit admit",
+        ),
+        (
+            "2 ready, 2 terminating, 2 gated",
+            4,
+            "defer defer",
+            "admit admit",
+        ),
+        ("3 ready, 1 leaderless-worker, 1 gated", 4, "defer", "admit"),
+        ("3 ready, 1 gated", 4, "admit", "admit"),
+        (
+            "1 leaderless-worker, 2 gated",
+            9,
+            "admit defer",
+            "admit admit",
+        ),
+        (
+            "2 leaderless-worker, 2 gated",
+            9,
+            "defer defer",
+            "admit admit",
+        ),
+        ("3 ready, 1 exhausted, 1 gated", 4, "hold", "hold"),
+        (
+            "3 ready, 1 exhausted, 2 gated",
+            5,
+            "admit hold",
+            "admit hold",
+        ),
+        ("4 ready, 1 gated", 4, "hold", "hold"),
+        ("2 ready, 1 gated-outdated", 4, "hold", "hold"),
+        (
+            "4 gated",
+            4,
+            "admit admit admit admit",
+            "admit admit admit admit",
+        ),
+        ("4 ready, 1 gated-in-other-replicaset", 4, "admit", "admit"),
+        (
+            "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset",
+            4,
+            "hold admit",
+            "hold admit",
+        ),
         // A new leader can appear before the one that it replaces starts terminating.
-        ("RRRRss", 4, "ad", "aa"),
+        (
+            "4 ready, 2 gated-in-other-replicaset",
+            4,
+            "admit defer",
+            "admit admit",
+        ),
     ] {
-        let pods = pods_from(codes);
+        let pods = pods_from(states);
         let actual = [PostTermination, Immediate].map(|policy| decisions(&pods, replicas, policy));
-        assert_eq!(actual, [post_termination, immediate], "{codes}");
+        assert_eq!(actual, [post_termination, immediate], "{states}");
     }
 }
 
 #[test]
 fn workers_count_with_the_group_of_their_leader() {
-    let pods = [terminating("d"), worker("d", false), g1(), gated("g2", 20)];
-    assert_eq!(decisions(&pods, 4, PostTermination), "ad");
-    let pods = [admitted("a"), worker("a", true), g1()];
-    assert_eq!(decisions(&pods, 4, PostTermination), "a");
+    let pods = [
+        terminating("d"),
+        worker("d", false),
+        gated_leader(),
+        gated("g2", 20),
+    ];
+    assert_eq!(decisions(&pods, 4, PostTermination), "admit defer");
+    let pods = [admitted("a"), worker("a", true), gated_leader()];
+    assert_eq!(decisions(&pods, 4, PostTermination), "admit");
 }
 
 #[test]
 fn leader_removed_from_its_replica_set_is_replaced() {
-    let released =
+    let detached =
         json!({"metadata": {"ownerReferences": [], "labels": {label::POD_TEMPLATE_HASH: null}}});
     let decision = |third: Arc<Pod>| {
-        let pods = [admitted("a"), admitted("b"), third, g1()];
+        let pods = [admitted("a"), admitted("b"), third, gated_leader()];
         let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,
@@ -105,7 +152,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
         };
         decide(&input)[0].1
     };
-    assert_eq!(decision(leader_with("c", &released)), GateDecision::Admit);
+    assert_eq!(decision(leader_with("c", &detached)), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
 }
 
@@ -117,7 +164,12 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
     };
     for (is_new_ready, decision) in [(false, GateDecision::Admit), (true, GateDecision::Hold)] {
         let new = if is_new_ready { ready } else { admitted };
-        let pods = [old(admitted("a")), old(admitted("b")), new("n"), old(g1())];
+        let pods = [
+            old(admitted("a")),
+            old(admitted("b")),
+            new("n"),
+            old(gated_leader()),
+        ];
         let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,
@@ -136,7 +188,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 
 #[test]
 fn deferral_reports_the_number_of_blocking_groups() {
-    let pods = [terminating("c"), worker("d", true), g1()];
+    let pods = [terminating("c"), worker("d", true), gated_leader()];
     let decision = decide_by_name(&pods, REVISION, 4, PostTermination);
     assert_eq!(
         decision,
@@ -147,15 +199,15 @@ fn deferral_reports_the_number_of_blocking_groups() {
 #[test]
 fn all_leaders_are_held_without_a_deployment() {
     let hold = [("g1".to_owned(), GateDecision::Hold)];
-    assert_eq!(decide_by_name(&[g1()], "", 4, Immediate), hold);
-    let unlabeled = labeled(g1(), label::REVISION, "");
+    assert_eq!(decide_by_name(&[gated_leader()], "", 4, Immediate), hold);
+    let unlabeled = labeled(gated_leader(), label::REVISION, "");
     assert_eq!(decide_by_name(&[unlabeled], "", 4, Immediate), hold);
 }
 
 #[test]
 fn name_breaks_ties_in_age() {
     let pods = [gated("b", 10), gated("a", 10), terminating("d")];
-    assert_eq!(decisions(&pods, 4, PostTermination), "ad");
+    assert_eq!(decisions(&pods, 4, PostTermination), "admit defer");
 }
 
 #[test]
@@ -169,12 +221,13 @@ fn pod_without_an_index_is_grouped_by_leader_name() {
         object["metadata"]["annotations"][annotation::LEADER_NAME] = json!(leader);
         parsed(object)
     };
-    let pods = |leader: &str| vec![admitted("a"), nameless(leader), g1()];
-    assert_eq!(decisions(&pods("a"), 4, PostTermination), "a");
-    assert_eq!(decisions(&pods("gone"), 4, PostTermination), "d");
+    let pods = |leader: &str| vec![admitted("a"), nameless(leader), gated_leader()];
+    assert_eq!(decisions(&pods("a"), 4, PostTermination), "admit");
+    assert_eq!(decisions(&pods("gone"), 4, PostTermination), "defer");
 }
 
 fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
+    // The pod state and its ReplicaSet, as matched below, and its creation time.
     let one = (0..6_u8, 0..3_u8, 0..4_i64);
     proptest::collection::vec(one, 0..14).prop_map(|list| {
         let pods = list.into_iter().enumerate();

@@ -1,6 +1,9 @@
 //! Inheritance and pruning of restart counts, and removal of exhausted leaders.
 //!
-//! Pods are written as one letter each. `pods_from` in the parent module lists the letters.
+//! [`pods_from`] names the groups `g0`, `g1` and so on; `x`, `y` and `z` are deleted groups. Counts
+//! are written as `<revision>/<group>=<count>`, and `r1` is the current revision. An *exhausted*
+//! group is stopped because it exceeded `maxGroupRestarts`. A *slot* is one of the `spec.replicas`
+//! places for a group.
 
 use serde_json::Value;
 
@@ -21,18 +24,22 @@ fn counts(text: &str) -> RestartCounts {
 
 #[test]
 fn replacement_inherits_the_highest_unowned_count() {
-    for (codes, before, after) in [
-        ("Tg", "r1/g0=2", "r1/g1=2"),
-        ("Rg", "r1/g0=1 r1/x=3 r1/y=3", "r1/g0=1 r1/g1=3 r1/y=3"),
-        ("Rg", "r1/g0=1", "r1/g0=1"),
-        ("g", "r0/x=2", "r0/x=2"),
-        ("g", "r1/g0=1 r1/x=5", "r1/g0=1 r1/x=5"),
-        ("Xg", "r1/g0=2", "r1/g0=2"),
+    for (states, before, after) in [
+        ("1 terminating, 1 gated", "r1/g0=2", "r1/g1=2"),
+        (
+            "1 ready, 1 gated",
+            "r1/g0=1 r1/x=3 r1/y=3",
+            "r1/g0=1 r1/g1=3 r1/y=3",
+        ),
+        ("1 ready, 1 gated", "r1/g0=1", "r1/g0=1"),
+        ("1 gated", "r0/x=2", "r0/x=2"),
+        ("1 gated", "r1/g0=1 r1/x=5", "r1/g0=1 r1/x=5"),
+        ("1 exhausted, 1 gated", "r1/g0=2", "r1/g0=2"),
     ] {
-        let (mut actual, leaders) = (counts(before), pods_from(codes));
+        let (mut actual, leaders) = (counts(before), pods_from(states));
         let changed = inherit(&mut actual, &leaders, leaders.last().unwrap());
-        assert_eq!(actual, counts(after), "{codes} {before}");
-        assert_eq!(changed, before != after, "{codes} {before}");
+        assert_eq!(actual, counts(after), "{states} {before}");
+        assert_eq!(changed, before != after, "{states} {before}");
     }
 }
 
@@ -48,43 +55,60 @@ fn limits(desired_replicas: u32, max_surge: u32) -> RolloutLimits {
 
 #[test]
 fn pruning_keeps_one_count_per_open_slot() {
-    for (replicas, surge, codes, before, after) in [
-        (3, 1, "RXg", "r1/x=2 r1/y=1", "r1/x=2"),
-        (2, 0, "RR", "r1/x=5", ""),
-        (2, 1, "RRg", "r1/x=5 r1/y=1", "r1/x=5"),
-        (4, 0, "Rggg", "r1/x=1 r1/y=1 r1/z=1", "r1/x=1 r1/y=1 r1/z=1"),
+    for (replicas, surge, states, before, after) in [
+        (
+            3,
+            1,
+            "1 ready, 1 exhausted, 1 gated",
+            "r1/x=2 r1/y=1",
+            "r1/x=2",
+        ),
+        (2, 0, "2 ready", "r1/x=5", ""),
+        (2, 1, "2 ready, 1 gated", "r1/x=5 r1/y=1", "r1/x=5"),
+        (
+            4,
+            0,
+            "1 ready, 3 gated",
+            "r1/x=1 r1/y=1 r1/z=1",
+            "r1/x=1 r1/y=1 r1/z=1",
+        ),
     ] {
-        let (mut actual, leaders) = (counts(before), pods_from(codes));
+        let (mut actual, leaders) = (counts(before), pods_from(states));
         let changed = prune(&mut actual, &leaders, REVISION, limits(replicas, surge));
-        assert_eq!(actual, counts(after), "{codes}");
-        assert_eq!(changed, before != after, "{codes}");
+        assert_eq!(actual, counts(after), "{states}");
+        assert_eq!(changed, before != after, "{states}");
     }
 }
 
 #[test]
 fn pruning_ignores_other_revisions_and_invalid_keys() {
     let mut actual = counts("r1/g0=1 r1/g1=3 r0/x=9 strange=1");
-    assert!(prune(&mut actual, &pods_from("RT"), REVISION, limits(1, 0)));
+    assert!(prune(
+        &mut actual,
+        &pods_from("1 ready, 1 terminating"),
+        REVISION,
+        limits(1, 0)
+    ));
     assert_eq!(actual, counts("r1/g0=1 r0/x=9 strange=1"));
     assert_eq!(Vec::from_iter(actual.keys_without_revision()), ["strange"]);
 }
 
 #[test]
 fn scale_down_removes_the_newest_exhausted_leaders() {
-    for (replicas, codes, expected) in [
-        (3, "RRX", ""),
-        (2, "RRX", "g2"),
-        (3, "RXXX", "g3"),
-        (0, "X", "g0"),
+    for (replicas, states, expected) in [
+        (3, "2 ready, 1 exhausted", ""),
+        (2, "2 ready, 1 exhausted", "g2"),
+        (3, "1 ready, 3 exhausted", "g3"),
+        (0, "1 exhausted", "g0"),
     ] {
-        let mut leaders = pods_from(codes);
+        let mut leaders = pods_from(states);
         leaders.push(labeled(admitted("other"), label::REVISION, "r0"));
         let surplus: Vec<_> = leaders
             .iter()
             .filter(|leader| is_surplus(&leaders, leader, replicas))
             .map(|leader| &*leader.key().name)
             .collect();
-        assert_eq!(surplus.join(" "), expected, "{replicas} {codes}");
+        assert_eq!(surplus.join(" "), expected, "{replicas} {states}");
     }
 }
 

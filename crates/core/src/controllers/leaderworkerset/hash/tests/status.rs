@@ -1,4 +1,7 @@
 //! Replica counts and conditions with Hash identity.
+//!
+//! An *admitted* leader has no scheduling gate. An *exhausted* group is stopped because it exceeded
+//! `maxGroupRestarts`.
 
 use std::sync::Arc;
 
@@ -9,7 +12,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::hash::plan::HashStatusInput;
-use crate::controllers::leaderworkerset::hash::state;
+use crate::controllers::leaderworkerset::hash::summarize;
 use crate::controllers::leaderworkerset::status_builder::build_status;
 use crate::controllers::leaderworkerset::tests::fixture::{
     NOW, demo_with, describe_conditions, format_conditions, without_children,
@@ -53,7 +56,7 @@ fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
         .map(|kind| json!({"type": kind, "status": "True", "reason": "Old", "message": "old", "lastTransitionTime": "2026-01-01T00:00:00Z"}))
         .collect();
     lws.status.conditions = serde_json::from_value(json!(stored)).unwrap();
-    let state = state(snapshot, &group_input, REVISION, None, NOW);
+    let state = summarize(snapshot, &group_input, REVISION, None, NOW);
     build_status(&lws, &state, true, NOW).status.conditions
 }
 
@@ -69,11 +72,11 @@ fn live(number: usize) -> Vec<Arc<Pod>> {
 fn conditions_follow_the_deployment_and_its_leaders() {
     let with_exhausted = |number: usize| [live(number), vec![exhausted("x", 0)]].concat();
     let with_old = |number: usize| [vec![old("a"), old("b")], live(number)].concat();
-    let available = "Available=T Degraded=F";
-    let starting = "Degraded=F Progressing=T";
-    let rolling = "Degraded=F Progressing=T UpdateInProgress=T";
-    let stopped = "Available=F Degraded=T Progressing=F UpdateInProgress=F";
-    let degraded = "Available=F Degraded=T Progressing=T UpdateInProgress=F";
+    let available = "Available=True Degraded=False";
+    let starting = "Degraded=False Progressing=True";
+    let rolling = "Degraded=False Progressing=True UpdateInProgress=True";
+    let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
+    let degraded = "Available=False Degraded=True Progressing=True UpdateInProgress=False";
     // Desired replicas, `replicas/ready/updated`, generation observed, leaders, conditions.
     let rows = [
         (2, "2/2/2", true, live(2), available),
@@ -99,7 +102,7 @@ fn conditions_that_no_longer_apply_become_false() {
     let rolling = snapshot(2, Some(deployment("3/2/1", true)), vec![old("a"), old("b")]);
     assert_eq!(
         format_conditions(&conditions(&rolling, &["Available"])),
-        "Available=F Degraded=F Progressing=T UpdateInProgress=T"
+        "Available=False Degraded=False Progressing=True UpdateInProgress=True"
     );
     let available = snapshot(2, Some(deployment("2/2/2", true)), live(2));
     assert_eq!(
@@ -107,12 +110,12 @@ fn conditions_that_no_longer_apply_become_false() {
             &available,
             &["Progressing", "UpdateInProgress"]
         )),
-        "Available=T Degraded=F Progressing=F UpdateInProgress=F"
+        "Available=True Degraded=False Progressing=False UpdateInProgress=False"
     );
     let progressing = snapshot(2, Some(deployment("2/1/2", true)), live(2));
     assert_eq!(
         format_conditions(&conditions(&progressing, &["UpdateInProgress"])),
-        "Degraded=F Progressing=T UpdateInProgress=F",
+        "Degraded=False Progressing=True UpdateInProgress=False",
         "updated groups need not be ready"
     );
 }
@@ -161,7 +164,7 @@ fn exhausted_leader_does_not_count_as_ready() {
     let snapshot = snapshot(3, Some(deployment("3/3/3", true)), leaders);
     assert_eq!(
         format_conditions(&conditions(&snapshot, &[])),
-        "Available=F Degraded=T Progressing=F UpdateInProgress=F"
+        "Available=False Degraded=True Progressing=False UpdateInProgress=False"
     );
 }
 
@@ -174,7 +177,7 @@ fn counts_are_zero_without_an_owned_deployment() {
     let none = snapshot(2, None, Vec::new());
     let foreign = snapshot(2, Some(deployment("2/2/2", true)), Vec::new());
     for (snapshot, is_owned) in [(none, true), (foreign, false)] {
-        let state = state(&snapshot, &group_input(is_owned), REVISION, None, NOW);
+        let state = summarize(&snapshot, &group_input(is_owned), REVISION, None, NOW);
         assert_eq!((state.replicas, state.ready, state.updated), (0, 0, 0));
         assert!(!state.is_update_done);
     }
@@ -187,7 +190,7 @@ fn write_response_overrides_the_cached_deployment() {
         replicas: 2,
         owns_deployment: true,
     };
-    assert!(state(&snapshot, &group_input, REVISION, None, NOW).is_update_done);
+    assert!(summarize(&snapshot, &group_input, REVISION, None, NOW).is_update_done);
     let written = deployment("2/2/2", false);
-    assert!(!state(&snapshot, &group_input, REVISION, Some(written), NOW).is_update_done);
+    assert!(!summarize(&snapshot, &group_input, REVISION, Some(written), NOW).is_update_done);
 }

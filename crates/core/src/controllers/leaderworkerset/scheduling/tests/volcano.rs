@@ -1,3 +1,9 @@
+//! A LeaderWorkerSet with Volcano, whose PodGroups are named `<LWS>-<group index>-<revision>`.
+//!
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
+//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
+//! lowercase if unready.
+
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
@@ -9,7 +15,8 @@ use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, Workl
 use crate::controllers::leaderworkerset::plan_builder::PlanBuilder;
 use crate::controllers::leaderworkerset::rollout::RolloutStep;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, demo_with, key_of, leader_sts, reconcile, revision, running, without_children,
+    NOW, Replicas, default_lws, demo_with, key_of, leader_sts, reconcile, revision, running,
+    two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::volcano;
@@ -24,7 +31,7 @@ fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
     snapshot
 }
 
-fn put(snapshot: &mut Snapshot, name: &str, patch: Value) {
+fn put_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
     let owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo",
         "uid": snapshot.lws.meta.uid.as_str(), "controller": true}]);
     let mut metadata = json!({"name": name, "namespace": "ns", "uid": format!("{name}-uid"), "resourceVersion": "80",
@@ -39,10 +46,10 @@ fn put(snapshot: &mut Snapshot, name: &str, patch: Value) {
 
 /// Builds 2 running groups with their PodGroups.
 fn two_groups() -> Snapshot {
-    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (2, 0), "NN"));
+    let mut snapshot = with_volcano(two_ready_groups(with_scheduling(json!({}))));
     let key = key_of(&snapshot.lws);
     for index in 0..2 {
-        put(&mut snapshot, &format!("demo-{index}-{key}"), json!({}));
+        put_pod_group(&mut snapshot, &format!("demo-{index}-{key}"), json!({}));
     }
     snapshot
 }
@@ -57,7 +64,7 @@ fn pod_groups_are_created_before_the_leaders() {
             "create ControllerRevision revision_missing",
             "create PodGroup pod_group_missing",
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_workload_missing",
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
@@ -83,7 +90,7 @@ fn pod_groups_are_created_before_the_leaders() {
 #[test]
 fn leader_owned_pod_groups_are_left_to_the_group_controller() {
     let hash = json!({"spec": {"groupIdentity": "Hash", "scheduling": {}}});
-    for lws in [demo_with(json!({})), demo_with(hash)] {
+    for lws in [default_lws(), demo_with(hash)] {
         let writes = reconcile(&with_volcano(without_children(lws))).writes();
         assert!(writes.iter().all(|write| !write.contains("PodGroup")));
         assert!(writes.iter().any(|write| write.contains("leader_workload")));
@@ -92,7 +99,8 @@ fn leader_owned_pod_groups_are_left_to_the_group_controller() {
 
 #[test]
 fn pod_groups_below_the_partition_keep_their_revision() {
-    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (3, 0), "oN"));
+    let lws = with_scheduling(json!({}));
+    let mut snapshot = with_volcano(running(lws, Replicas(3).partition(0), "oN"));
     let current = key_of(&snapshot.lws);
     snapshot.revisions = [("first", 1), ("second", 2), (current.as_str(), 3)]
         .map(|(key, number)| revision(&snapshot.lws, key, number))
@@ -126,8 +134,9 @@ fn pod_groups_below_the_partition_keep_their_revision() {
 #[test]
 fn pod_group_uses_the_size_of_its_revision() {
     let old = demo_with(json!({"spec": {"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}}));
-    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (2, 0), "oo"));
-    snapshot.leader_sts = Some(Arc::new(leader_sts(&old, "old", (2, 0))));
+    let lws = with_scheduling(json!({}));
+    let mut snapshot = with_volcano(running(lws, Replicas(2).partition(0), "oo"));
+    snapshot.leader_sts = Some(Arc::new(leader_sts(&old, "old", Replicas(2).partition(0))));
     snapshot.revisions = vec![revision(&old, "old", 1)];
     let group = reconcile(&snapshot).body("PodGroup");
     assert_eq!(group["metadata"]["name"], "demo-0-old");
@@ -168,7 +177,7 @@ fn unusable_pod_group_blocks_the_leaders() {
         ),
     ] {
         let mut snapshot = two_groups();
-        put(&mut snapshot, &name, patch);
+        put_pod_group(&mut snapshot, &name, patch);
         let result = reconcile(&snapshot);
         assert!(
             !result.writes().iter().any(|write| write.contains("Set ")),
@@ -230,7 +239,7 @@ fn obsolete_pod_group_is_deleted_once_unreferenced() {
         deleted.count()
     };
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
-    put(&mut snapshot, "demo-0-old", json!({}));
+    put_pod_group(&mut snapshot, "demo-0-old", json!({}));
     assert_eq!(plan(&snapshot, NOW).unneeded, ["demo-0-old-uid".into()]);
     assert_eq!(deletes(&snapshot, NOW), 0);
     snapshot.gangs.unused_since.insert("demo-0-old".into(), NOW);
@@ -259,11 +268,11 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
         snapshot.gangs.has_pod_groups(&leader(group), &snapshot.lws)
     };
     assert!(!can_ungate(&snapshot, "demo-x-r"));
-    put(&mut snapshot, "demo-x-r", owned_by("before"));
+    put_pod_group(&mut snapshot, "demo-x-r", owned_by("before"));
     assert!(!can_ungate(&snapshot, "demo-x-r"));
-    put(&mut snapshot, "demo-x-r", owned_by("leader"));
+    put_pod_group(&mut snapshot, "demo-x-r", owned_by("leader"));
     assert!(can_ungate(&snapshot, "demo-x-r"));
-    let plain = with_volcano(without_children(demo_with(json!({}))));
+    let plain = with_volcano(without_children(default_lws()));
     assert!(!can_ungate(&plain, "demo-x-r"));
     for before in ["", "podgroup-1"] {
         assert!(can_ungate(&plain, before));
@@ -273,11 +282,16 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
 
 #[test]
 fn pod_groups_of_a_huge_lws_are_created_in_batches() {
+    // PodGroups are created up to 16 ahead of the existing leaders, at most 100 per reconcile.
     for (leaders, batches) in [(0, vec![16, 0]), (150, vec![100, 66, 0])] {
         let lws = demo_with(json!({"spec": {"replicas": 1_000_000, "scheduling": {}}}));
-        let mut snapshot = with_volcano(running(lws, (1_000_000, 0), &"N".repeat(leaders)));
+        let mut snapshot = with_volcano(running(
+            lws,
+            Replicas(1_000_000).partition(0),
+            &"N".repeat(leaders),
+        ));
         let far_ahead = format!("demo-5000-{}", key_of(&snapshot.lws));
-        put(
+        put_pod_group(
             &mut snapshot,
             &far_ahead,
             json!({"labels": {label::GROUP_INDEX: "5000"}}),
@@ -298,7 +312,7 @@ fn pod_groups_of_a_huge_lws_are_created_in_batches() {
                 .collect();
             assert_eq!(created.len(), expected, "{leaders} leaders");
             for target in created {
-                put(&mut snapshot, &target.key.name, json!({}));
+                put_pod_group(&mut snapshot, &target.key.name, json!({}));
             }
         }
     }
