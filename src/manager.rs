@@ -246,9 +246,7 @@ impl Manager {
             concurrency.pod.get(),
             concurrency.ds.get(),
         ));
-        metrics
-            .register_runtime(&runtime)
-            .map_err(MetricsError::from)?;
+        metrics.register_runtime(&runtime);
         let capabilities = scheduling::configured(configuration);
         scheduling::log(capabilities);
         let discovery = Discovery::start(

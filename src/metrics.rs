@@ -10,7 +10,7 @@ mod objects;
 mod progress;
 mod server;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use access::{AuthError, Authorizer};
@@ -18,10 +18,10 @@ pub use client::CountRequests;
 use jiff::Timestamp;
 use lws_core::runtime::Controller;
 use lws_core::runtime::workqueue::{ReconcileResult, Retry};
+use lws_webhook::Registrar;
 pub use progress::Progress;
 use prometheus::{
-    GaugeVec, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    Registry, TextEncoder,
+    GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder,
 };
 pub use server::{MetricsError, MetricsServer};
 
@@ -30,12 +30,13 @@ use crate::runtime::SharedRuntime;
 use crate::version;
 
 /// The `controller` label of certificate rotation.
-pub const CERT_ROTATOR: &str = "cert-rotator";
+const CERT_ROTATOR: &str = "cert-rotator";
 const RESULTS: [&str; 4] = ["success", "error", "requeue", "requeue_after"];
 
 /// All metrics of the process.
 pub struct Metrics {
     registry: Registry,
+    runtime: OnceLock<Arc<SharedRuntime>>,
     reconciles: IntCounterVec,
     errors: IntCounterVec,
     panics: IntCounterVec,
@@ -69,40 +70,6 @@ pub struct WatchMetrics {
     pub undecodable: IntGauge,
 }
 
-/// A helper that creates and registers metric families.
-struct Registrar<'a>(&'a Registry);
-
-impl Registrar<'_> {
-    fn counters(
-        &self,
-        name: &str,
-        help: &str,
-        labels: &[&str],
-    ) -> prometheus::Result<IntCounterVec> {
-        let family = IntCounterVec::new(Opts::new(name, help), labels)?;
-        self.0.register(Box::new(family.clone()))?;
-        Ok(family)
-    }
-
-    fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntGaugeVec> {
-        let family = IntGaugeVec::new(Opts::new(name, help), labels)?;
-        self.0.register(Box::new(family.clone()))?;
-        Ok(family)
-    }
-
-    fn histograms(
-        &self,
-        name: &str,
-        help: &str,
-        labels: &[&str],
-        buckets: Vec<f64>,
-    ) -> prometheus::Result<HistogramVec> {
-        let family = HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets), labels)?;
-        self.0.register(Box::new(family.clone()))?;
-        Ok(family)
-    }
-}
-
 impl Metrics {
     /// Creates and registers the metrics.
     ///
@@ -114,14 +81,6 @@ impl Metrics {
         let runtime = |name: &str| format!("controller_runtime_{name}");
         let controller = ["controller"];
         let queue = ["name", "controller"];
-        let expiries = GaugeVec::new(
-            Opts::new(
-                "lws_certificate_expiry_timestamp_seconds",
-                "Expiry of the webhook certificates, in Unix seconds",
-            ),
-            &["kind"],
-        )?;
-        registry.register(Box::new(expiries.clone()))?;
         let metrics = Self {
             reconciles: register.counters(
                 &runtime("reconcile_total"),
@@ -196,11 +155,16 @@ impl Metrics {
                 "Stored objects that have undecodable fields",
                 &["kind"],
             )?,
-            expiries,
+            expiries: register.float_gauges(
+                "lws_certificate_expiry_timestamp_seconds",
+                "Expiry of the webhook certificates, in Unix seconds",
+                &["kind"],
+            )?,
             admission: lws_webhook::Metrics::register(&registry)?,
             certificates: lws_webhook::CertMetrics::register(&registry)?,
             progress: Progress::register(&registry)?,
             registry,
+            runtime: OnceLock::new(),
         };
         metrics.register_unused()?;
         metrics.build_info()?;
@@ -286,16 +250,9 @@ impl Metrics {
         Ok(())
     }
 
-    /// Exports the per-object and queue metrics of `runtime`.
-    ///
-    /// # Errors
-    /// Fails if called twice.
-    pub fn register_runtime(
-        self: &Arc<Self>,
-        runtime: &Arc<SharedRuntime>,
-    ) -> prometheus::Result<()> {
-        let collector = objects::Objects::new(runtime.clone(), self.clone())?;
-        self.registry.register(Box::new(collector))
+    /// Exports the per-object and queue metrics of `runtime`. Later calls have no effect.
+    pub fn register_runtime(&self, runtime: &Arc<SharedRuntime>) {
+        self.runtime.get_or_init(|| runtime.clone());
     }
 
     /// Encodes all metrics in the Prometheus text format.
@@ -303,7 +260,12 @@ impl Metrics {
     /// # Errors
     /// Fails if a metric family is malformed.
     pub fn encode(&self) -> prometheus::Result<String> {
-        TextEncoder::new().encode_to_string(&self.registry.gather())
+        let mut families = self.registry.gather();
+        if let Some(runtime) = self.runtime.get() {
+            families.extend(objects::gather(runtime, &self.progress)?);
+            families.sort_by(|a, b| a.name().cmp(b.name()));
+        }
+        TextEncoder::new().encode_to_string(&families)
     }
 
     /// Records the start of a reconcile and the time that its key waited in the queue.

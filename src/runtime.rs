@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::cache::{Cache, Change, Triggers};
+use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
 use lws_core::runtime::workqueue::WorkItem;
 use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Runtime};
@@ -168,15 +168,14 @@ impl SharedRuntime {
     }
 
     /// Applies a change to the cache with `apply`, and enqueues the affected keys.
-    pub fn apply<T>(
+    pub fn apply<T: Object>(
         &self,
         kind: Watched,
         change: Change<T>,
-        key: fn(&T) -> &ObjectKey,
         apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) {
         if let Change::Applied(object) | Change::Deleted(object) = &change {
-            let key = key(object).clone();
+            let key = object.meta().key.clone();
             let target = written(kind).map(|kind| Target { kind, key });
             self.update(|runtime, now| {
                 runtime.apply_event(target, now, |cache| apply(cache, change))

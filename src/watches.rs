@@ -1,6 +1,7 @@
 //! Starts one watch per kind and feeds the cache.
 //!
 //! To save memory, child objects are selected by label and trimmed to the fields that are used.
+//! The largest kinds are decoded into the partial types of [`wire`], which skip all other fields.
 
 mod monitor;
 mod transport;
@@ -25,8 +26,7 @@ use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::decode::Lenient;
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, ReplicaSet, Revision,
-    RoleScaler, SchedulerProvider, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
+    Ds, Kind, Lws, Meta, RoleScaler, SchedulerProvider, VolcanoGroup, VolumeClaim, wire,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -42,7 +42,7 @@ use crate::runtime::{SharedRuntime, Watched};
 /// label, so they are excluded by their hash label.
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
 
-/// Returns the kinds that a gang provider needs. Not every cluster serves them.
+/// Returns the kinds that a gang scheduler needs. Not every cluster serves them.
 pub fn gang_kinds(provider: SchedulerProvider) -> &'static [Watched] {
     match provider {
         SchedulerProvider::Kubernetes => &[
@@ -93,12 +93,11 @@ pub fn start_gangs(
     runtime: &Arc<SharedRuntime>,
     recorder: &EventRecorder,
 ) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
         runtime,
         recorder,
-        tasks: &mut tasks,
+        tasks: JoinSet::new(),
     };
     let labeled = || watcher::Config::default().labels(label::NAME);
     match provider {
@@ -109,14 +108,12 @@ pub fn start_gangs(
                 Kind::Workload,
                 watcher::Config::default(),
                 trim::<scheduling::Workload, _>,
-                Workload::key,
                 Cache::apply_workloads,
             );
             watches.add(
                 Kind::PodGroup,
                 labeled(),
                 trim::<scheduling::PodGroup, _>,
-                PodGroup::key,
                 Cache::apply_pod_groups,
             );
         }
@@ -124,11 +121,10 @@ pub fn start_gangs(
             Kind::VolcanoPodGroup,
             labeled(),
             trim::<VolcanoPodGroup, _>,
-            VolcanoGroup::key,
             Cache::apply_volcano_groups,
         ),
     }
-    tasks
+    watches.tasks
 }
 
 /// Starts all watches except those of [`gang_kinds`]. They run until the result is dropped.
@@ -139,12 +135,11 @@ pub fn start(
 ) -> JoinSet<()> {
     let all = watcher::Config::default;
     let labeled = || all().labels(label::NAME);
-    let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
         runtime,
         recorder,
-        tasks: &mut tasks,
+        tasks: JoinSet::new(),
     };
     watches.add(
         Kind::LeaderWorkerSet,
@@ -153,7 +148,6 @@ pub fn start(
             unsupported: decoded.unsupported,
             ..decoded.object.into()
         },
-        Lws::key,
         Cache::apply_leader_worker_sets,
     );
     watches.add(
@@ -163,7 +157,6 @@ pub fn start(
             unsupported: decoded.unsupported,
             ..decoded.object.into()
         },
-        Ds::key,
         Cache::apply_disaggregated_sets,
     );
     watches.add(
@@ -173,81 +166,70 @@ pub fn start(
             unsupported: decoded.unsupported,
             ..decoded.object.into()
         },
-        RoleScaler::key,
         Cache::apply_scalers,
     );
     watches.add(
         Kind::StatefulSet,
         labeled(),
         trim::<wire::StatefulSet, _>,
-        StatefulSet::key,
         Cache::apply_stateful_sets,
     );
     watches.add(
         Kind::Deployment,
         labeled(),
         trim::<wire::Deployment, _>,
-        Deployment::key,
         Cache::apply_deployments,
     );
     watches.add(
         Watched::ReplicaSet,
         labeled(),
         trim::<wire::ReplicaSet, _>,
-        ReplicaSet::key,
         Cache::apply_replica_sets,
     );
     watches.add(
         Kind::ControllerRevision,
         all().labels(REVISIONS),
         trim::<apps::ControllerRevision, _>,
-        |cached: &Revision| &cached.meta.key,
         Cache::apply_revisions,
     );
     watches.add(
         Kind::Service,
         labeled(),
         trim::<core::Service, _>,
-        |cached: &Service| &cached.meta.key,
         Cache::apply_services,
     );
-    // No selector: a user's budget may select the leaders of a set with a disruption policy.
+    // No selector: a user's own PodDisruptionBudget may also cover leader pods.
     watches.add(
         Kind::PodDisruptionBudget,
         all(),
         trim::<policy::PodDisruptionBudget, _>,
-        |cached: &Pdb| &cached.meta.key,
         Cache::apply_pdbs,
     );
     watches.add(
         Kind::Pod,
         labeled(),
         trim::<wire::Pod, _>,
-        Pod::key,
         Cache::apply_pods,
     );
     watches.add(
         Kind::PersistentVolumeClaim,
         labeled(),
         |claim: Metadata<core::PersistentVolumeClaim>| VolumeClaim::new(claim.meta()),
-        |cached: &VolumeClaim| &cached.meta.key,
         Cache::apply_claims,
     );
     watches.add(
         Watched::Node,
         all(),
         trim::<wire::Node, _>,
-        |cached: &Node| &cached.meta.key,
         Cache::apply_nodes,
     );
     watches.add(
         Watched::Namespace,
         all().fields("status.phase=Terminating"),
         |namespace: Metadata<core::Namespace>| Meta::filtered(namespace.meta()),
-        |meta: &Meta| &meta.key,
         Cache::apply_namespaces,
     );
-    tasks
+    watches.tasks
 }
 
 type Metadata<K> = Lenient<PartialObjectMeta<K>>;
@@ -260,16 +242,16 @@ struct Watches<'a> {
     client: &'a Client,
     runtime: &'a Arc<SharedRuntime>,
     recorder: &'a EventRecorder,
-    tasks: &'a mut JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Watches<'_> {
+    /// Spawns a watch. `convert` builds the cached form of an object, and `apply` stores it.
     fn add<K, U, T>(
         &mut self,
         kind: impl Into<Watched>,
         config: watcher::Config,
-        project: fn(Lenient<K, U>) -> T,
-        key: fn(&T) -> &ObjectKey,
+        convert: fn(Lenient<K, U>) -> T,
         apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) where
         K: Resource<DynamicType = ()> + 'static,
@@ -291,13 +273,13 @@ impl Watches<'_> {
             };
             let emit = |update| match update {
                 InformerEvent::Listing => runtime.list_started(kind),
-                InformerEvent::Change(change) => runtime.apply(kind, change, key, apply),
+                InformerEvent::Change(change) => runtime.apply(kind, change, apply),
             };
             let share = |object: T| runtime.read(|runtime| object.share(runtime.cache()));
             informer::run(
                 kind.name(),
                 open,
-                project,
+                convert,
                 share,
                 emit,
                 &runtime.relist(kind),

@@ -28,7 +28,7 @@ impl Fixture {
         let runtime = Arc::new(SharedRuntime::new(workers, 1, 1));
         runtime.update(Runtime::start_leading);
         let (metrics, shutdown) = (Arc::new(Metrics::new().unwrap()), CancellationToken::new());
-        metrics.register_runtime(&runtime).unwrap();
+        metrics.register_runtime(&runtime);
         let (sender, finished) = unbounded_channel();
         let task = tokio::spawn(run(
             runtime.clone(),
@@ -123,7 +123,7 @@ async fn cache_is_synced_once_every_kind_is_listed() {
     let runtime = SharedRuntime::new(1, 1, 1);
     for kind in Watched::ALL {
         assert!(runtime.wait_for_sync().now_or_never().is_none());
-        runtime.apply(kind, Change::relisted(vec![]), Pod::key, |_, _| {
+        runtime.apply(kind, Change::<Pod>::relisted(vec![]), |_, _| {
             Triggers::default()
         });
     }

@@ -27,30 +27,20 @@ const MAX_ATTEMPTS: u32 = 5;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The reason for rejecting a scrape.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, thiserror::Error)]
 pub enum AuthError {
     /// The token is missing or invalid.
+    #[error("Unauthorized")]
     Unauthorized,
     /// The TokenReview request failed.
+    #[error("Authentication failed")]
     AuthenticationFailed,
     /// The SubjectAccessReview request for this user failed.
+    #[error("Authorization for user {0} failed")]
     AuthorizationFailed(String),
     /// This user lacks permission.
+    #[error("Authorization denied for user {0}")]
     Denied(String),
-}
-
-impl AuthError {
-    /// Returns the HTTP status code and body.
-    pub fn to_response(&self) -> (u16, String) {
-        match self {
-            Self::Unauthorized => (401, "Unauthorized".to_owned()),
-            Self::AuthenticationFailed => (500, "Authentication failed".to_owned()),
-            Self::AuthorizationFailed(user) => {
-                (500, format!("Authorization for user {user} failed"))
-            }
-            Self::Denied(user) => (403, format!("Authorization denied for user {user}")),
-        }
-    }
 }
 
 /// Authorization decisions and their expiry, by user name, verb and path.

@@ -15,14 +15,17 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 use super::buckets;
 
-/// Bounds the number of series per DisaggregatedSet.
+/// Bounds the series per DisaggregatedSet. A slice is an independent copy of all its roles.
 const MAX_SLICES: u32 = 256;
 
-/// A per-set counter of responses to group failures.
+/// A counter of the responses to group failures in one LeaderWorkerSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Counter {
+    /// Recreations that the restart backoff delayed.
     Backoffs,
+    /// Groups stopped for exceeding `maxGroupRestarts`.
     Exhaustions,
+    /// Recreations, by the label values that `docs/reference/metrics.md` lists.
     Recreations {
         reason: &'static str,
         cause: &'static str,
@@ -35,6 +38,7 @@ impl Counter {
         let (reason, cause) = match (step.reason, &step.intent) {
             (Reason::BackoffStarted, _) => return Some(Self::Backoffs),
             (Reason::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
+            // The leader and its workers are in different PodGroups.
             (Reason::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
             (Reason::NodeLost, Intent::Delete { .. }) => ("NodeLost", "node_lost"),
             (Reason::GroupFailed | Reason::LeaderTerminated, Intent::Delete { .. }) => {
@@ -58,7 +62,7 @@ impl Counter {
 /// Lifecycle metrics, and the state needed to detect transitions between reconciles.
 pub struct Progress {
     rollouts: HistogramVec,
-    starts: Histogram,
+    startups: Histogram,
     state: Mutex<State>,
 }
 
@@ -68,7 +72,7 @@ struct State {
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
     /// The leader UID of each group, and whether the group has been ready with that leader.
     groups: BTreeMap<ObjectKey, (Uid, bool)>,
-    /// Counter values by set.
+    /// Counter values by LeaderWorkerSet.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
     counted: BTreeMap<ObjectKey, (Uid, Reason)>,
@@ -83,7 +87,7 @@ impl Progress {
                 .buckets(buckets::minutes()),
             &["kind", "outcome"],
         )?;
-        let starts = Histogram::with_opts(
+        let startups = Histogram::with_opts(
             HistogramOpts::new(
                 "lws_group_ready_duration_seconds",
                 "Time from the creation of a leader until its group was ready",
@@ -91,13 +95,13 @@ impl Progress {
             .buckets(buckets::minutes()),
         )?;
         registry.register(Box::new(rollouts.clone()))?;
-        registry.register(Box::new(starts.clone()))?;
+        registry.register(Box::new(startups.clone()))?;
         for kind in ["lws", "ds"] {
             rollouts.with_label_values(&[kind, "completed"]);
         }
         Ok(Self {
             rollouts,
-            starts,
+            startups,
             state: Mutex::default(),
         })
     }
@@ -131,7 +135,10 @@ impl Progress {
                     self.observe_rollout("ds", key, rolling, now);
                 }
                 let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
-                self.observe_slices(key, slices, &planned.blocked);
+                let blocked = (0..slices.min(MAX_SLICES))
+                    .map(|slice| (slice, planned.blocked.contains(&slice)))
+                    .collect();
+                self.state.lock().blocked.insert(key.clone(), blocked);
             }
         }
     }
@@ -193,7 +200,7 @@ impl Progress {
         let Some(leader) = &group.leader else {
             return;
         };
-        let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|set| set.is_ready());
+        let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|sts| sts.is_ready());
         let mut state = self.state.lock();
         let was = state
             .groups
@@ -205,7 +212,7 @@ impl Progress {
             && let Some(created) = leader.meta.creation_timestamp
         {
             let duration = now.duration_since(created).as_secs_f64();
-            self.starts.observe(duration.max(0.0));
+            self.startups.observe(duration.max(0.0));
         }
         let is_ready = is_ready || was_ready == Some(true);
         state
@@ -214,14 +221,14 @@ impl Progress {
     }
 
     /// Discards the state of a deleted group.
-    pub fn forget_group(&self, key: &ObjectKey) {
+    fn forget_group(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         state.groups.remove(key);
         state.counted.remove(key);
     }
 
-    /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `set` applied.
-    pub fn record_group_writes(&self, set: &ObjectKey, plan: &Plan, outcome: &Outcome) {
+    /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `lws` applied.
+    fn record_group_writes(&self, lws: &ObjectKey, plan: &Plan, outcome: &Outcome) {
         for (step, response) in plan.steps.iter().zip(&outcome.responses) {
             let Some(counter) = Counter::for_step(step).filter(|_| response.is_some()) else {
                 continue;
@@ -234,29 +241,20 @@ impl Progress {
             let mut state = self.state.lock();
             let action = (uid.clone(), step.reason);
             if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
-                let counters = state.counters.entry(set.clone()).or_default();
+                let counters = state.counters.entry(lws.clone()).or_default();
                 *counters.entry(counter).or_default() += 1;
             }
         }
     }
 
-    /// Returns the counters of a set.
-    pub(super) fn counters(&self, set: &ObjectKey) -> BTreeMap<Counter, u64> {
+    /// Returns the counters of a LeaderWorkerSet.
+    pub(super) fn counters(&self, lws: &ObjectKey) -> BTreeMap<Counter, u64> {
         self.state
             .lock()
             .counters
-            .get(set)
+            .get(lws)
             .cloned()
             .unwrap_or_default()
-    }
-
-    /// Records which slices of a DisaggregatedSet are blocked.
-    pub fn observe_slices(&self, set: &ObjectKey, slices: u32, blocked: &[u32]) {
-        let slices = (0..slices.min(MAX_SLICES)).map(|slice| (slice, blocked.contains(&slice)));
-        self.state
-            .lock()
-            .blocked
-            .insert(set.clone(), slices.collect());
     }
 
     /// Returns whether each slice is blocked, by DisaggregatedSet.
@@ -275,8 +273,8 @@ mod tests {
     #[test]
     fn counts_successful_writes_once_per_leader() {
         let progress = Progress::register(&Registry::new()).unwrap();
-        let set = ObjectKey::new("ns", "x");
-        for (leader, reason, succeeded) in [
+        let lws = ObjectKey::new("ns", "x");
+        for (leader_uid, reason, succeeded) in [
             ("a", Reason::BackoffStarted, true),
             ("a", Reason::BudgetExhausted, true),
             ("a", Reason::BudgetExhausted, true),
@@ -287,9 +285,9 @@ mod tests {
             let intent = Intent::Delete {
                 target: Target {
                     kind: Kind::Pod,
-                    key: set.sibling("x-0"),
+                    key: lws.sibling("x-0"),
                 },
-                uid: leader.into(),
+                uid: leader_uid.into(),
                 resource_version: None,
                 propagation: Propagation::Foreground,
                 grace_period_seconds: None,
@@ -302,7 +300,7 @@ mod tests {
                 responses: vec![succeeded.then(Default::default)],
                 ..Outcome::default()
             };
-            progress.record_group_writes(&set, &plan, &outcome);
+            progress.record_group_writes(&lws, &plan, &outcome);
         }
         let split = Counter::Recreations {
             reason: "UpgradeSplit",
@@ -313,8 +311,8 @@ mod tests {
             (Counter::Exhaustions, 2),
             (split, 1),
         ];
-        assert_eq!(progress.counters(&set), expected.into());
-        progress.forget_object("lws", &set, Timestamp::UNIX_EPOCH);
-        assert!(progress.counters(&set).is_empty());
+        assert_eq!(progress.counters(&lws), expected.into());
+        progress.forget_object("lws", &lws, Timestamp::UNIX_EPOCH);
+        assert!(progress.counters(&lws).is_empty());
     }
 }

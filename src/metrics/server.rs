@@ -16,7 +16,7 @@ use lws_webhook::certs::{CertFiles, CertStore, CertificateError};
 use lws_webhook::{Server, ServerError, Tls};
 use rcgen::{CertificateParams, KeyPair};
 
-use super::{Authorizer, Metrics};
+use super::{AuthError, Authorizer, Metrics};
 use crate::listen;
 
 /// controller-runtime's default, where existing manifests mount the certificate.
@@ -84,7 +84,7 @@ impl MetricsServer {
         access: Authorizer,
     ) -> Result<Self, MetricsError> {
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
-        let files = if has_pair(dir) {
+        let files = if dir.join("tls.crt").is_file() && dir.join("tls.key").is_file() {
             let mut files = CertFiles::new(PathBuf::from(dir), certificates.clone());
             files.reload().await?;
             Some(files)
@@ -108,7 +108,7 @@ impl MetricsServer {
 
     /// Serves until `shutdown` completes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let follow = async {
+        let reload = async {
             match self.files {
                 Some(files) => files.watch().await,
                 None => std::future::pending::<Infallible>().await,
@@ -116,15 +116,9 @@ impl MetricsServer {
         };
         tokio::select! {
             () = self.server.serve(shutdown) => {}
-            never = follow => match never {},
+            never = reload => match never {},
         }
     }
-}
-
-fn has_pair(dir: &Path) -> bool {
-    ["tls.crt", "tls.key"]
-        .iter()
-        .all(|name| dir.join(name).is_file())
 }
 
 /// Generates an in-memory, self-signed certificate for localhost.
@@ -143,9 +137,12 @@ async fn handle(
 ) -> Response {
     let token = bearer(&headers);
     if let Err(denial) = state.access.check(token, method.as_str(), PATH).await {
-        let (code, text) = denial.to_response();
-        let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        return (code, format!("{text}\n")).into_response();
+        let code = match denial {
+            AuthError::Unauthorized => StatusCode::UNAUTHORIZED,
+            AuthError::Denied(_) => StatusCode::FORBIDDEN,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        return (code, format!("{denial}\n")).into_response();
     }
     // Gathering takes the cache lock and grows with the cluster, so it must not block a worker.
     let scrape = tokio::task::spawn_blocking(move || match state.metrics.encode() {
@@ -179,17 +176,17 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 fn text_response(text: String, gzip: bool) -> Response {
-    let kind = (
+    let content_type = (
         header::CONTENT_TYPE,
         HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"),
     );
     match gzip.then(|| compressed(text.as_bytes())) {
         Some(Ok(bytes)) => {
             let encoding = (header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-            ([kind, encoding], bytes).into_response()
+            ([content_type, encoding], bytes).into_response()
         }
         // An uncompressed response is always acceptable.
-        Some(Err(_)) | None => ([kind], text).into_response(),
+        Some(Err(_)) | None => ([content_type], text).into_response(),
     }
 }
 

@@ -3,9 +3,54 @@
 use std::time::Instant;
 
 use hyper::StatusCode;
+use prometheus::core::Collector;
 use prometheus::{
-    HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+    GaugeVec, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+    Result,
 };
+
+/// A factory for metrics in one registry. Each method fails on an invalid or duplicate name.
+#[derive(Clone, Copy)]
+pub struct Registrar<'a>(pub &'a Registry);
+
+impl Registrar<'_> {
+    /// Registers a counter without labels.
+    pub fn counter(self, name: &str, help: &str) -> Result<IntCounter> {
+        self.register(IntCounter::new(name, help)?)
+    }
+
+    /// Registers a family of counters.
+    pub fn counters(self, name: &str, help: &str, labels: &[&str]) -> Result<IntCounterVec> {
+        self.register(IntCounterVec::new(Opts::new(name, help), labels)?)
+    }
+
+    /// Registers a family of integer gauges.
+    pub fn gauges(self, name: &str, help: &str, labels: &[&str]) -> Result<IntGaugeVec> {
+        self.register(IntGaugeVec::new(Opts::new(name, help), labels)?)
+    }
+
+    /// Registers a family of floating-point gauges.
+    pub fn float_gauges(self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec> {
+        self.register(GaugeVec::new(Opts::new(name, help), labels)?)
+    }
+
+    /// Registers a family of histograms.
+    pub fn histograms(
+        self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+        buckets: Vec<f64>,
+    ) -> Result<HistogramVec> {
+        let options = HistogramOpts::new(name, help).buckets(buckets);
+        self.register(HistogramVec::new(options, labels)?)
+    }
+
+    fn register<T: Collector + Clone + 'static>(self, metric: T) -> Result<T> {
+        self.0.register(Box::new(metric.clone()))?;
+        Ok(metric)
+    }
+}
 
 /// Admission metrics, shared by all endpoints.
 #[derive(Clone, Debug)]
@@ -14,7 +59,6 @@ pub struct Metrics {
     in_flight: IntGaugeVec,
     latency: HistogramVec,
     panics: IntCounter,
-    conversion_panics: IntCounter,
     denied: IntCounterVec,
     evictions: IntCounterVec,
 }
@@ -24,59 +68,45 @@ impl Metrics {
     ///
     /// # Errors
     /// Fails if a name is already registered.
-    pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let name = "controller_runtime_webhook";
-        let metrics = Self {
-            requests: IntCounterVec::new(
-                Opts::new(
-                    format!("{name}_requests_total"),
-                    "Admission requests by path and HTTP status code",
-                ),
+    pub fn register(registry: &Registry) -> Result<Self> {
+        let register = Registrar(registry);
+        // Always zero. It exists for dashboards that were written for controller-runtime.
+        register.counter(
+            "controller_runtime_conversion_webhook_panics_total",
+            "Panics while converting objects",
+        )?;
+        Ok(Self {
+            requests: register.counters(
+                "controller_runtime_webhook_requests_total",
+                "Admission requests by path and HTTP status code",
                 &["webhook", "code"],
             )?,
-            in_flight: IntGaugeVec::new(
-                Opts::new(
-                    format!("{name}_requests_in_flight"),
-                    "Admission requests in flight",
-                ),
+            in_flight: register.gauges(
+                "controller_runtime_webhook_requests_in_flight",
+                "Admission requests in flight",
                 &["webhook"],
             )?,
-            latency: HistogramVec::new(
-                HistogramOpts::new(
-                    format!("{name}_latency_seconds"),
-                    "Latency of admission requests",
-                )
-                .buckets(powers_of_ten()),
+            latency: register.histograms(
+                "controller_runtime_webhook_latency_seconds",
+                "Latency of admission requests",
                 &["webhook"],
+                (-8..=3).map(|exponent| 10_f64.powi(exponent)).collect(),
             )?,
-            panics: IntCounter::new(
-                format!("{name}_panics_total"),
+            panics: register.counter(
+                "controller_runtime_webhook_panics_total",
                 "Panics in admission handlers",
             )?,
-            conversion_panics: IntCounter::new(
-                "controller_runtime_conversion_webhook_panics_total",
-                "Panics while converting objects",
-            )?,
-            evictions: IntCounterVec::new(
-                Opts::new("lws_evictions_total", "Eviction requests by result"),
+            evictions: register.counters(
+                "lws_evictions_total",
+                "Eviction requests by result",
                 &["result"],
             )?,
-            denied: IntCounterVec::new(
-                Opts::new(
-                    "lws_admission_denied_total",
-                    "Denied admission requests by kind and first invalid field",
-                ),
+            denied: register.counters(
+                "lws_admission_denied_total",
+                "Denied admission requests by kind and first invalid field",
                 &["kind", "field"],
             )?,
-        };
-        registry.register(Box::new(metrics.requests.clone()))?;
-        registry.register(Box::new(metrics.in_flight.clone()))?;
-        registry.register(Box::new(metrics.latency.clone()))?;
-        registry.register(Box::new(metrics.panics.clone()))?;
-        registry.register(Box::new(metrics.conversion_panics.clone()))?;
-        registry.register(Box::new(metrics.denied.clone()))?;
-        registry.register(Box::new(metrics.evictions.clone()))?;
-        Ok(metrics)
+        })
     }
 
     /// Creates the series of an endpoint, so that they exist before its first request.
@@ -136,25 +166,12 @@ impl InFlight<'_> {
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        let Metrics {
-            requests,
-            in_flight,
-            latency,
-            ..
-        } = self.metrics;
-        in_flight.with_label_values(&[self.path]).dec();
-        requests
-            .with_label_values(&[self.path, self.code.as_str()])
-            .inc();
-        latency
-            .with_label_values(&[self.path])
-            .observe(self.started.elapsed().as_secs_f64());
+        let (metrics, path) = (self.metrics, self.path);
+        let (code, seconds) = (self.code.as_str(), self.started.elapsed().as_secs_f64());
+        metrics.in_flight.with_label_values(&[path]).dec();
+        metrics.requests.with_label_values(&[path, code]).inc();
+        metrics.latency.with_label_values(&[path]).observe(seconds);
     }
-}
-
-/// Returns histogram buckets from 1e-8 to 1e3 seconds.
-fn powers_of_ten() -> Vec<f64> {
-    (-8..=3).map(|exponent| 10_f64.powi(exponent)).collect()
 }
 
 /// Counters of certificate reads.
@@ -169,17 +186,15 @@ impl CertMetrics {
     ///
     /// # Errors
     /// Fails if a name is already registered.
-    pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let metrics = Self {
-            read: IntCounter::new("certwatcher_read_certificate_total", "Certificate reads")?,
-            failed: IntCounter::new(
+    pub fn register(registry: &Registry) -> Result<Self> {
+        let register = Registrar(registry);
+        Ok(Self {
+            read: register.counter("certwatcher_read_certificate_total", "Certificate reads")?,
+            failed: register.counter(
                 "certwatcher_read_certificate_errors_total",
                 "Failed certificate reads",
             )?,
-        };
-        registry.register(Box::new(metrics.read.clone()))?;
-        registry.register(Box::new(metrics.failed.clone()))?;
-        Ok(metrics)
+        })
     }
 
     pub(crate) fn record_read(&self, is_usable: bool) {

@@ -109,33 +109,22 @@ async fn only_authorized_users_can_scrape() {
 async fn reviews_are_cached_until_they_expire() {
     let reviews = Reviews::default();
     let router = router(&reviews);
-    let reviews_after = async |token: &'static str, wait: u64| {
-        tokio::time::advance(std::time::Duration::from_secs(wait)).await;
+    for (token, wait_seconds, new_reviews, case) in [
+        ("allowed", 0, 2, "both reviews are needed"),
+        ("allowed", 59, 0, "both are cached"),
+        ("allowed", 2, 1, "tokens expire after 1m"),
+        ("allowed", 240, 2, "permissions expire after 5m"),
+        ("denied", 0, 2, "both reviews are needed"),
+        ("denied", 29, 0, "denials are cached"),
+        ("denied", 2, 1, "denials expire after 30s"),
+        ("unknown", 0, 1, "only the token is reviewed"),
+        ("unknown", 59, 0, "invalid tokens are cached"),
+    ] {
+        tokio::time::advance(std::time::Duration::from_secs(wait_seconds)).await;
         let before = reviews.count();
         get(&router, token, "").await;
-        reviews.count() - before
-    };
-    assert_eq!(reviews_after("allowed", 0).await, 2);
-    assert_eq!(reviews_after("allowed", 59).await, 0);
-    assert_eq!(
-        reviews_after("allowed", 2).await,
-        1,
-        "tokens expire after 1m"
-    );
-    assert_eq!(
-        reviews_after("allowed", 240).await,
-        2,
-        "permissions expire after 5m"
-    );
-    assert_eq!(reviews_after("denied", 0).await, 2);
-    assert_eq!(reviews_after("denied", 29).await, 0);
-    assert_eq!(
-        reviews_after("denied", 2).await,
-        1,
-        "denials expire after 30s"
-    );
-    assert_eq!(reviews_after("unknown", 0).await, 1);
-    assert_eq!(reviews_after("unknown", 59).await, 0);
+        assert_eq!(reviews.count() - before, new_reviews, "{token}: {case}");
+    }
 }
 
 #[tokio::test]
@@ -171,13 +160,12 @@ async fn self_signs_unless_both_certificate_files_exist() {
     let own = CertStore::new(&metrics.certificates);
     set_self_signed(&own).unwrap();
     assert!(own.leaf().is_some());
-    let dir = std::env::temp_dir().join(format!("lws-metrics-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let bind = async || {
         let access = Authorizer::new(&Reviews::default().client());
         let tls = Tls::default();
-        let bound =
-            MetricsServer::bind_in(&dir, "127.0.0.1:0", &tls, metrics.clone(), access).await;
+        let bound = MetricsServer::bind_in(dir, "127.0.0.1:0", &tls, metrics.clone(), access).await;
         bound.map(|bound| bound.files.is_some())
     };
     assert!(matches!(bind().await, Ok(false)));
@@ -193,13 +181,13 @@ async fn self_signs_unless_both_certificate_files_exist() {
     std::fs::write(dir.join("tls.crt"), certificate.pem()).unwrap();
     std::fs::write(dir.join("tls.key"), key.serialize_pem()).unwrap();
     assert!(matches!(bind().await, Ok(true)));
-    std::fs::remove_dir_all(&dir).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn token_cache_is_bounded() {
     let reviews = Reviews::default();
     let router = router(&reviews);
+    // The cache holds 256 tokens, so it has the first of these but not the last.
     for token in (0..300).chain([0, 299]) {
         get(&router, &token.to_string(), "").await;
     }
