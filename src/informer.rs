@@ -40,11 +40,12 @@ where
 
 /// Calls `emit` for every change, and never returns. A notification on `relist` forces a new LIST.
 ///
-/// `share` can replace a listed object with an equal cached one before it is buffered.
+/// `open` starts a watcher, and `convert` builds the cached form of an object. `share` can replace
+/// a listed object with an equal cached one before it is buffered.
 pub async fn run<K, T, S>(
     kind: &str,
     open: impl Fn() -> S,
-    project: impl Fn(K) -> T,
+    convert: impl Fn(K) -> T,
     share: impl Fn(T) -> Arc<T>,
     mut emit: impl FnMut(InformerEvent<T>),
     relist: &Notify,
@@ -65,15 +66,15 @@ pub async fn run<K, T, S>(
                     listed.clear();
                     emit(InformerEvent::Listing);
                 }
-                Some(Ok(Event::InitApply(object))) => listed.push(share(project(object))),
+                Some(Ok(Event::InitApply(object))) => listed.push(share(convert(object))),
                 Some(Ok(Event::InitDone)) => emit(InformerEvent::Change(Change::Relisted(
                     std::mem::take(&mut listed),
                 ))),
                 Some(Ok(Event::Apply(object))) => {
-                    emit(InformerEvent::Change(Change::Applied(project(object))))
+                    emit(InformerEvent::Change(Change::Applied(convert(object))))
                 }
                 Some(Ok(Event::Delete(object))) => {
-                    emit(InformerEvent::Change(Change::Deleted(project(object))))
+                    emit(InformerEvent::Change(Change::Deleted(convert(object))))
                 }
                 Some(Err(error)) => tracing::warn!(kind, %error, "watch failed; retrying"),
                 None => break,
@@ -86,114 +87,60 @@ pub async fn run<K, T, S>(
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
-    use std::rc::Rc;
+    use std::convert::identity;
 
-    use futures::stream;
+    use futures::{FutureExt as _, stream};
+    use kube::runtime::watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
 
+    use super::InformerEvent::Listing;
     use super::*;
 
     type Events = Vec<watcher::Result<Event<&'static str>>>;
 
-    /// Runs an informer over one stream per round, with a relist between rounds, and returns its
-    /// output.
-    async fn run_rounds(rounds: Vec<Events>) -> Vec<InformerEvent<&'static str>> {
-        let all: Rc<RefCell<Vec<_>>> = Rc::default();
-        let relist = Notify::new();
-        let left = RefCell::new(rounds.into_iter());
-        let open = || {
-            let round = left.borrow_mut().next().unwrap_or_default();
-            let is_last = left.borrow().len() == 0;
-            let end = stream::once(async move {
-                if is_last {
-                    std::future::pending::<()>().await
-                }
-            });
-            let relist = &relist;
-            stream::iter(round).chain(end.filter_map(move |()| async move {
-                relist.notify_one();
-                std::future::pending::<()>().await;
-                None
-            }))
-        };
-        let keep = all.clone();
-        let running = run(
-            "Test",
-            open,
-            std::convert::identity,
-            Arc::new,
-            move |update| keep.borrow_mut().push(update),
-            &relist,
-        );
-        let limit = tokio::time::sleep(std::time::Duration::from_secs(1));
-        tokio::select! {
-            () = running => {}
-            () = limit => {}
+    /// Runs an informer over each stream, with a relist after it, and returns the output.
+    fn output_of(streams: Vec<Events>) -> Vec<InformerEvent<&'static str>> {
+        let (count, relist, mut output) = (streams.len(), Notify::new(), Vec::new());
+        let streams = RefCell::new(streams.into_iter());
+        let open = || stream::iter(streams.borrow_mut().next().unwrap()).chain(stream::pending());
+        let emit = |update| output.push(update);
+        let mut informer = Box::pin(run("Test", open, identity, Arc::new, emit, &relist));
+        for _ in 0..count {
+            assert!(informer.as_mut().now_or_never().is_none());
+            relist.notify_one();
         }
-        all.take()
+        drop(informer);
+        output
     }
 
-    fn change(change: Change<&'static str>) -> InformerEvent<&'static str> {
-        InformerEvent::Change(change)
+    fn listed(names: &[&'static str]) -> InformerEvent<&'static str> {
+        InformerEvent::Change(Change::relisted(names.to_vec()))
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn emits_a_list_as_one_batch_then_single_changes() {
-        let events = vec![
-            Ok(Event::Init),
-            Ok(Event::InitApply("a")),
-            Ok(Event::InitApply("b")),
-            Ok(Event::InitDone),
-            Ok(Event::Apply("c")),
-            Ok(Event::Delete("a")),
-        ];
+        let mut events = vec![Ok(Init), Ok(InitApply("a")), Ok(InitApply("b"))];
+        events.extend([Ok(InitDone), Ok(Apply("c")), Ok(Delete("a"))]);
         let expected = [
-            InformerEvent::Listing,
-            change(Change::relisted(vec!["a", "b"])),
-            change(Change::Applied("c")),
-            change(Change::Deleted("a")),
+            Listing,
+            listed(&["a", "b"]),
+            InformerEvent::Change(Change::Applied("c")),
+            InformerEvent::Change(Change::Deleted("a")),
         ];
-        assert_eq!(run_rounds(vec![events]).await, expected);
+        assert_eq!(output_of(vec![events]), expected);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn discards_an_incomplete_list() {
-        let events = vec![
-            Ok(Event::Init),
-            Ok(Event::InitApply("a")),
-            Err(watcher::Error::NoResourceVersion),
-            Ok(Event::Init),
-            Ok(Event::InitApply("b")),
-            Ok(Event::InitDone),
-        ];
-        assert_eq!(
-            run_rounds(vec![events]).await,
-            [
-                InformerEvent::Listing,
-                InformerEvent::Listing,
-                change(Change::relisted(vec!["b"]))
-            ]
-        );
+        let error = watcher::Error::NoResourceVersion;
+        let mut events = vec![Ok(Init), Ok(InitApply("a")), Err(error)];
+        events.extend([Ok(Init), Ok(InitApply("b")), Ok(InitDone)]);
+        assert_eq!(output_of(vec![events]), [Listing, Listing, listed(&["b"])]);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn relist_opens_a_new_stream() {
-        let round = |name| {
-            vec![
-                Ok(Event::Init),
-                Ok(Event::InitApply(name)),
-                Ok(Event::InitDone),
-            ]
-        };
-        let update = run_rounds(vec![round("a"), round("b")]).await;
-        let listed = |name| change(Change::relisted(vec![name]));
-        assert_eq!(
-            update,
-            [
-                InformerEvent::Listing,
-                listed("a"),
-                InformerEvent::Listing,
-                listed("b")
-            ]
-        );
+        let list = |name| vec![Ok(Init), Ok(InitApply(name)), Ok(InitDone)];
+        let output = output_of(vec![list("a"), list("b")]);
+        assert_eq!(output, [Listing, listed(&["a"]), Listing, listed(&["b"])]);
     }
 }
