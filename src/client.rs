@@ -55,39 +55,35 @@ pub struct Clients {
 pub async fn connect(kubeconfig: &str, metrics: &Metrics) -> Result<Clients, ClientError> {
     let config = config(kubeconfig).await?;
     let agent = version::user_agent();
+    let build = |agent: &str| client(config.clone(), agent, metrics, IDLE_TIMEOUT);
     Ok(Clients {
-        requests: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
-        watches: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
-        serving: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
-        election: client(
-            config,
-            &format!("{agent} leader-election"),
-            metrics,
-            IDLE_TIMEOUT,
-        )?,
+        requests: build(&agent)?,
+        watches: build(&agent)?,
+        serving: build(&agent)?,
+        election: build(&format!("{agent} leader-election"))?,
     })
 }
 
 async fn config(path: &str) -> Result<Config, KubeconfigError> {
-    let is_named =
+    let has_path =
         !path.is_empty() || std::env::var_os("KUBECONFIG").is_some_and(|path| !path.is_empty());
-    let (mut config, explicit) = match Config::incluster() {
-        Ok(config) if !is_named => (config, None),
+    let (mut config, proxy_url) = match Config::incluster() {
+        Ok(config) if !has_path => (config, None),
         Ok(_) | Err(_) => {
             let kubeconfig = match path {
                 "" => Kubeconfig::read()?,
                 path => Kubeconfig::read_from(path)?,
             };
-            let explicit = lws_proxy::proxy_url(&kubeconfig, kubeconfig.current_context.as_ref());
+            let proxy_url = lws_proxy::proxy_url(&kubeconfig, kubeconfig.current_context.as_ref());
             let options = KubeConfigOptions::default();
             (
                 Config::from_custom_kubeconfig(kubeconfig, &options).await?,
-                explicit,
+                proxy_url,
             )
         }
     };
     let env = |name: &str| std::env::var(name).ok();
-    config.proxy_url = lws_proxy::select(&config.cluster_url, explicit.as_deref(), env)
+    config.proxy_url = lws_proxy::select(&config.cluster_url, proxy_url.as_deref(), env)
         .map_err(KubeconfigError::ParseProxyUrl)?;
     Ok(config)
 }
@@ -124,7 +120,7 @@ mod tests {
     use super::*;
 
     /// Returns the error of a list whose server sends `response` and then hangs.
-    async fn listed(response: &'static [u8], idle_timeout: Duration) -> String {
+    async fn list_error(response: &'static [u8], idle_timeout: Duration) -> String {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = server.local_addr().unwrap();
         let config = Config::new(format!("http://{address}").parse().unwrap());
@@ -147,15 +143,15 @@ mod tests {
 
     #[tokio::test]
     async fn list_without_a_response_times_out() {
-        let error = listed(b"", Duration::from_millis(50)).await;
+        let error = list_error(b"", Duration::from_millis(50)).await;
         assert!(error.contains("timed out"), "{error}");
     }
 
     #[tokio::test]
     async fn list_with_a_stalled_body_times_out() {
-        let begun = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
+        let partial = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
         // Long enough for the headers to arrive on a busy machine.
-        let error = listed(begun, Duration::from_secs(2)).await;
+        let error = list_error(partial, Duration::from_secs(2)).await;
         assert!(error.contains("timeout"), "{error}");
     }
 }

@@ -91,6 +91,7 @@ impl Context {
             return ReconcileOutcome::NotFound;
         };
         let snapshot = observed.into_snapshot();
+        // The workloads and leader pods that lack an object they should own.
         let incomplete = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime

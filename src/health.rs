@@ -1,12 +1,13 @@
 //! Serves `/healthz` and `/readyz` in the response format of Kubernetes components.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{RawQuery, Request, State};
 use axum::http::StatusCode;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
@@ -20,9 +21,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The state behind the probes, which each component updates.
 #[derive(Debug)]
 pub struct Health {
-    started: Instant,
-    /// Time of the last heartbeat, in milliseconds since `started`.
-    heartbeat: AtomicU64,
+    last_heartbeat: Mutex<Instant>,
     caches: AtomicBool,
     webhooks: AtomicBool,
     ca_injected: AtomicBool,
@@ -32,8 +31,7 @@ pub struct Health {
 impl Default for Health {
     fn default() -> Self {
         Self {
-            started: Instant::now(),
-            heartbeat: AtomicU64::new(0),
+            last_heartbeat: Mutex::new(Instant::now()),
             caches: AtomicBool::new(false),
             webhooks: AtomicBool::new(false),
             ca_injected: AtomicBool::new(false),
@@ -69,14 +67,12 @@ impl Health {
         let mut every = tokio::time::interval(HEARTBEAT_INTERVAL);
         loop {
             every.tick().await;
-            self.heartbeat
-                .store(millis(self.started.elapsed()), Ordering::Relaxed);
+            *self.last_heartbeat.lock() = Instant::now();
         }
     }
 
     fn live(&self) -> Vec<Check> {
-        let last = Duration::from_millis(self.heartbeat.load(Ordering::Relaxed));
-        let is_responsive = self.started.elapsed().saturating_sub(last) < HEARTBEAT_TIMEOUT;
+        let is_responsive = self.last_heartbeat.lock().elapsed() < HEARTBEAT_TIMEOUT;
         vec![("healthz", true), ("eventloop", is_responsive)]
     }
 
@@ -91,10 +87,6 @@ impl Health {
             ("shutdown", !self.stopping.load(Ordering::Relaxed)),
         ]
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The name of a check, and whether it passes.
@@ -180,82 +172,47 @@ fn respond(checks: &[Check], name: &str, query: &str) -> (StatusCode, String) {
             (false, false) => format!("[-]{check} failed: reason withheld\n"),
         })
         .collect();
-    if checks
-        .iter()
-        .any(|(check, passes)| !passes && !is_excluded(check))
-    {
-        return (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("{lines}healthz check failed\n"),
-        );
+    let fails = |&(check, passes): &Check| !passes && !is_excluded(check);
+    if checks.iter().any(fails) {
+        let body = format!("{lines}healthz check failed\n");
+        (StatusCode::INTERNAL_SERVER_ERROR, body)
+    } else if parameters.iter().any(|(name, _)| *name == "verbose") {
+        (StatusCode::OK, format!("{lines}healthz check passed\n"))
+    } else {
+        (StatusCode::OK, "ok".to_owned())
     }
-    let is_verbose = parameters.iter().any(|(name, _)| *name == "verbose");
-    (
-        StatusCode::OK,
-        if is_verbose {
-            format!("{lines}healthz check passed\n")
-        } else {
-            "ok".to_owned()
-        },
-    )
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
+
     use super::*;
 
-    const GOOD: [Check; 2] = [("readyz", true), ("caches", true)];
-    const BAD: [Check; 2] = [("readyz", true), ("caches", false)];
+    const SYNCED: [Check; 2] = [("readyz", true), ("caches", true)];
+    const UNSYNCED: [Check; 2] = [("readyz", true), ("caches", false)];
 
     #[test]
     fn responses_support_verbose_exclude_and_single_checks() {
+        let passed = "[+]readyz ok\n[+]caches ok\nhealthz check passed\n";
+        let failed = "[+]readyz ok\n[-]caches failed: reason withheld\nhealthz check failed\n";
+        let excluded = "[+]readyz ok\n[+]caches excluded: ok\nhealthz check passed\n";
+        let withheld = "internal server error: reason withheld\n";
         for (checks, name, query, code, body) in [
-            (GOOD, "", "", 200, "ok"),
-            (
-                GOOD,
-                "",
-                "verbose=1",
-                200,
-                "[+]readyz ok\n[+]caches ok\nhealthz check passed\n",
-            ),
-            (
-                GOOD,
-                "",
-                "verbose",
-                200,
-                "[+]readyz ok\n[+]caches ok\nhealthz check passed\n",
-            ),
-            (GOOD, "readyz", "", 200, "ok"),
-            (GOOD, "other", "", 404, "404 page not found\n"),
-            (
-                BAD,
-                "",
-                "",
-                500,
-                "[+]readyz ok\n[-]caches failed: reason withheld\nhealthz check failed\n",
-            ),
-            (BAD, "", "exclude=caches", 200, "ok"),
-            (
-                BAD,
-                "",
-                "exclude=caches&verbose=1",
-                200,
-                "[+]readyz ok\n[+]caches excluded: ok\nhealthz check passed\n",
-            ),
-            (BAD, "readyz", "", 200, "ok"),
-            (
-                BAD,
-                "caches",
-                "",
-                500,
-                "internal server error: reason withheld\n",
-            ),
+            (SYNCED, "", "", 200, "ok"),
+            (SYNCED, "", "verbose=1", 200, passed),
+            (SYNCED, "", "verbose", 200, passed),
+            (SYNCED, "readyz", "", 200, "ok"),
+            (SYNCED, "other", "", 404, "404 page not found\n"),
+            (UNSYNCED, "", "", 500, failed),
+            (UNSYNCED, "", "exclude=caches", 200, "ok"),
+            (UNSYNCED, "", "exclude=caches&verbose=1", 200, excluded),
+            (UNSYNCED, "readyz", "", 200, "ok"),
+            (UNSYNCED, "caches", "", 500, withheld),
         ] {
-            assert_eq!(
-                respond(&checks, name, query),
-                (StatusCode::from_u16(code).unwrap(), body.to_owned()),
-                "{name}?{query}"
-            );
+            let (status, actual) = respond(&checks, name, query);
+            assert_eq!((status.as_u16(), &*actual), (code, body), "{name}?{query}");
         }
     }
 
@@ -298,19 +255,6 @@ mod tests {
         assert!(!is_live(&health));
     }
 
-    fn get(address: std::net::SocketAddr, path: &str) -> String {
-        use std::io::{Read as _, Write as _};
-        let mut stream = std::net::TcpStream::connect(address).unwrap();
-        write!(
-            stream,
-            "GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
-        )
-        .unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
-    }
-
     #[tokio::test]
     async fn serves_the_configured_paths() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -327,13 +271,12 @@ mod tests {
             ("/test/readyz", "200"),
             ("/readyz", "404"),
         ] {
-            let response = tokio::task::spawn_blocking(move || get(address, path))
-                .await
-                .unwrap();
-            assert!(
-                response.starts_with(&format!("HTTP/1.1 {code}")),
-                "{path}: {response}"
-            );
+            let mut stream = TcpStream::connect(address).await.unwrap();
+            let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).await.unwrap();
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.unwrap();
+            assert_eq!(response.split(' ').nth(1), Some(code), "{path}: {response}");
         }
         server.abort();
     }

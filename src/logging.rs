@@ -1,5 +1,5 @@
-//! Logs to stderr in zap's formats: tab-separated text, or JSON with the keys `level`, `ts`,
-//! `logger` and `msg`.
+//! Logs to stderr in the formats of zap, controller-runtime's logger: tab-separated text, or JSON
+//! with the keys `level`, `ts`, `logger` and `msg`.
 
 use std::fmt;
 
@@ -38,12 +38,12 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
 /// Builds the log filter. Libraries log warnings and errors. kube's client logs only errors,
 /// because its warnings include response bodies, which can contain user data.
 fn filter(flags: &LogFlags) -> String {
-    let by_mode = if flags.zap_devel {
+    let default = if flags.zap_devel {
         LogLevel::Debug
     } else {
         LogLevel::Info
     };
-    let own_level = match flags.zap_log_level.unwrap_or(by_mode) {
+    let own_level = match flags.zap_log_level.unwrap_or(default) {
         LogLevel::Error => "error",
         LogLevel::Info | LogLevel::Verbosity(0..=2) => "info",
         LogLevel::Debug | LogLevel::Verbosity(3..=4) => "debug",
@@ -60,7 +60,7 @@ fn filter(flags: &LogFlags) -> String {
 }
 
 fn encoder(flags: &LogFlags) -> Encoder {
-    let by_mode = if flags.zap_devel {
+    let default = if flags.zap_devel {
         Encoder::Console
     } else {
         Encoder::Json
@@ -69,7 +69,7 @@ fn encoder(flags: &LogFlags) -> Encoder {
         LogFormat::Json => Encoder::Json,
         LogFormat::Text => Encoder::Console,
     });
-    alias.or(flags.zap_encoder).unwrap_or(by_mode)
+    alias.or(flags.zap_encoder).unwrap_or(default)
 }
 
 /// Writes one line per event.
@@ -122,8 +122,7 @@ where
                 }
             }
             Encoder::Json => {
-                let mut object = Map::new();
-                object.extend(fields.rest);
+                let mut object = fields.rest;
                 object.extend([
                     ("level".to_owned(), json!(level)),
                     ("ts".to_owned(), time),

@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(target: "setup", error = manager::chain(error.as_ref()), "exiting");
+            tracing::error!(target: "setup", error = manager::error_chain(error.as_ref()), "exiting");
             ExitCode::FAILURE
         }
     }

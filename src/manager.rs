@@ -11,11 +11,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kube::Client;
-use lws_core::model::Capabilities;
 use lws_core::runtime::Runtime;
 use lws_webhook::{Tls, TlsError};
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_util::context::TokioContext;
@@ -42,7 +41,7 @@ const WORKER_THREADS: usize = 2;
 /// Leaves room for deeply nested templates, which are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval at which a standby discards old tombstones.
+/// Interval at which a standby discards old tombstones, the cached last states of deleted pods.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The phases of a graceful shutdown, which takes at most 8 s.
 const RECONCILES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -121,7 +120,7 @@ fn tokio_runtime(name: &str) -> Builder {
 }
 
 /// Formats an error and its sources on one line, without repetitions.
-pub fn chain(error: &dyn Error) -> String {
+pub fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -142,39 +141,31 @@ fn has_webhooks(enabled: Option<&str>) -> bool {
 
 async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
     let has_webhooks = has_webhooks(std::env::var("ENABLE_WEBHOOKS").ok().as_deref());
-    let Flags {
-        config,
-        version: _,
-        kubeconfig,
-        overrides,
-        concurrency,
-        log: _,
-    } = flags;
-    let loaded = config::load(&config)?;
+    let loaded = config::load(&flags.config)?;
     if loaded.is_deprecated_version {
         tracing::warn!(target: "setup", "configuration API version config.lws.x-k8s.io/v1alpha1 is deprecated and will be removed in a future release; use config.lws.x-k8s.io/v1");
     }
     let mut configuration = loaded.configuration;
     tracing::info!(target: "setup", config = configuration.to_yaml(), "Successfully loaded configuration");
-    overrides.apply(&mut configuration)?;
+    flags.overrides.apply(&mut configuration)?;
+    let gates = FeatureGates::effective(&configuration.feature_gates);
     tracing::info!(
         target: "setup",
         gitVersion = version::GIT_VERSION, buildDate = version::BUILD_DATE, gitCommit = version::GIT_COMMIT, userAgent = version::user_agent(),
-        featureGates = %FeatureGates::effective(&configuration.feature_gates),
+        featureGates = %gates,
         "Initializing"
     );
     let metrics = Arc::new(Metrics::new().map_err(MetricsError::from)?);
-    let gates = FeatureGates::effective(&configuration.feature_gates);
     metrics
         .register_features(&gates)
         .map_err(MetricsError::from)?;
-    let clients = client::connect(&kubeconfig, &metrics).await?;
+    let clients = client::connect(&flags.kubeconfig, &metrics).await?;
     let stop = signals::listen().map_err(StartError::Signals)?;
     Manager::start(
         &configuration,
         &clients,
         &metrics,
-        concurrency,
+        flags.concurrency,
         has_webhooks,
         controllers,
         stop.clone(),
@@ -187,6 +178,7 @@ async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
 /// The running components.
 struct Manager {
     health: Arc<Health>,
+    /// Blocks writes while this replica does not hold the Lease.
     fence: Fence,
     /// Receives the fatal errors of components.
     failures: mpsc::Receiver<StartError>,
@@ -196,9 +188,8 @@ struct Manager {
     election: JoinHandle<()>,
     release: CancellationToken,
     webhooks: JoinHandle<()>,
-    close_webhooks: CancellationToken,
     metrics_server: JoinHandle<()>,
-    close_metrics: CancellationToken,
+    close_listeners: CancellationToken,
 }
 
 impl Manager {
@@ -214,19 +205,13 @@ impl Manager {
         let (report, failures) = mpsc::channel(8);
         let health = Arc::new(Health::default());
         start_probes(configuration, &health, &report).await?;
-        let close_metrics = CancellationToken::new();
+        let close_listeners = CancellationToken::new();
         let tls = Tls::from_config(
             &configuration.tls.min_version,
             &configuration.tls.cipher_suites,
         )?;
-        let served = serve_metrics(
-            configuration,
-            &tls,
-            clients,
-            metrics,
-            close_metrics.clone().cancelled_owned(),
-        );
-        let metrics_server = served.await?;
+        let closed = || close_listeners.clone().cancelled_owned();
+        let metrics_server = serve_metrics(configuration, &tls, clients, metrics, closed()).await?;
 
         let fence = if configuration.leader_election.leader_elect {
             Fence::pending()
@@ -241,21 +226,12 @@ impl Manager {
             .run(sink, fence.clone(), close_events.clone());
         let events = spawn_on(controllers, &report, events.map(Ok));
 
-        let runtime = Arc::new(SharedRuntime::new(
-            concurrency.lws.get(),
-            concurrency.pod.get(),
-            concurrency.ds.get(),
-        ));
+        let Concurrency { lws, pod, ds } = concurrency;
+        let runtime = Arc::new(SharedRuntime::new(lws.get(), pod.get(), ds.get()));
         metrics.register_runtime(&runtime);
         let capabilities = scheduling::configured(configuration);
         scheduling::log(capabilities);
-        let discovery = Discovery::start(
-            capabilities,
-            clients.requests.clone(),
-            clients.watches.clone(),
-            runtime.clone(),
-            recorder.clone(),
-        );
+        let discovery = Discovery::start(capabilities, clients, &runtime, &recorder);
         // Watches are spawned on the current Tokio runtime.
         let discovery = TokioContext::new(discovery, controllers.clone()).await;
         let watches = {
@@ -263,31 +239,21 @@ impl Manager {
             watches::start(&clients.watches, &runtime, &recorder)
         };
         spawn(&report, watches.join_all().map(|_| Ok(())));
-        spawn_on(
-            controllers,
-            &report,
-            maintain_cache(runtime.clone(), health.clone()),
-        );
+        let maintenance = maintain_cache(runtime.clone(), health.clone());
+        spawn_on(controllers, &report, maintenance);
 
-        let close_webhooks = CancellationToken::new();
-        let webhooks = has_webhooks.then(|| {
-            webhooks(
-                configuration,
-                tls,
-                discovery.capabilities(),
-                runtime.clone(),
-            )
+        let config::Webhook { host, port, .. } = &configuration.webhook;
+        let webhooks = has_webhooks.then(|| Webhooks {
+            // The range was checked when the configuration was loaded.
+            listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
+            tls,
+            source: cert_source(configuration),
+            runtime: runtime.clone(),
+            capabilities: discovery.capabilities(),
         });
-        let webhooks = spawn(
-            &report,
-            serve_webhooks(
-                webhooks,
-                clients.serving.clone(),
-                health.clone(),
-                metrics.clone(),
-                close_webhooks.clone().cancelled_owned(),
-            ),
-        );
+        let client = clients.serving.clone();
+        let webhooks = serve_webhooks(webhooks, client, health.clone(), metrics.clone(), closed());
+        let webhooks = spawn(&report, webhooks);
 
         spawn_on(controllers, &report, discovery.poll().map(Ok));
 
@@ -302,10 +268,8 @@ impl Manager {
             elected.clone(),
             release.clone().cancelled_owned(),
         )?;
-        let limiter = Limiter::new(
-            configuration.client_connection.qps,
-            configuration.client_connection.burst,
-        );
+        let config::ClientConnection { qps, burst } = configuration.client_connection;
+        let limiter = Limiter::new(qps, burst);
         let writer = ApiWriter::new(clients.requests.clone(), limiter, fence.clone());
         let context = Context {
             runtime: runtime.clone(),
@@ -327,9 +291,8 @@ impl Manager {
             election,
             release,
             webhooks,
-            close_webhooks,
             metrics_server,
-            close_metrics,
+            close_listeners,
         })
     }
 
@@ -359,8 +322,7 @@ impl Manager {
         self.release.cancel();
         let _ = timeout(RELEASE_TIMEOUT, self.election).await;
         sleep_until(started + LISTENER_GRACE).await;
-        self.close_webhooks.cancel();
-        self.close_metrics.cancel();
+        self.close_listeners.cancel();
         let listeners = async { tokio::join!(self.webhooks, self.metrics_server) };
         let _ = timeout_at(started + SHUTDOWN_TIMEOUT, listeners).await;
         tracing::info!(target: "setup", "stopped");
@@ -401,10 +363,9 @@ async fn start_probes(
     if listen::is_disabled(&address) {
         return Ok(());
     }
-    let failed = |address, source| StartError::Probes { address, source };
     let listener = listen::bind(&address)
         .await
-        .map_err(|source| failed(address.clone(), source))?;
+        .map_err(|source| StartError::Probes { address, source })?;
     let (health, names) = (health.clone(), configuration.health.clone());
     spawn(report, async move {
         health::serve(listener, health, &names).await;
@@ -451,23 +412,6 @@ async fn serve_metrics(
     Ok(tokio::spawn(server.serve(closed)))
 }
 
-fn webhooks(
-    configuration: &Configuration,
-    tls: Tls,
-    capabilities: watch::Receiver<Capabilities>,
-    runtime: Arc<SharedRuntime>,
-) -> Webhooks {
-    let config::Webhook { host, port, .. } = &configuration.webhook;
-    Webhooks {
-        // The range was checked when the configuration was loaded.
-        listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
-        tls,
-        source: cert_source(configuration),
-        runtime,
-        capabilities,
-    }
-}
-
 /// Serves the webhooks and rotates their certificates, unless webhooks are disabled.
 async fn serve_webhooks(
     webhooks: Option<Webhooks>,
@@ -484,6 +428,7 @@ async fn serve_webhooks(
     Ok(webhooks.serve(&client, &health, metrics, closed).await?)
 }
 
+/// Starts leader election. Cancelling `elected` signals that this replica leads.
 fn elect(
     configuration: &Configuration,
     clients: &Clients,
@@ -498,11 +443,11 @@ fn elect(
         elected.cancel();
         return Ok(tokio::spawn(released));
     }
-    let gauges = ElectionMetrics {
+    let metrics = ElectionMetrics {
         is_leader: metrics.leader_status(&settings.resource_name),
         slow_path: metrics.slow_renewals(&settings.resource_name),
     };
-    let election = Election::new(clients.election.clone(), settings, fence.clone(), gauges)?;
+    let election = Election::new(clients.election.clone(), settings, fence.clone(), metrics)?;
     Ok(spawn(report, async move {
         Ok(election.run(|| elected.cancel(), released).await?)
     }))
@@ -511,22 +456,22 @@ fn elect(
 /// Runs the controllers once this replica leads and its cache is synced. A leader that cannot list
 /// a newly discovered kind exits instead of holding the Lease without reconciling.
 async fn reconcile(
-    cx: Context,
+    context: Context,
     elected: CancellationToken,
     stop: CancellationToken,
 ) -> Result<(), StartError> {
     let may_start = async {
         elected.cancelled().await;
-        synced(&cx.runtime).await
+        synced(&context.runtime).await
     };
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         result = may_start => result?,
     }
-    cx.runtime.update(Runtime::start_leading);
-    let (runtime, metrics) = (cx.runtime.clone(), cx.metrics.clone());
+    context.runtime.update(Runtime::start_leading);
+    let (runtime, metrics) = (context.runtime.clone(), context.metrics.clone());
     controller::run(runtime, metrics, stop, move |controller, key| {
-        cx.reconcile(controller, key)
+        context.reconcile(controller, key)
     })
     .await;
     Ok(())
@@ -535,12 +480,11 @@ async fn reconcile(
 /// Logs the version of the API server, with a warning if it is unsupported.
 async fn log_server_version(client: Client) {
     match client.apiserver_version().await {
+        Ok(info) if version::supports(&info.major, &info.minor) => {
+            tracing::info!(target: "setup", version = info.git_version, "API server");
+        }
         Ok(info) => {
-            if version::supports(&info.major, &info.minor) {
-                tracing::info!(target: "setup", version = info.git_version, "API server");
-            } else {
-                tracing::warn!(target: "setup", version = info.git_version, "API server is outside the supported versions 1.34 to 1.37");
-            }
+            tracing::warn!(target: "setup", version = info.git_version, "API server is outside the supported versions 1.34 to 1.37");
         }
         Err(error) => {
             tracing::warn!(target: "setup", %error, "failed to get the API server version")
@@ -601,15 +545,8 @@ mod tests {
         configuration.metrics.bind_address = "0".into();
         configuration.leader_election.leader_elect = true;
         configuration.leader_election.retry_period.0 = Duration::from_millis(10);
-        let (metrics, one) = (
-            Arc::new(Metrics::new().unwrap()),
-            std::num::NonZero::<usize>::MIN,
-        );
-        let concurrency = Concurrency {
-            lws: one,
-            pod: one,
-            ds: one,
-        };
+        let metrics = Arc::new(Metrics::new().unwrap());
+        let concurrency = Flags::parse_go(["lws-manager".into()]).unwrap().concurrency;
         let manager = Manager::start(
             &configuration,
             &clients,
@@ -643,10 +580,11 @@ mod tests {
     fn error_chain_lists_each_source_once() {
         let error = StartError::from(config::parse("kind: Other").unwrap_err());
         assert_eq!(
-            chain(&error),
+            error_chain(&error),
             "unable to load the configuration: Object 'apiVersion' is missing"
         );
     }
+
     #[test]
     fn only_false_disables_webhooks() {
         for (value, expected) in [

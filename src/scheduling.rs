@@ -1,16 +1,17 @@
 //! Discovers whether the API of the configured gang scheduler is served.
 //!
 //! Its kinds are watched only once they are served. The controllers learn of a newly served API
-//! after the initial LISTs, so that they never plan from an empty cache.
+//! after the initial LISTs, so that they never plan from an empty cache. The result is a
+//! [`Capabilities`]: the gang scheduling features that the configuration and the cluster enable.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kube::Client;
 use lws_core::model::{Capabilities, Kind, SchedulerProvider, ServedKinds};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::client::Clients;
 use crate::config::{Configuration, FeatureGates};
 use crate::events::EventRecorder;
 use crate::runtime::SharedRuntime;
@@ -73,46 +74,33 @@ fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
 
 /// The discovery state of the gang scheduling API.
 pub struct Discovery {
-    client: Client,
+    clients: Clients,
     runtime: Arc<SharedRuntime>,
-    capabilities_tx: watch::Sender<Capabilities>,
-    watches: Option<PendingWatches>,
-}
-
-/// The arguments for watches that have not started yet.
-struct PendingWatches {
-    client: Client,
     recorder: EventRecorder,
+    capabilities_tx: watch::Sender<Capabilities>,
 }
 
 impl Discovery {
-    /// Runs discovery once, and starts the watches with `watch_client` if their kinds are served.
+    /// Runs discovery once, and starts the watches if their kinds are served.
     pub async fn start(
-        capabilities: Capabilities,
-        client: Client,
-        watch_client: Client,
-        runtime: Arc<SharedRuntime>,
-        recorder: EventRecorder,
+        mut capabilities: Capabilities,
+        clients: &Clients,
+        runtime: &Arc<SharedRuntime>,
+        recorder: &EventRecorder,
     ) -> Self {
-        let (capabilities_tx, _) = watch::channel(capabilities);
-        let mut discovery = Self {
-            client,
-            runtime,
-            capabilities_tx,
-            watches: Some(PendingWatches {
-                client: watch_client,
-                recorder,
-            }),
+        let discovery = Self {
+            clients: clients.clone(),
+            runtime: runtime.clone(),
+            recorder: recorder.clone(),
+            capabilities_tx: watch::Sender::new(capabilities),
         };
         if let Some(provider) = capabilities.scheduler_provider {
-            let served = discovery.discover(provider).await.unwrap_or_default();
-            discovery.start_watches(provider, served);
-            discovery
-                .capabilities_tx
-                .send_modify(|value| value.served = served);
+            capabilities.served = discovery.discover(provider).await.unwrap_or_default();
+            if is_complete(provider, capabilities.served) {
+                discovery.start_watches(provider);
+            }
         }
-        let capabilities = *discovery.capabilities_tx.borrow();
-        discovery.runtime.set_capabilities(capabilities);
+        discovery.publish(capabilities);
         discovery
     }
 
@@ -122,63 +110,52 @@ impl Discovery {
     }
 
     /// Polls until all required kinds are served, so that steady state needs no discovery requests.
-    pub async fn poll(mut self) {
-        let Some(provider) = self.capabilities_tx.borrow().scheduler_provider else {
+    pub async fn poll(self) {
+        let mut capabilities = *self.capabilities_tx.borrow();
+        let Some(provider) = capabilities.scheduler_provider else {
             return;
         };
         let mut backoff = MIN_BACKOFF;
-        loop {
-            let known = self.capabilities_tx.borrow().served;
-            if is_complete(provider, known) {
-                return;
-            }
+        while !is_complete(provider, capabilities.served) {
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
-            match self.discover(provider).await {
-                Some(served) if served != known => self.changed(provider, served).await,
-                Some(_) | None => {}
+            let served = self.discover(provider).await.unwrap_or(capabilities.served);
+            if served == capabilities.served {
+                continue;
             }
+            tracing::info!(
+                workload = served.workload,
+                pod_group = served.pod_group,
+                "served kinds of {} changed",
+                api(provider)
+            );
+            if is_complete(provider, served) {
+                self.start_watches(provider);
+                self.runtime.wait_for_sync().await;
+            }
+            capabilities.served = served;
+            self.publish(capabilities);
         }
     }
 
-    async fn changed(&mut self, provider: SchedulerProvider, served: ServedKinds) {
-        tracing::info!(
-            workload = served.workload,
-            pod_group = served.pod_group,
-            "served kinds of {} changed",
-            api(provider)
-        );
-        if self.start_watches(provider, served) {
-            self.runtime.wait_for_sync().await;
-        }
-        let capabilities = Capabilities {
-            served,
-            ..*self.capabilities_tx.borrow()
-        };
+    /// Passes the capabilities to the controllers and the webhooks.
+    fn publish(&self, capabilities: Capabilities) {
         self.runtime.set_capabilities(capabilities);
         self.capabilities_tx.send_replace(capabilities);
     }
 
-    /// Starts the watches at most once, when their kinds are served. Returns whether it started
-    /// them.
-    fn start_watches(&mut self, provider: SchedulerProvider, served: ServedKinds) -> bool {
-        if !is_complete(provider, served) {
-            return false;
-        }
-        let Some(PendingWatches { client, recorder }) = self.watches.take() else {
-            return false;
-        };
+    fn start_watches(&self, provider: SchedulerProvider) {
         self.runtime.require_sync(watches::gang_kinds(provider));
-        let tasks = watches::start_gangs(provider, &client, &self.runtime, &recorder);
+        let client = &self.clients.watches;
+        let tasks = watches::start_gangs(provider, client, &self.runtime, &self.recorder);
         tokio::spawn(tasks.join_all());
-        true
     }
 
     /// Returns the served kinds, or `None` if the request failed.
     async fn discover(&self, provider: SchedulerProvider) -> Option<ServedKinds> {
         let api = api(provider);
-        let request = timeout(DISCOVERY_TIMEOUT, self.client.list_api_group_resources(api));
-        let found = match request.await {
+        let request = self.clients.requests.list_api_group_resources(api);
+        let found = match timeout(DISCOVERY_TIMEOUT, request).await {
             Ok(Ok(list)) => list.resources,
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => Vec::new(),
             Ok(Err(error)) => {

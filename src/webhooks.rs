@@ -21,7 +21,7 @@ use crate::{identity, listen};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Consecutive failures that make the manager unready. A connection flood can evict one probe.
+/// Consecutive failures that make the manager unready. A connection flood can fail one probe.
 const PROBE_FAILURE_THRESHOLD: u32 = 3;
 
 /// An error that prevents the admission server from starting.
@@ -124,21 +124,17 @@ impl Webhooks {
 async fn update_readiness(probe: Probe, health: &Health) {
     let mut failures = 0_u32;
     loop {
-        let is_ready = probe.ready().await.is_ok();
-        failures = if is_ready {
-            0
+        if probe.ready().await.is_ok() {
+            failures = 0;
+            health.set_webhooks_ready(true);
+            tokio::time::sleep(PROBE_INTERVAL).await;
         } else {
-            failures.saturating_add(1)
-        };
-        if is_ready || failures >= PROBE_FAILURE_THRESHOLD {
-            health.set_webhooks_ready(is_ready);
+            failures = failures.saturating_add(1);
+            if failures >= PROBE_FAILURE_THRESHOLD {
+                health.set_webhooks_ready(false);
+            }
+            tokio::time::sleep(PROBE_RETRY_DELAY).await;
         }
-        tokio::time::sleep(if is_ready {
-            PROBE_INTERVAL
-        } else {
-            PROBE_RETRY_DELAY
-        })
-        .await;
     }
 }
 

@@ -30,7 +30,7 @@ fn manager(arguments: &[&str]) -> Command {
 struct HangingServer {
     dir: TempDir,
     listener: TcpListener,
-    probes: u16,
+    probe_port: u16,
 }
 
 impl HangingServer {
@@ -47,17 +47,17 @@ impl HangingServer {
         );
         fs::create_dir(dir.path().join(".kube")).unwrap();
         fs::write(dir.path().join(".kube/config"), kubeconfig).unwrap();
-        let probes = free_port();
+        let probe_port = free_port();
         let config = format!(
             "apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n\
              leaderElection: {{leaderElect: false}}\nmetrics: {{bindAddress: \"0\"}}\n\
-             health: {{healthProbeBindAddress: \"127.0.0.1:{probes}\"}}\n"
+             health: {{healthProbeBindAddress: \"127.0.0.1:{probe_port}\"}}\n"
         );
         fs::write(dir.path().join("config"), config).unwrap();
         Self {
             dir,
             listener,
-            probes,
+            probe_port,
         }
     }
 
@@ -95,7 +95,7 @@ impl HangingServer {
 
     /// Returns the HTTP status line of a probe, if the manager responds.
     fn probe(&self, path: &str) -> Option<String> {
-        let mut probe = TcpStream::connect((Ipv4Addr::LOCALHOST, self.probes)).ok()?;
+        let mut probe = TcpStream::connect((Ipv4Addr::LOCALHOST, self.probe_port)).ok()?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
         probe.write_all(request.as_bytes()).ok()?;
         let mut response = String::new();
@@ -122,7 +122,7 @@ fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-fn code(mut process: Child) -> Option<i32> {
+fn exit_code(mut process: Child) -> Option<i32> {
     let mut status = None;
     wait_for("the process to exit", || {
         status = process.try_wait().unwrap();
@@ -145,7 +145,7 @@ fn exit_code_distinguishes_usage_and_configuration_errors() {
     ];
     for (arguments, expected) in cases {
         let process = manager(arguments).spawn().unwrap();
-        assert_eq!(code(process), Some(expected), "{arguments:?}");
+        assert_eq!(exit_code(process), Some(expected), "{arguments:?}");
     }
 }
 
@@ -154,7 +154,7 @@ fn shuts_down_cleanly_while_the_api_server_hangs() {
     let server = HangingServer::start();
     let process = server.running_manager();
     terminate(&process);
-    assert_eq!(code(process), Some(0));
+    assert_eq!(exit_code(process), Some(0));
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn second_signal_exits_immediately() {
         server.probe_returns("/readyz/shutdown", 500)
     });
     terminate(&process);
-    assert_eq!(code(process), Some(1));
+    assert_eq!(exit_code(process), Some(1));
 }
 
 /// The in-cluster configuration is not covered, because it needs files that only a pod has.
@@ -184,8 +184,8 @@ fn kubeconfig_precedence_is_flag_then_variable_then_home() {
             expected.has_connection()
         });
         kill_process(Pid::from_child(&process), Signal::KILL).unwrap();
-        assert_eq!(code(process), None);
+        assert_eq!(exit_code(process), None);
     }
     fs::remove_dir_all(home.dir.path().join(".kube")).unwrap();
-    assert_eq!(code(home.manager(None, None)), Some(1));
+    assert_eq!(exit_code(home.manager(None, None)), Some(1));
 }

@@ -29,7 +29,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(300);
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_EVENTS: u32 = 500;
 
-/// The `FailedCreate` events of the sets that currently lack children.
+/// The `FailedCreate` events of the LeaderWorkerSets that currently lack children.
 pub struct CreateFailures {
     client: Client,
     runtime: Arc<SharedRuntime>,
@@ -38,6 +38,7 @@ pub struct CreateFailures {
     lookups: Mutex<BTreeMap<ObjectKey, Lookup>>,
 }
 
+/// The polling state of one LeaderWorkerSet.
 struct Lookup {
     due: Instant,
     backoff: Duration,
@@ -49,16 +50,16 @@ struct Lookup {
 impl CreateFailures {
     /// Creates an empty record that lists events with `client`.
     pub fn new(client: Client, runtime: Arc<SharedRuntime>) -> Self {
-        let lookups = Mutex::default();
         Self {
             client,
             runtime,
             namespaces: NamespaceLocks::default(),
-            lookups,
+            lookups: Mutex::default(),
         }
     }
 
-    /// Returns a known failure of one of the `incomplete` owners.
+    /// Returns a known failure of one of the `incomplete` owners, which maps the UID of each
+    /// object that lacks a child to the kind of that child.
     pub(super) async fn find(
         &self,
         lws: &Lws,
@@ -102,7 +103,7 @@ impl CreateFailures {
         failure
     }
 
-    /// Forgets a deleted set.
+    /// Forgets a deleted LeaderWorkerSet.
     pub(super) fn forget(&self, key: &ObjectKey) {
         self.lookups.lock().remove(key);
     }
@@ -110,10 +111,8 @@ impl CreateFailures {
     /// Lists events in the background, so that the request does not delay the status.
     fn refresh(&self, key: ObjectKey, lookup: &mut Lookup) {
         let (client, runtime) = (self.client.clone(), self.runtime.clone());
-        let (lock, messages) = (
-            self.namespaces.lock(&key.namespace),
-            lookup.messages.clone(),
-        );
+        let lock = self.namespaces.lock(&key.namespace);
+        let messages = lookup.messages.clone();
         lookup.refresh = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let _guard = lock.await;
             let found = list(client, &key.namespace).await;
@@ -145,7 +144,7 @@ async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
         let created = event.metadata.creation_timestamp.as_ref();
         event.last_timestamp.as_ref().or(created).map(|time| time.0)
     });
-    // The group controller reports on the set and names the leader as the related object.
+    // The group controller reports on the LeaderWorkerSet, with the leader as the related object.
     let messages = events.into_iter().filter_map(|event| {
         let owner = event.related.unwrap_or(event.involved_object).uid?;
         Some((owner.as_str().into(), event.message?))

@@ -186,6 +186,7 @@ mod tests {
     use crate::metrics::Metrics;
     use crate::watches::transport;
 
+    /// One Service with invalid UTF-8 and a timestamp that is out of range.
     const LIST: &[u8] = b"{\"metadata\": {\"resourceVersion\": \"1\"}, \"items\": [{\"x\": \"\xff\",
         \"metadata\": {\"name\": \"bad\", \"managedFields\": [{\"time\": \"9999-12-31T00:00:00Z\"}]}}]}";
     const DELETED: &[u8] =
@@ -229,17 +230,11 @@ mod tests {
             .inspect(|item| monitor.observe(item))
             .boxed();
         let metrics = &monitor.metrics;
-        let values = || {
-            (
-                metrics.undecodable.get(),
-                metrics.failing.get(),
-                metrics.errors.get(),
-            )
-        };
 
-        // Three items of the list, then three denied watch requests.
+        // The list yields Init, InitApply and InitDone. Then come three denied watch requests.
         stream.by_ref().take(6).count().await;
-        assert_eq!(values(), (1, 1, 3));
+        assert_eq!(metrics.undecodable.get(), 1);
+        assert_eq!((metrics.failing.get(), metrics.errors.get()), (1, 3));
         assert_eq!(&*events.pop().unwrap().regarding.target.key.name, "bad");
         assert_eq!(
             posted.recv().await.unwrap()["note"],
@@ -248,7 +243,8 @@ mod tests {
 
         ALLOWED.store(true, Ordering::Relaxed);
         stream.next().await;
-        assert_eq!(values(), (0, 0, 3));
+        assert_eq!(metrics.undecodable.get(), 0);
+        assert_eq!((metrics.failing.get(), metrics.errors.get()), (0, 3));
         assert_eq!(posted.recv().await.unwrap()["reason"], WATCH_RECOVERED);
     }
 }

@@ -96,11 +96,13 @@ fn sanitized_no_proxy(env: impl Fn(&str) -> Option<String>) -> Option<String> {
     (!invalid.is_empty()).then(|| valid.join(","))
 }
 
+/// Returns the first non-empty value of the uppercase and lowercase forms of a variable.
 fn variable(env: impl Fn(&str) -> Option<String>, name: &str) -> Option<String> {
     let values = [env(name), env(&name.to_lowercase())];
     values.into_iter().flatten().find(|value| !value.is_empty())
 }
 
+/// Returns whether a `NO_PROXY` entry, such as a CIDR, address or domain, covers the server.
 fn matches(entry: &str, host: &str, port: u16) -> bool {
     let ip = host.parse::<IpAddr>();
     if let Ok(network) = entry
