@@ -31,8 +31,8 @@ pub struct Arguments {
     /// The image name and tag. Required unless the context is a kind cluster.
     #[arg(long, value_name = "REF", value_parser = qualify)]
     image: Option<String>,
-    /// Time to wait for the manager to become available.
-    #[arg(long, value_name = "DURATION", default_value = "5m")]
+    /// Time to wait for the manager to become available, such as 90s or 1h30m. Unlimited if 0.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
     timeout: String,
 }
 
@@ -82,6 +82,26 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     .with_context(|| format!("the manager is not available; check the pods in {NAMESPACE}"))?;
     println!("The manager is available in context {context}.");
     Ok(())
+}
+
+/// Accepts a duration for kubectl, which would reject an invalid one only after the installation.
+fn duration(text: &str) -> Result<String> {
+    /// Keeps a number of hours within the range of a Go duration.
+    const MAX_NUMBER: f64 = 1e6;
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let mut numbers = text
+        .split(|c: char| !is_numeric(c))
+        .filter(|part| !part.is_empty());
+    let mut units = text.split(is_numeric).filter(|part| !part.is_empty());
+    let is_valid = text.starts_with(is_numeric)
+        && !text.ends_with(is_numeric)
+        && numbers.all(|number| number.parse::<f64>().is_ok_and(|value| value <= MAX_NUMBER))
+        && units.all(|unit| matches!(unit, "ms" | "s" | "m" | "h"));
+    ensure!(
+        is_valid || text == "0",
+        "expected a duration such as 90s or 1h30m"
+    );
+    Ok(text.to_owned())
 }
 
 /// Expands a short image name as a node does. Podman and Buildah would prefix `localhost/` instead.
@@ -227,6 +247,20 @@ fn write_overlay(image: &Image, pull_policy: &str, directory: &Path) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn timeout_is_validated_with_the_command_line() {
+        let parses =
+            |text: &str| crate::is_valid_command(&format!("deploy --context c --timeout={text}"));
+        for text in ["0", "90s", "1.5m", "1h30m", "500ms"] {
+            assert!(parses(text), "{text}");
+        }
+        for text in [
+            "", "5", "m", "soon", "5min", "1d", "-1s", "1m5", "1.2.3s", "9999999h",
+        ] {
+            assert!(!parses(text), "{text}");
+        }
+    }
 
     #[test]
     fn short_image_names_are_expanded() {
