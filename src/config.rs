@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use duration::{GoDuration, InvalidDuration};
-pub use gates::{FeatureGates, GATES, InvalidGates, parse as gates_from_text};
+pub use gates::{FeatureGates, GATES, InvalidGates, parse as parse_feature_gates};
 use lws_core::model::FieldError;
 use serde::{Deserialize, Serialize};
 use validator::Validate;
@@ -185,6 +185,7 @@ impl Default for LeaderElection {
             renew_deadline: GoDuration(Duration::from_secs(10)),
             retry_period: GoDuration(Duration::from_secs(2)),
             resource_lock: "leases".to_owned(),
+            // Upstream's Lease, so that the two controllers never lead at once during a migration.
             resource_name: "b8b2488c.x-k8s.io".to_owned(),
             resource_namespace: String::new(),
         }
@@ -256,7 +257,7 @@ fn list(field_errors: &[FieldError]) -> String {
 }
 
 /// A loaded configuration file.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Loaded {
     /// The effective configuration.
     pub configuration: Configuration,
@@ -270,11 +271,8 @@ pub struct Loaded {
 /// Fails if the file is unreadable, malformed or invalid.
 pub fn load(path: &str) -> Result<Loaded, ConfigError> {
     if path.is_empty() {
-        return Ok(Loaded {
-            configuration: Configuration::default(),
-            is_deprecated_version: false,
-        });
-    };
+        return Ok(Loaded::default());
+    }
     let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
         path: path.to_owned(),
         source,
@@ -287,12 +285,13 @@ pub fn load(path: &str) -> Result<Loaded, ConfigError> {
 /// # Errors
 /// Fails if it is malformed or invalid.
 pub fn parse(text: &str) -> Result<Loaded, ConfigError> {
-    let (configuration, version) = decode::decode(text)?;
+    let configuration = decode::decode(text)?;
+    let is_deprecated_version = configuration.api_version.ends_with("/v1alpha1");
     let configuration = configuration.with_defaults();
     check(&configuration)?;
     Ok(Loaded {
         configuration,
-        is_deprecated_version: version == decode::Version::V1Alpha1,
+        is_deprecated_version,
     })
 }
 
@@ -313,24 +312,23 @@ impl Configuration {
     /// Applies the defaults that depend on another field or replace an empty string.
     fn with_defaults(mut self) -> Self {
         self.api_version = format!("{GROUP}/v1");
-        let defaults = Health::default();
-        or_default(
-            &mut self.metrics.bind_address,
-            &Metrics::default().bind_address,
-        );
-        or_default(&mut self.webhook.cert_dir, &Webhook::default().cert_dir);
-        or_default(
-            &mut self.health.health_probe_bind_address,
-            &defaults.health_probe_bind_address,
-        );
-        or_default(
-            &mut self.health.readiness_endpoint_name,
-            &defaults.readiness_endpoint_name,
-        );
-        or_default(
-            &mut self.health.liveness_endpoint_name,
-            &defaults.liveness_endpoint_name,
-        );
+        let Health {
+            health_probe_bind_address: address,
+            readiness_endpoint_name: readiness,
+            liveness_endpoint_name: liveness,
+        } = &mut self.health;
+        let metrics = &mut self.metrics;
+        for (field, default) in [
+            (address, Health::default().health_probe_bind_address),
+            (readiness, Health::default().readiness_endpoint_name),
+            (liveness, Health::default().liveness_endpoint_name),
+            (&mut metrics.bind_address, Metrics::default().bind_address),
+            (&mut self.webhook.cert_dir, Webhook::default().cert_dir),
+        ] {
+            if field.is_empty() {
+                *field = default;
+            }
+        }
         let certificates = &mut self.internal_cert_management;
         if certificates.enable {
             certificates
@@ -346,12 +344,6 @@ impl Configuration {
     /// Serializes the configuration for the startup log.
     pub fn to_yaml(&self) -> String {
         serde_saphyr::to_string(self).unwrap_or_default()
-    }
-}
-
-fn or_default(text: &mut String, default: &str) {
-    if text.is_empty() {
-        default.clone_into(text);
     }
 }
 

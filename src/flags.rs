@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 
 use clap::{ArgAction, Parser, ValueEnum};
 
-use crate::config::{self, ConfigError, Configuration, GoDuration, InvalidGates, gates_from_text};
+use crate::config::{self, ConfigError, Configuration, GoDuration, parse_feature_gates};
 
 /// Runs the controllers and the admission server for LeaderWorkerSets and DisaggregatedSets.
 #[derive(Debug, Parser)]
@@ -69,12 +69,9 @@ pub struct Overrides {
     #[arg(long, value_name = "NAME")]
     leader_elect_resource_name: Option<String>,
     /// Feature gates, such as A=true,B=false; these override the configuration file
-    #[arg(long, value_name = "GATES", value_parser = feature_gates)]
-    feature_gates: Option<Gates>,
+    #[arg(long, value_name = "GATES", value_parser = parse_feature_gates)]
+    feature_gates: Option<BTreeMap<String, bool>>,
 }
-
-#[derive(Clone, Debug, Default)]
-struct Gates(BTreeMap<String, bool>);
 
 /// The number of workers of each controller.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -155,23 +152,19 @@ impl Flags {
     /// # Errors
     /// Returns a clap error, whose exit code is 0 for `--help` and 2 otherwise.
     pub fn parse_go(args: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        Self::try_parse_from(
-            args.into_iter()
-                .enumerate()
-                .map(|(at, arg)| if at == 0 { arg } else { two_dashes(arg) }),
-        )
+        let mut args = args.into_iter();
+        let program = args.next();
+        Self::try_parse_from(program.into_iter().chain(args.map(two_dashes)))
     }
 }
 
+/// Converts `-name` to `--name`, and leaves short flags and negative numbers unchanged.
 fn two_dashes(arg: OsString) -> OsString {
-    let is_long = |text: &str| {
-        let name = text.strip_prefix('-')?;
-        let mut letters = name.chars();
-        (letters.next()?.is_ascii_lowercase() && letters.next().is_some()).then_some(())
-    };
     match arg.to_str() {
-        Some(text) if is_long(text).is_some() => OsString::from(format!("-{text}")),
-        Some(_) | None => arg,
+        Some(flag) if matches!(flag.as_bytes(), [b'-', b'a'..=b'z', _, ..]) => {
+            format!("-{flag}").into()
+        }
+        _ => arg,
     }
 }
 
@@ -181,39 +174,28 @@ impl Overrides {
     /// # Errors
     /// Fails if the result is invalid, for example because of an unknown feature gate.
     pub fn apply(self, configuration: &mut Configuration) -> Result<(), ConfigError> {
-        let Self {
-            metrics_bind_address,
-            health_probe_bind_address,
-            kube_api_qps,
-            kube_api_burst,
-            leader_elect,
-            leader_elect_lease_duration,
-            leader_elect_renew_deadline,
-            leader_elect_retry_period,
-            leader_elect_resource_lock,
-            leader_elect_resource_name,
+        let Configuration {
+            metrics,
+            health,
+            client_connection,
+            leader_election: lease,
             feature_gates,
-        } = self;
-        let election = &mut configuration.leader_election;
+            ..
+        } = configuration;
+        set(&mut metrics.bind_address, self.metrics_bind_address);
         set(
-            &mut configuration.metrics.bind_address,
-            metrics_bind_address,
+            &mut health.health_probe_bind_address,
+            self.health_probe_bind_address,
         );
-        set(
-            &mut configuration.health.health_probe_bind_address,
-            health_probe_bind_address,
-        );
-        set(&mut configuration.client_connection.qps, kube_api_qps);
-        set(&mut configuration.client_connection.burst, kube_api_burst);
-        set(&mut election.leader_elect, leader_elect);
-        set(&mut election.lease_duration, leader_elect_lease_duration);
-        set(&mut election.renew_deadline, leader_elect_renew_deadline);
-        set(&mut election.retry_period, leader_elect_retry_period);
-        set(&mut election.resource_lock, leader_elect_resource_lock);
-        set(&mut election.resource_name, leader_elect_resource_name);
-        configuration
-            .feature_gates
-            .extend(feature_gates.unwrap_or_default().0);
+        set(&mut client_connection.qps, self.kube_api_qps);
+        set(&mut client_connection.burst, self.kube_api_burst);
+        set(&mut lease.leader_elect, self.leader_elect);
+        set(&mut lease.lease_duration, self.leader_elect_lease_duration);
+        set(&mut lease.renew_deadline, self.leader_elect_renew_deadline);
+        set(&mut lease.retry_period, self.leader_elect_retry_period);
+        set(&mut lease.resource_lock, self.leader_elect_resource_lock);
+        set(&mut lease.resource_name, self.leader_elect_resource_name);
+        feature_gates.extend(self.feature_gates.unwrap_or_default());
         config::check(configuration)
     }
 }
@@ -246,46 +228,32 @@ fn log_level(text: &str) -> Result<LogLevel, String> {
     }
 }
 
-fn feature_gates(text: &str) -> Result<Gates, InvalidGates> {
-    gates_from_text(text).map(Gates)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn parse(args: &[&str]) -> Result<Flags, clap::Error> {
-        Flags::parse_go(
-            std::iter::once("lws-manager")
-                .chain(args.iter().copied())
-                .map(OsString::from),
-        )
+        Flags::parse_go(["lws-manager"].iter().chain(args).map(OsString::from))
     }
 
     fn with_overrides(file: &str, args: &[&str]) -> Configuration {
         let text = format!("apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n{file}");
         let mut configuration = crate::config::parse(&text).unwrap().configuration;
-        parse(args)
-            .unwrap()
-            .overrides
-            .apply(&mut configuration)
-            .unwrap();
+        let flags = parse(args).unwrap();
+        flags.overrides.apply(&mut configuration).unwrap();
         configuration
     }
 
     #[test]
     fn accepts_go_flag_syntax() {
-        for args in [
-            &["--leader-elect=false"][..],
-            &["-leader-elect=false"],
-            &["-leader-elect=F"],
+        for (arg, value) in [
+            ("--leader-elect=false", false),
+            ("-leader-elect=false", false),
+            ("-leader-elect=F", false),
+            ("--leader-elect", true),
         ] {
-            assert_eq!(parse(args).unwrap().overrides.leader_elect, Some(false));
+            assert_eq!(parse(&[arg]).unwrap().overrides.leader_elect, Some(value));
         }
-        assert_eq!(
-            parse(&["--leader-elect"]).unwrap().overrides.leader_elect,
-            Some(true)
-        );
         assert_eq!(parse(&["-config", "x.yaml"]).unwrap().config, "x.yaml");
         assert!(parse(&["--version"]).unwrap().version);
         assert!(!parse(&[]).unwrap().version);
@@ -299,12 +267,9 @@ mod tests {
 
     #[test]
     fn exit_codes_match_go() {
-        assert_eq!(parse(&["--nope"]).unwrap_err().exit_code(), 2);
-        assert_eq!(parse(&["--lws-concurrency=0"]).unwrap_err().exit_code(), 2);
-        assert_eq!(
-            parse(&["--leader-elect=perhaps"]).unwrap_err().exit_code(),
-            2
-        );
+        for arg in ["--nope", "--lws-concurrency=0", "--leader-elect=perhaps"] {
+            assert_eq!(parse(&[arg]).unwrap_err().exit_code(), 2, "{arg}");
+        }
         assert_eq!(parse(&["--help"]).unwrap_err().exit_code(), 0);
         assert_eq!(parse(&["-h"]).unwrap_err().exit_code(), 0);
     }
@@ -351,12 +316,8 @@ mod tests {
 
         let metrics = "metrics: {bindAddress: \":7777\"}";
         assert_eq!(with_overrides(metrics, &[]).metrics.bind_address, ":7777");
-        assert_eq!(
-            with_overrides(metrics, &["--metrics-bind-address=:9999"])
-                .metrics
-                .bind_address,
-            ":9999"
-        );
+        let overridden = with_overrides(metrics, &["--metrics-bind-address=:9999"]);
+        assert_eq!(overridden.metrics.bind_address, ":9999");
 
         let gates = with_overrides(
             "featureGates: {AllAlpha: false, AllBeta: true}",

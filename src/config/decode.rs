@@ -29,27 +29,19 @@ pub enum DecodeError {
     Field(serde_path_to_error::Error<serde_json::Error>),
 }
 
-/// The version of the file format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Version {
-    V1,
-    V1Alpha1,
-}
-
 /// Decodes YAML, using defaults for absent fields.
-pub(super) fn decode(text: &str) -> Result<(Configuration, Version), DecodeError> {
+pub(super) fn decode(text: &str) -> Result<Configuration, DecodeError> {
     let options = serde_saphyr::options! { with_snippet: false };
-    let mut given: Value =
+    let mut document: Value =
         serde_saphyr::from_str_with_options(text, options).map_err(yaml_error)?;
-    let version = version(&given)?;
-    drop_nulls(&mut given);
+    check_kind_and_version(&document)?;
+    drop_nulls(&mut document);
     // serde accepts a list for a struct, and would read `webhook: [1]` as port 1.
-    let mut sections = given.as_object().into_iter().flatten();
+    let mut sections = document.as_object().into_iter().flatten();
     if let Some((name, _)) = sections.find(|(_, section)| section.is_array()) {
         return Err(DecodeError::List(name.clone()));
     }
-    let configuration = serde_path_to_error::deserialize(given).map_err(DecodeError::Field)?;
-    Ok((configuration, version))
+    serde_path_to_error::deserialize(document).map_err(DecodeError::Field)
 }
 
 fn yaml_error(error: serde_saphyr::Error) -> DecodeError {
@@ -61,27 +53,20 @@ fn yaml_error(error: serde_saphyr::Error) -> DecodeError {
     })
 }
 
-fn version(given: &Value) -> Result<Version, DecodeError> {
-    let text = |name: &'static str, missing| match given.get(name) {
+fn check_kind_and_version(document: &Value) -> Result<(), DecodeError> {
+    let text = |name: &'static str, missing| match document.get(name) {
         Some(Value::String(text)) if !text.is_empty() => Ok(text.as_str()),
         Some(_) | None => Err(DecodeError::Missing(missing)),
     };
     let kind = text("kind", "Kind")?;
     let version = text("apiVersion", "apiVersion")?;
-    let known = match version
-        .strip_prefix(GROUP)
-        .and_then(|rest| rest.strip_prefix('/'))
-    {
-        Some("v1") => Some(Version::V1),
-        Some("v1alpha1") => Some(Version::V1Alpha1),
-        Some(_) | None => None,
-    };
-    known
-        .filter(|_| kind == KIND)
-        .ok_or_else(|| DecodeError::OtherObject {
-            kind: kind.to_owned(),
-            version: version.to_owned(),
-        })
+    if kind == KIND && matches!(version.strip_prefix(GROUP), Some("/v1" | "/v1alpha1")) {
+        return Ok(());
+    }
+    Err(DecodeError::OtherObject {
+        kind: kind.to_owned(),
+        version: version.to_owned(),
+    })
 }
 
 /// Removes explicit nulls, so that they get defaults like absent fields.

@@ -1,4 +1,4 @@
-//! Feature gates.
+//! Feature gates. As in Kubernetes, `AllAlpha` and `AllBeta` set the default of a whole stage.
 
 use std::collections::BTreeMap;
 

@@ -1,161 +1,124 @@
 use super::*;
 
-const HEAD: &str = "apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n";
+const HEADER: &str = "apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n";
 
 fn read(body: &str) -> Result<Configuration, String> {
-    parse(&format!("{HEAD}{body}"))
+    parse(&format!("{HEADER}{body}"))
         .map(|loaded| loaded.configuration)
         .map_err(|error| error.to_string())
 }
 
 #[test]
 fn explicit_fields_override_only_their_defaults() {
-    let default = Configuration::default();
-    assert_eq!(read("").unwrap(), default);
-
-    let four = read(
-        "health: {healthProbeBindAddress: \":38081\"}\nmetrics: {bindAddress: \":38080\"}\n\
-         leaderElection: {leaderElect: true, resourceName: test-id}\nwebhook: {port: 9444}\n",
-    )
-    .unwrap();
-    let mut expected = default.clone();
-    expected.health.health_probe_bind_address = ":38081".into();
-    expected.metrics.bind_address = ":38080".into();
-    expected.leader_election.resource_name = "test-id".into();
-    expected.webhook.port = 9444;
-    assert_eq!(four, expected);
-
-    let off = read("internalCertManagement: {enable: false}")
-        .unwrap()
-        .internal_cert_management;
-    assert_eq!(
-        off,
-        InternalCertManagement {
+    let check = |body: &str, edit: fn(&mut Configuration)| {
+        let mut expected = Configuration::default();
+        edit(&mut expected);
+        assert_eq!(read(body).unwrap(), expected, "{body}");
+    };
+    check("", |_| {});
+    check("webhook: {port: 9444}", |config| config.webhook.port = 9444);
+    check("health: {healthProbeBindAddress: ':38081'}", |config| {
+        config.health.health_probe_bind_address = ":38081".into();
+    });
+    check("metrics: {bindAddress: ':38080'}", |config| {
+        config.metrics.bind_address = ":38080".into();
+    });
+    check("internalCertManagement: {enable: false}", |config| {
+        config.internal_cert_management = InternalCertManagement {
             enable: false,
             webhook_service_name: None,
-            webhook_secret_name: None
-        }
-    );
-
-    let named = read(
-        "internalCertManagement: {enable: true, webhookServiceName: a-b, webhookSecretName: c.d}",
-    )
-    .unwrap();
-    assert_eq!(
-        named
-            .internal_cert_management
-            .webhook_service_name
-            .as_deref(),
-        Some("a-b")
-    );
-    assert_eq!(
-        named
-            .internal_cert_management
-            .webhook_secret_name
-            .as_deref(),
-        Some("c.d")
-    );
-
-    let election = read("leaderElection: {leaderElect: false}")
-        .unwrap()
-        .leader_election;
-    assert_eq!(
-        election,
-        LeaderElection {
-            leader_elect: false,
-            ..LeaderElection::default()
-        }
-    );
-
-    let client = read("clientConnection: {qps: 50, burst: 100}")
-        .unwrap()
-        .client_connection;
-    assert_eq!(
-        client,
-        ClientConnection {
-            qps: 50.0,
-            burst: 100
-        }
-    );
-
-    let timing =
-        read("leaderElection: {leaseDuration: 5m, renewDeadline: 5m, retryPeriod: 5m}").unwrap();
-    assert_eq!(
-        timing.leader_election.retry_period.0,
-        Duration::from_secs(300)
-    );
+            webhook_secret_name: None,
+        };
+    });
+    let names = "internalCertManagement: {webhookServiceName: a-b, webhookSecretName: c.d}";
+    check(names, |config| {
+        config.internal_cert_management.webhook_service_name = Some("a-b".into());
+        config.internal_cert_management.webhook_secret_name = Some("c.d".into());
+    });
+    check("clientConnection: {qps: 50, burst: 100}", |config| {
+        config.client_connection.qps = 50.0;
+        config.client_connection.burst = 100;
+    });
+    let election = "leaderElection: {leaderElect: false, resourceName: test-id}";
+    check(election, |config| {
+        config.leader_election.leader_elect = false;
+        config.leader_election.resource_name = "test-id".into();
+    });
+    let timings = "leaderElection: {leaseDuration: 5m, renewDeadline: 5m, retryPeriod: 5m}";
+    check(timings, |config| {
+        config.leader_election.lease_duration.0 = Duration::from_secs(300);
+        config.leader_election.renew_deadline.0 = Duration::from_secs(300);
+        config.leader_election.retry_period.0 = Duration::from_secs(300);
+    });
 }
 
 #[test]
 fn rejects_unknown_duplicate_and_mistyped_fields() {
-    for (text, expected) in [
+    for (body, expected) in [
         (
-            format!("{HEAD}invalidField: 1"),
+            "invalidField: 1",
             "strict decoding error: invalidField: unknown field",
         ),
+        ("webhook: {prot: 1}", "webhook.prot: unknown field"),
         (
-            format!("{HEAD}webhook: {{prot: 1}}"),
-            "webhook.prot: unknown field",
-        ),
-        (
-            format!("{HEAD}groupKindConcurrency: {{}}"),
+            "groupKindConcurrency: {}",
             "groupKindConcurrency: unknown field",
         ),
-        (format!("{HEAD}Webhook: {{}}"), "Webhook: unknown field"),
+        ("Webhook: {}", "Webhook: unknown field"),
+        ("webhook: {port: 1}\nwebhook: {port: 2}", "webhook"),
+        ("webhook: {port: 1}\nwebhook: {port: 2}", "already set"),
         (
-            format!("{HEAD}webhook: {{port: 1}}\nwebhook: {{port: 2}}"),
-            "webhook",
-        ),
-        (
-            format!("{HEAD}webhook: {{port: 1}}\nwebhook: {{port: 2}}"),
-            "already set",
-        ),
-        (
-            "apiVersion: config.lws.x-k8s.io/v2\nkind: Configuration".into(),
-            "no kind \"Configuration\" is registered for version",
-        ),
-        (
-            "apiVersion: config.lws.x-k8s.io/v1\nkind: Other".into(),
-            "no kind \"Other\" is registered for version",
-        ),
-        (
-            "apiVersion: v1\nkind: Configuration".into(),
-            "registered for version \"v1\"",
-        ),
-        (
-            "apiVersion: config.lws.x-k8s.io/v1".into(),
-            "Object 'Kind' is missing",
-        ),
-        ("kind: Configuration".into(), "apiVersion"),
-        (String::new(), "Object 'Kind' is missing"),
-        ("not: [valid".into(), "line"),
-        (
-            format!("{HEAD}webhook: {{port: \"abc\"}}"),
+            "webhook: {port: \"abc\"}",
             "webhook.port: invalid type: string",
         ),
         (
-            format!("{HEAD}webhook: {{port: 1.5}}"),
+            "webhook: {port: 1.5}",
             "webhook.port: invalid type: floating point",
         ),
+        ("webhook: [1]", "webhook: expected object, got list"),
         (
-            format!("{HEAD}webhook: [1]"),
-            "webhook: expected object, got list",
-        ),
-        (
-            format!("{HEAD}featureGates: {{A: 1}}"),
+            "featureGates: {A: 1}",
             "featureGates.A: invalid type: integer",
         ),
         (
-            format!("{HEAD}tls: {{cipherSuites: [1]}}"),
+            "tls: {cipherSuites: [1]}",
             "tls.cipherSuites[0]: invalid type: integer",
         ),
         (
-            format!("{HEAD}leaderElection: {{retryPeriod: soon}}"),
+            "leaderElection: {retryPeriod: soon}",
             "leaderElection.retryPeriod: invalid duration \"soon\"",
         ),
     ] {
-        let error = parse(&text).expect_err(&text).to_string();
-        assert!(error.contains(expected), "{text}: {error}");
+        let error = read(body).expect_err(body);
+        assert!(error.contains(expected), "{body}: {error}");
+    }
+}
+
+#[test]
+fn rejects_other_kinds_of_documents() {
+    for (yaml, expected) in [
+        (
+            "apiVersion: config.lws.x-k8s.io/v2\nkind: Configuration",
+            "no kind \"Configuration\" is registered for version",
+        ),
+        (
+            "apiVersion: config.lws.x-k8s.io/v1\nkind: Other",
+            "no kind \"Other\" is registered for version",
+        ),
+        (
+            "apiVersion: v1\nkind: Configuration",
+            "registered for version \"v1\"",
+        ),
+        (
+            "apiVersion: config.lws.x-k8s.io/v1",
+            "Object 'Kind' is missing",
+        ),
+        ("kind: Configuration", "apiVersion"),
+        ("", "Object 'Kind' is missing"),
+        ("not: [valid", "line"),
+    ] {
+        let error = parse(yaml).expect_err(yaml).to_string();
+        assert!(error.contains(expected), "{yaml}: {error}");
     }
 }
 
@@ -203,24 +166,12 @@ fn reports_all_invalid_values() {
             ],
         ),
         (
-            "gangSchedulingManagement: {schedulerProvider: volcano}",
-            vec![],
-        ),
-        (
-            "gangSchedulingManagement: {schedulerProvider: kubernetes}",
-            vec![],
-        ),
-        (
             "internalCertManagement: {webhookServiceName: 0-invalid}",
             vec!["internalCertManagement.webhookServiceName: Invalid value: \"0-invalid\""],
         ),
         (
             "internalCertManagement: {webhookSecretName: \":)\"}",
             vec!["internalCertManagement.webhookSecretName: Invalid value: \":)\""],
-        ),
-        (
-            "internalCertManagement: {enable: false, webhookServiceName: 0-invalid, webhookSecretName: \":)\"}",
-            vec![],
         ),
         (
             "webhook: {port: 0}",
@@ -241,23 +192,26 @@ fn reports_all_invalid_values() {
             ],
         ),
         (
-            "featureGates: {AllAlpha: true, WorkloadAwareScheduling: false}",
-            vec![],
-        ),
-        (
             "webhook: {port: 0}\nfeatureGates: {Nope: true}\ngangSchedulingManagement: {}",
             vec!["webhook.port", "featureGates[Nope]", required],
         ),
     ] {
-        match read(body) {
-            Ok(_) => assert!(expected.is_empty(), "{body}: accepted"),
-            Err(error) => {
-                assert!(!expected.is_empty(), "{body}: {error}");
-                expected
-                    .iter()
-                    .for_each(|part| assert!(error.contains(part), "{body}: {error}"));
-            }
+        let error = read(body).expect_err(body);
+        for part in expected {
+            assert!(error.contains(part), "{body}: {error}");
         }
+    }
+}
+
+#[test]
+fn accepts_known_values_and_ignores_unused_names() {
+    for body in [
+        "gangSchedulingManagement: {schedulerProvider: volcano}",
+        "gangSchedulingManagement: {schedulerProvider: kubernetes}",
+        "internalCertManagement: {enable: false, webhookServiceName: 0-invalid, webhookSecretName: \":)\"}",
+        "featureGates: {AllAlpha: true, WorkloadAwareScheduling: false}",
+    ] {
+        read(body).expect(body);
     }
 }
 

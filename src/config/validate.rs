@@ -16,12 +16,8 @@ pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
     if certificates.enable {
         field_errors.extend(invalid("internalCertManagement", certificates.validate()));
     }
-    field_errors.extend(
-        configuration
-            .gang_scheduling_management
-            .as_ref()
-            .and_then(provider),
-    );
+    let gang = configuration.gang_scheduling_management.as_ref();
+    field_errors.extend(gang.and_then(provider));
     field_errors.extend(gates::field_errors(&configuration.feature_gates));
     field_errors.extend(rate(&configuration.client_connection));
     field_errors
@@ -55,6 +51,7 @@ fn provider(gang: &GangSchedulingManagement) -> Option<FieldError> {
     Some(FieldError::new("schedulerProvider", kind, detail))
 }
 
+/// Converts the errors of the `validator` crate into Kubernetes field errors under `section`.
 fn invalid(section: &str, result: Result<(), ValidationErrors>) -> Vec<FieldError> {
     let Err(errors) = result else {
         return Vec::new();
