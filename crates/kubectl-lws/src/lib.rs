@@ -10,6 +10,8 @@ mod completion;
 mod doctor;
 #[cfg(test)]
 mod examples;
+#[cfg(test)]
+mod fixtures;
 mod logs;
 mod manifest;
 mod names;

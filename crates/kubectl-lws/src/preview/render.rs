@@ -43,6 +43,9 @@ fn render_report(report: &Report, colors: Colors) -> String {
             text.extend(report.hash_groups.as_ref().map(hash_groups));
         }
     }
+    for preview in &report.slices {
+        text.push_str(&slice(preview, colors));
+    }
     if let Some(seconds) = report.min_ready_seconds {
         text.push_str(&format!(
             "A new group counts once it has been ready for {seconds}s.\n"
@@ -53,8 +56,10 @@ fn render_report(report: &Report, colors: Colors) -> String {
             "The rollout is reported as stalled after {seconds}s without progress.\n"
         ));
     }
-    for preview in &report.slices {
-        text.push_str(&slice(preview, colors));
+    for (role, seconds) in &report.role_progress_deadline_seconds {
+        text.push_str(&format!(
+            "A rollout that waits only for {role} is reported as stalled after {seconds}s without progress.\n"
+        ));
     }
     text
 }
@@ -211,38 +216,40 @@ fn role_waits(slice: &Slice) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{Manifest, parse};
+    use crate::fixtures::{ds_manifest, lws_manifest};
+    use crate::manifest::Manifest;
     use crate::preview::report::offline;
     use crate::validate::AssumedConfig;
 
-    fn manifest(image: &str) -> Manifest {
-        let text = format!(
-            "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{replicas: 2, leaderWorkerTemplate: {{size: 2, workerTemplate: {{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}}}}}}}"
-        );
-        parse(&text).unwrap().remove(0)
+    fn preview(new: &Manifest, old: Option<&Manifest>) -> String {
+        let report = offline(new, old, AssumedConfig::default()).unwrap();
+        render(&[report], Colors::default())
     }
 
     #[test]
-    fn renders_min_ready_seconds_of_each_role() {
-        let [old, new] = ["a", "b"].map(|image| {
-            let template = format!("leaderWorkerTemplate: {{workerTemplate: {{spec: {{containers: [{{name: c, image: {image}}}]}}}}}}");
-            let roles = format!("[{{name: p, spec: {{{template}}}}}, {{name: d, spec: {{minReadySeconds: 60, {template}}}}}]");
-            let text = format!("{{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {{name: pd}}, spec: {{minReadySeconds: 30, roles: {roles}}}}}");
-            parse(&text).unwrap().remove(0)
-        });
-        let report = offline(&new, Some(&old), AssumedConfig::default()).unwrap();
-        let text = render(&[report], Colors::default());
-        assert!(text.contains("minReadySeconds: p 30s, d 60s\n"), "{text}");
+    fn timing_of_roles_is_shown_only_for_a_rollout() {
+        let shared = "minReadySeconds: 30, progressDeadlineSeconds: 90";
+        for (decode, expected) in [
+            ("", "The rollout is reported as stalled after 90s"),
+            (
+                "minReadySeconds: 60",
+                "minReadySeconds: prefill 30s, decode 60s\n",
+            ),
+            (
+                "progressDeadlineSeconds: 600",
+                "decode is reported as stalled after 600s",
+            ),
+        ] {
+            let [old, new] = ["old", "new"].map(|image| ds_manifest(image, shared, "", decode));
+            let text = preview(&new, Some(&old));
+            assert!(text.contains(expected), "{text}");
+            assert!(!preview(&old, Some(&old)).contains(expected), "{expected}");
+        }
     }
 
     #[test]
     fn renders_update_no_op_and_creation() {
-        let report = offline(
-            &manifest("b"),
-            Some(&manifest("a")),
-            AssumedConfig::default(),
-        )
-        .unwrap();
+        let [old, new] = ["old", "new"].map(|image| lws_manifest(image, "replicas: 2"));
         let expected = "LeaderWorkerSet llm, against the other file: valid
 Changes: spec.leaderWorkerTemplate.workerTemplate
 The template changes: groups 1 0 are recreated, in this order.
@@ -252,15 +259,8 @@ STEP   REPLICAS   PARTITION   REPLACED   CREATED   REMOVED   MIN READY
 3      2          0           0                              1
 At least 1 of 2 groups are ready at any time; 2 are ready now.
 ";
-        assert_eq!(render(&[report], Colors::default()), expected);
-        let same = offline(
-            &manifest("a"),
-            Some(&manifest("a")),
-            AssumedConfig::default(),
-        )
-        .unwrap();
-        assert!(render(&[same], Colors::default()).ends_with("valid\nNo groups change.\n"));
-        let new = offline(&manifest("a"), None, AssumedConfig::default()).unwrap();
-        assert!(render(&[new], Colors::default()).ends_with("valid\n2 groups are created.\n"));
+        assert_eq!(preview(&new, Some(&old)), expected);
+        assert!(preview(&old, Some(&old)).ends_with("valid\nNo groups change.\n"));
+        assert!(preview(&new, None).ends_with("valid\n2 groups are created.\n"));
     }
 }

@@ -51,9 +51,12 @@ pub struct Report {
     /// Seconds that a LeaderWorkerSet waits for each ready group, if groups are recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_ready_seconds: Option<i32>,
-    /// The progress deadline of a LeaderWorkerSet, if groups are recreated.
+    /// The progress deadline of a LeaderWorkerSet or of all roles, if groups are recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress_deadline_seconds: Option<i32>,
+    /// The progress deadlines by role name, if groups are recreated and the roles differ in them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub role_progress_deadline_seconds: BTreeMap<String, i32>,
     /// Set for a DisaggregatedSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slices: Vec<Slice>,
@@ -254,6 +257,7 @@ impl Report {
             hash_groups: None,
             min_ready_seconds: None,
             progress_deadline_seconds: None,
+            role_progress_deadline_seconds: BTreeMap::new(),
             slices: Vec::new(),
             preview_error: None,
         }
@@ -329,6 +333,24 @@ impl Report {
                     .collect();
             }
             Err(error) => self.preview_error = Some(error.to_string()),
+        }
+        if self.slices.iter().all(|slice| slice.steps.is_empty()) {
+            return;
+        }
+        let (spec, roles) = (&ds.spec, &ds.spec.roles);
+        let first = roles
+            .first()
+            .and_then(|role| spec.progress_deadline_for(role));
+        if roles
+            .iter()
+            .all(|role| spec.progress_deadline_for(role) == first)
+        {
+            self.progress_deadline_seconds = first;
+        } else {
+            self.role_progress_deadline_seconds = roles
+                .iter()
+                .filter_map(|role| Some((role.name.clone(), spec.progress_deadline_for(role)?)))
+                .collect();
         }
     }
 }
