@@ -1,4 +1,5 @@
-//! The watch cache: trimmed objects, secondary indexes, and tombstones of deleted worker pods.
+//! The watch cache: trimmed objects, secondary indexes, and the last states of deleted worker pods
+//! ([`Tombstone`]).
 //!
 //! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return the keys to
 //! enqueue. Controllers read the cache to take snapshots. Standby replicas maintain it too, so that
@@ -48,39 +49,36 @@ use crate::model::{
 };
 use crate::plan::outcome::{Expectation, Written};
 
-/// Objects, indexes and tombstones. A clone shares the objects.
+/// Objects, indexes and tombstones. A clone shares the objects. The `_by_lws` and `_by_ds` indexes
+/// use the label that names a LeaderWorkerSet or DisaggregatedSet, not the owner.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Cache {
     leader_worker_sets: Objects<Lws>,
     stateful_sets: Objects<StatefulSet>,
     stateful_set_keys: BTreeMap<Uid, ObjectKey>,
-    stateful_sets_of: Index<ObjectKey>,
+    stateful_sets_by_lws: Index<ObjectKey>,
     deployments: Objects<Deployment>,
     replica_sets: Objects<ReplicaSet>,
-    replica_sets_of: Index<ObjectKey>,
+    replica_sets_by_lws: Index<ObjectKey>,
     replica_sets_by_hash: Index<(ObjectKey, Box<str>)>,
     services: Objects<Service>,
     revisions: Objects<Revision>,
-    revisions_of: Index<ObjectKey>,
+    revisions_by_lws: Index<ObjectKey>,
     nodes: Objects<Node>,
     lost_nodes: LostNodes,
     claims: Objects<VolumeClaim>,
-    claims_of: Index<ObjectKey>,
-    disaggregated_claims: Index<ObjectKey>,
+    claims_by_lws: Index<ObjectKey>,
+    claims_by_ds: Index<ObjectKey>,
     ready_workers: ready_workers::ReadyWorkers,
-    /// Claims by the UID of their controller.
-    claims_by: Index<Uid>,
+    claims_by_controller: Index<Uid>,
     /// Objects without a controller, by LeaderWorkerSet name label and kind.
     orphans: Index<(ObjectKey, Kind)>,
     namespaces: Objects<Meta>,
     disaggregated_sets: Objects<Ds>,
-    /// LeaderWorkerSets by DisaggregatedSet name label.
-    children_of: Index<ObjectKey>,
-    /// ControllerRevisions by DisaggregatedSet name label.
-    ds_revisions: Index<ObjectKey>,
+    children_by_ds: Index<ObjectKey>,
+    revisions_by_ds: Index<ObjectKey>,
     scalers: Objects<RoleScaler>,
-    /// Role scalers by DisaggregatedSet name label.
-    scalers_of: Index<ObjectKey>,
+    scalers_by_ds: Index<ObjectKey>,
     pods: Pods,
     worker_sts_deletions: DeletionsByLeader,
     gangs: Gangs,
@@ -167,11 +165,7 @@ impl Cache {
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
         let lws = self.lws(lws_key);
-        let labeled = self
-            .pods
-            .leaders
-            .get(lws_key)
-            .filter_map(|key| self.pod(key));
+        let labeled = self.pods.leaders.lookup(lws_key, &self.pods.objects);
         labeled.filter(move |pod| lws.is_none_or(|lws| self.is_member(lws, pod)))
     }
 
@@ -184,7 +178,7 @@ impl Cache {
         {
             return true;
         }
-        // An ownerless leader that no ReplicaSet selects would hold a group's slot forever.
+        // An ownerless leader that no ReplicaSet selects would count toward `replicas` forever.
         self.replica_sets_of(lws.key()).next().is_none()
             || template_key(&pod.meta)
                 .is_some_and(|key| self.replica_sets_by_hash.get(&key).next().is_some())
@@ -195,9 +189,8 @@ impl Cache {
         &'a self,
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<StatefulSet>> + use<'a> {
-        self.stateful_sets_of
-            .get(lws_key)
-            .filter_map(|key| self.stateful_set(key))
+        self.stateful_sets_by_lws
+            .lookup(lws_key, &self.stateful_sets)
     }
 
     /// Returns the ReplicaSets labeled with the name of a LeaderWorkerSet.
@@ -205,9 +198,7 @@ impl Cache {
         &'a self,
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<ReplicaSet>> + use<'a> {
-        self.replica_sets_of
-            .get(lws_key)
-            .filter_map(|key| self.replica_set(key))
+        self.replica_sets_by_lws.lookup(lws_key, &self.replica_sets)
     }
 
     /// Returns the ControllerRevisions labeled with the name of a LeaderWorkerSet.
@@ -215,9 +206,7 @@ impl Cache {
         &'a self,
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Revision>> + use<'a> {
-        self.revisions_of
-            .get(lws_key)
-            .filter_map(|key| self.revisions.get(key))
+        self.revisions_by_lws.lookup(lws_key, &self.revisions)
     }
 
     /// Returns the group whose leader pod has this key, if any of its pods or tombstones exist.
@@ -232,10 +221,7 @@ impl Cache {
         group_index: &str,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
         let at = (lws_key.clone(), group_index.into());
-        self.pods
-            .with_index
-            .get(&at)
-            .filter_map(|key| self.pod(key))
+        self.pods.by_group_index.lookup(&at, &self.pods.objects)
     }
 
     /// Returns the pods labeled with the name of a LeaderWorkerSet, by group index and then name.
@@ -251,7 +237,7 @@ impl Cache {
         &'a self,
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
-        self.pods.groups_of.get(lws_key)
+        self.pods.groups_by_lws.get(lws_key)
     }
 
     /// Returns a DisaggregatedSet.
@@ -264,7 +250,7 @@ impl Cache {
         &'a self,
         ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Lws>> + use<'a> {
-        self.children_of.get(ds).filter_map(|key| self.lws(key))
+        self.children_by_ds.lookup(ds, &self.leader_worker_sets)
     }
 
     /// Returns the ControllerRevisions of a DisaggregatedSet, by name label.
@@ -272,9 +258,7 @@ impl Cache {
         &'a self,
         ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Revision>> + use<'a> {
-        self.ds_revisions
-            .get(ds)
-            .filter_map(|key| self.revisions.get(key))
+        self.revisions_by_ds.lookup(ds, &self.revisions)
     }
 
     /// Returns a DisaggregatedSetRoleScaler.
@@ -287,7 +271,7 @@ impl Cache {
         &'a self,
         ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<RoleScaler>> + use<'a> {
-        self.scalers_of.get(ds).filter_map(|key| self.scaler(key))
+        self.scalers_by_ds.lookup(ds, &self.scalers)
     }
 
     /// Returns the keys of all LeaderWorkerSets, groups and DisaggregatedSets.
@@ -379,7 +363,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.leader_worker_sets, change) {
             replace(&mut self.leader_worker_sets, &delta);
-            update_index(&mut self.children_of, &delta, Meta::ds_key);
+            update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.forget_evictions(&delta);
             self.trigger_for_lws(&delta, &mut triggers);
         }
@@ -392,7 +376,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.stateful_sets, change) {
             replace(&mut self.stateful_sets, &delta);
-            update_index(&mut self.stateful_sets_of, &delta, Meta::lws_key);
+            update_index(&mut self.stateful_sets_by_lws, &delta, Meta::lws_key);
             if let Some(old) = &delta.old {
                 self.stateful_set_keys.remove(&old.meta.uid);
                 if delta.new.is_none() {
@@ -426,7 +410,7 @@ impl Cache {
         let deltas = deltas(&self.replica_sets, change);
         for delta in &deltas {
             replace(&mut self.replica_sets, delta);
-            update_index(&mut self.replica_sets_of, delta, Meta::lws_key);
+            update_index(&mut self.replica_sets_by_lws, delta, Meta::lws_key);
             update_index(&mut self.replica_sets_by_hash, delta, template_key);
         }
         self.trigger_for_replica_set(&deltas, &mut triggers);
@@ -451,13 +435,11 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.revisions, change) {
             replace(&mut self.revisions, &delta);
-            update_index(&mut self.ds_revisions, &delta, ds_of_revision);
-            triggers.ds.extend(
-                delta
-                    .versions()
-                    .filter_map(|object| ds_of_revision(&object.meta)),
-            );
-            update_index(&mut self.revisions_of, &delta, Meta::lws_key);
+            update_index(&mut self.revisions_by_ds, &delta, ds_of_revision);
+            for revision in delta.versions() {
+                triggers.ds.extend(ds_of_revision(&revision.meta));
+            }
+            update_index(&mut self.revisions_by_lws, &delta, Meta::lws_key);
             self.index_orphan(Kind::ControllerRevision, &delta, &mut triggers);
         }
         triggers
@@ -481,7 +463,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.scalers, change) {
             replace(&mut self.scalers, &delta);
-            update_index(&mut self.scalers_of, &delta, Meta::ds_key);
+            update_index(&mut self.scalers_by_ds, &delta, Meta::ds_key);
             triggers.add_for_ds_child(&delta);
         }
         triggers

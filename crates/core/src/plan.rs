@@ -1,7 +1,9 @@
 //! The output of a controller: an ordered list of writes and events, as data.
 //!
 //! Controllers perform no I/O. They return a [`Plan`], whose steps the [`executor`] turns into API
-//! requests. The manager can stop after any step, so every prefix of a plan must be safe.
+//! requests. The manager can stop after any step, so every prefix of a plan must be safe. A
+//! *foreign* object has a required name but another owner. The *leader workload* is the StatefulSet
+//! or Deployment that creates the leader pods.
 
 pub(crate) mod batch;
 mod cause;
@@ -179,10 +181,7 @@ impl Intent {
 
     fn patch_subresource(kind: Kind, meta: &Meta, subresource: Subresource, body: Value) -> Self {
         Self::Patch {
-            target: Target {
-                kind,
-                key: meta.key.clone(),
-            },
+            target: Target::new(kind, meta.key.clone()),
             uid: meta.uid.clone(),
             resource_version: Some(meta.resource_version.clone()),
             subresource,
@@ -193,10 +192,7 @@ impl Intent {
     /// Builds a background deletion that fails if the object changed since it was read.
     pub fn delete_unchanged(kind: Kind, meta: &Meta) -> Self {
         Self::Delete {
-            target: Target {
-                kind,
-                key: meta.key.clone(),
-            },
+            target: Target::new(kind, meta.key.clone()),
             uid: meta.uid.clone(),
             resource_version: Some(meta.resource_version.clone()),
             propagation: Propagation::Background,
@@ -374,7 +370,7 @@ pub enum Reason {
     BackoffStarted,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
-    /// The pods that were retained after the restart budget was exhausted are released.
+    /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
     GroupReleased,
     /// The restart counts of deleted groups or revisions are removed.
     CountsObsolete,
@@ -402,7 +398,7 @@ pub enum Reason {
     ChildAdopted,
     /// The DisaggregatedSet lacks the annotation with its revision hash version.
     HashVersionMissing,
-    /// An externally scaled role has no scaler.
+    /// An externally scaled role has no DisaggregatedSetRoleScaler.
     ScalerMissing,
     /// The role of a scaler is no longer scaled externally.
     ScalerObsolete,
@@ -438,7 +434,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Events that depend on no write.
     pub events: Vec<Event>,
-    /// The delay until the next reconcile, unless a trigger arrives first.
+    /// The delay until the next reconcile, unless a watch event arrives first.
     pub requeue_after: Option<Duration>,
     /// Errors found during planning. The first one is reported as the reconcile error.
     pub errors: Vec<PlanError>,

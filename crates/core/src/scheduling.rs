@@ -1,7 +1,8 @@
 //! Gang scheduling: the objects that make a scheduler place several pods together or not at all.
 //!
 //! The controllers describe a LeaderWorkerSet or a group to `Provider`, which dispatches to
-//! `native` or `volcano` and returns the required steps and whether pods may be created.
+//! `native` (`scheduling.k8s.io`) or `volcano` and returns the required steps and whether pods may
+//! be created.
 
 mod adoption;
 mod cleanup;

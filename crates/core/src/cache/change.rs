@@ -159,7 +159,8 @@ fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
 }
 
 /// Yields an update before the deletion, because only the final state may show why a pod failed. If
-/// the name label was removed, the cached state is used instead: it still identifies the group.
+/// the label that names its LeaderWorkerSet was removed, the cached state is used instead: it still
+/// identifies the group.
 fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
     let old = cached.get(&object.meta().key);
     if let Some(old) = old.filter(|_| object.meta().labels.get(label::NAME).is_none()) {
@@ -184,7 +185,7 @@ fn relisted<T: Object>(cached: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Delta<T
             .into_iter()
             .flat_map(|object| applied(cached, object)),
     );
-    // Deletions come first, so that an old worker leaves no tombstone under a new leader.
+    // Deletions come first, so that an old worker is not recorded as a failure of a new leader.
     deltas.sort_by_key(|delta| delta.new.is_some());
     deltas
 }

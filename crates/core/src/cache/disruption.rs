@@ -32,8 +32,9 @@ impl Cache {
         keys.filter_map(|key| self.disruptions.pdbs.get(key))
     }
 
-    /// Returns whether `lws` or its DisaggregatedSet role has a disruption policy. The child of an
-    /// old revision does not receive a new policy if that would change its pods.
+    /// Returns whether `lws` or its DisaggregatedSet role has a disruption policy. The
+    /// LeaderWorkerSet of an old revision does not receive a new policy if that would change its
+    /// pods.
     pub fn has_disruption_policy(&self, lws: &Lws) -> bool {
         let ds = lws
             .meta
@@ -107,13 +108,10 @@ impl Cache {
 }
 
 fn is_status_update(delta: &Delta<Pdb>) -> bool {
-    delta
-        .old
-        .as_ref()
-        .zip(delta.new.as_ref())
-        .is_some_and(|(old, new)| {
-            old.spec == new.spec
-                && old.meta.labels == new.meta.labels
-                && old.meta.controller_ref == new.meta.controller_ref
-        })
+    let (Some(old), Some(new)) = (&delta.old, &delta.new) else {
+        return false;
+    };
+    old.spec == new.spec
+        && old.meta.labels == new.meta.labels
+        && old.meta.controller_ref == new.meta.controller_ref
 }

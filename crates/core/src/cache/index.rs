@@ -1,6 +1,7 @@
 //! Secondary indexes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use crate::model::ObjectKey;
 
@@ -71,6 +72,15 @@ impl<V: Ord + Clone> Index<V> {
     /// Iterates over the keys under `value`, ordered by name.
     pub(super) fn get<'a>(&'a self, value: &V) -> impl Iterator<Item = &'a ObjectKey> + use<'a, V> {
         self.0.get(value).into_iter().flat_map(KeySet::iter)
+    }
+
+    /// Iterates over those of `objects` that are indexed under `value`, ordered by name.
+    pub(super) fn lookup<'a, T>(
+        &'a self,
+        value: &V,
+        objects: &'a BTreeMap<ObjectKey, Arc<T>>,
+    ) -> impl Iterator<Item = &'a Arc<T>> + use<'a, V, T> {
+        self.get(value).filter_map(move |key| objects.get(key))
     }
 
     /// Iterates over the keys under all values from `first` on, while `in_range` accepts them.

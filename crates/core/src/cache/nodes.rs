@@ -1,4 +1,4 @@
-//! Tracks which nodes are lost, and triggers the groups that run on them.
+//! Tracks which nodes are lost (not ready), and enqueues the groups that run on them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -113,12 +113,8 @@ impl Cache {
             .then(|| *ready.select_nth_unstable(half - 1).1);
         let previous = std::mem::replace(&mut self.lost_nodes.cluster_stable_since, since);
         if previous.is_some() != since.is_some() {
-            for pod in self
-                .lost_nodes
-                .states
-                .keys()
-                .flat_map(|name| self.pods_on(name))
-            {
+            let lost = self.lost_nodes.states.keys();
+            for pod in lost.flat_map(|name| self.pods_on(name)) {
                 triggers.add_owners(pod);
             }
         }
@@ -126,10 +122,10 @@ impl Cache {
 
     /// Triggers the owners of a pod on a lost node, and of a leader that may be waiting for one.
     pub(super) fn trigger_for_lost_pod(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
-        for pod in delta
-            .versions()
-            .filter(|_| !self.lost_nodes.states.is_empty())
-        {
+        if self.lost_nodes.states.is_empty() {
+            return;
+        }
+        for pod in delta.versions() {
             if self.lost_nodes.get(pod).is_some() || (pod.is_leader() && pod.is_released) {
                 triggers.add_owners(pod);
             }
@@ -141,10 +137,7 @@ impl Cache {
         &'a self,
         node: &str,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
-        self.pods
-            .bound
-            .get(&node.into())
-            .filter_map(|key| self.pod(key))
+        self.pods.by_node.lookup(&node.into(), &self.pods.objects)
     }
 
     /// Returns whether the pod's group has a failure policy or a readiness gate.

@@ -1,4 +1,5 @@
-//! Indexes the objects whose owner references the controllers maintain: claims and orphans.
+//! Indexes the objects whose owner references the controllers maintain: PersistentVolumeClaims and
+//! orphans. An object's *name label* names its LeaderWorkerSet or DisaggregatedSet.
 
 use std::sync::Arc;
 
@@ -13,9 +14,7 @@ impl Cache {
         &'a self,
         lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
-        self.claims_of
-            .get(lws_key)
-            .filter_map(|key| self.claims.get(key))
+        self.claims_by_lws.lookup(lws_key, &self.claims)
     }
 
     /// Returns the claims that have the name label of the DisaggregatedSet `ds`.
@@ -23,12 +22,11 @@ impl Cache {
         &'a self,
         ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
-        self.disaggregated_claims
-            .get(ds)
-            .filter_map(|key| self.claims.get(key))
+        self.claims_by_ds.lookup(ds, &self.claims)
     }
 
-    /// Triggers the children that have claims, because they follow the policy of their role.
+    /// Enqueues the LeaderWorkerSets of changed DisaggregatedSets that have claims, because they
+    /// follow the retention policy of their role.
     pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
         let changed = triggers.ds_spec_changed.iter();
         let children = changed.flat_map(|ds| self.children_of(ds));
@@ -41,9 +39,8 @@ impl Cache {
     /// Returns whether deleting the StatefulSet could delete a claim.
     pub fn endangers_claims(&self, sts: &StatefulSet) -> bool {
         let mut owned = self
-            .claims_by
-            .get(&sts.meta.uid)
-            .filter_map(|key| self.claims.get(key));
+            .claims_by_controller
+            .lookup(&sts.meta.uid, &self.claims);
         sts.may_delete_claims
             || owned.any(|claim| claim.origin().is_some() && !claim.meta.is_terminating())
     }
@@ -65,9 +62,9 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.claims, change) {
             replace(&mut self.claims, &delta);
-            update_index(&mut self.claims_of, &delta, Meta::lws_key);
-            update_index(&mut self.disaggregated_claims, &delta, Meta::ds_key);
-            update_index(&mut self.claims_by, &delta, controller_uid);
+            update_index(&mut self.claims_by_lws, &delta, Meta::lws_key);
+            update_index(&mut self.claims_by_ds, &delta, Meta::ds_key);
+            update_index(&mut self.claims_by_controller, &delta, controller_uid);
             for claim in delta.versions() {
                 let meta = &claim.meta;
                 triggers.lws.extend(meta.lws_key());

@@ -74,7 +74,7 @@ pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
     }
 }
 
-/// Returns whether the pod is a leader with the replacement scheduling gate.
+/// Returns whether the pod is a leader that waits at [our scheduling gate](Pod::is_gated).
 pub(super) fn is_gated(pod: &Pod) -> bool {
     pod.is_leader() && pod.is_gated()
 }
@@ -97,17 +97,17 @@ pub(super) struct Pods {
     /// Leader pods by LeaderWorkerSet.
     pub(super) leaders: Index<ObjectKey>,
     /// Pods by LeaderWorkerSet and `group-index` label.
-    pub(super) with_index: Index<(ObjectKey, Box<str>)>,
+    pub(super) by_group_index: Index<(ObjectKey, Box<str>)>,
     /// Groups with at least one pod, by LeaderWorkerSet.
-    pub(super) groups_of: Index<ObjectKey>,
+    pub(super) groups_by_lws: Index<ObjectKey>,
     /// Groups with a gated leader, by LeaderWorkerSet.
     pub(super) gated: Index<ObjectKey>,
     /// Groups in restart backoff, by LeaderWorkerSet.
-    pub(super) pending: Index<ObjectKey>,
-    /// Groups with a pod that the restart budget finalizer retains, by LeaderWorkerSet.
+    pub(super) in_backoff: Index<ObjectKey>,
+    /// Groups with a pod that a finalizer keeps after `maxGroupRestarts`, by LeaderWorkerSet.
     pub(super) retained: Index<ObjectKey>,
     /// Pods by node name.
-    pub(super) bound: Index<Box<str>>,
+    pub(super) by_node: Index<Box<str>>,
 }
 
 impl Pods {
@@ -145,7 +145,7 @@ impl Pods {
         &'a self,
         lws_key: &'a ObjectKey,
     ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
-        self.with_index
+        self.by_group_index
             .range((lws_key.clone(), Box::default()), move |(actual, _)| {
                 actual == lws_key
             })
@@ -155,12 +155,12 @@ impl Pods {
         let group = group_of(pod);
         self.update_group(&group, pod, edit);
         if !pod.node.is_empty() {
-            self.bound.edit(edit, &pod.node, pod.key());
+            self.by_node.edit(edit, &pod.node, pod.key());
         }
         let Some(lws_key) = pod.meta.lws_key() else {
             return;
         };
-        self.groups_of.edit(edit, &lws_key, &group);
+        self.groups_by_lws.edit(edit, &lws_key, &group);
         if pod.meta.has_finalizer(BUDGET_FINALIZER) {
             self.retained.edit(edit, &lws_key, &group);
         }
@@ -171,10 +171,10 @@ impl Pods {
             self.gated.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() && pod.is_recreate_pending() {
-            self.pending.edit(edit, &lws_key, &group);
+            self.in_backoff.edit(edit, &lws_key, &group);
         }
         let index = pod.meta.label(label::GROUP_INDEX);
-        self.with_index
+        self.by_group_index
             .edit(edit, &(lws_key, index.into()), pod.key());
     }
 

@@ -35,7 +35,7 @@ impl Cache {
     }
 
     /// Returns whether `new` is the last worker to be created or to start. These are the moments
-    /// at which the worker UIDs can be recorded.
+    /// at which the worker UIDs can be recorded on the leader, to detect replaced workers later.
     fn completes_group(&self, old: Option<&Pod>, new: &Pod) -> bool {
         let (Some(group), Some(size)) = (self.group(&group_of(new)), new.group_size()) else {
             return false;
@@ -62,6 +62,7 @@ impl Cache {
             && old.is_none_or(|old| old.node != new.node || old.conditions != new.conditions)
     }
 
+    /// Returns whether all pods are healthy and no deleted worker (tombstone) awaits a reconcile.
     fn is_group_healthy(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
         let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
@@ -73,7 +74,8 @@ impl Cache {
     }
 }
 
-/// Returns the inputs of the `group-ready` gate that the index of `Ready` workers does not cover.
+/// Returns the inputs of the `group-ready` readiness gate that the index of `Ready` workers does
+/// not cover.
 fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
     let is_up = pod.phase == Phase::Running && pod.containers_ready;
     (pod.has_group_gate && is_up, pod.group_ready)

@@ -1,7 +1,7 @@
 //! Counts the ready pods of worker StatefulSets.
 //!
-//! The StatefulSet controller has few workers and writes a status only after it has created the
-//! pods of earlier queue items. While many groups start, that status trails the pods by many
+//! The StatefulSet controller has little concurrency and writes a status only after it has created
+//! the pods of earlier queue items. While many groups start, that status trails the pods by many
 //! seconds, so group readiness is derived from the pods.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ impl Cache {
         sts
     }
 
-    /// Updates the index. Triggers the group and its LeaderWorkerSet when the last worker becomes
+    /// Updates the index. Enqueues the group and its LeaderWorkerSet when the last worker becomes
     /// ready or the first one becomes unready.
     pub(super) fn index_ready_worker(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let old = delta.old.as_deref().and_then(index_entry);

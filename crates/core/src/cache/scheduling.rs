@@ -20,8 +20,7 @@ use crate::model::{
 pub(super) struct Gangs {
     capabilities: Capabilities,
     workloads: Objects<Workload>,
-    /// Workloads by the UID of their controller.
-    workloads_by: Index<Uid>,
+    workloads_by_controller: Index<Uid>,
     native: PodGroups<PodGroup>,
     volcano: PodGroups<VolcanoGroup>,
 }
@@ -115,7 +114,7 @@ impl Cache {
         &'a self,
         controller: &Uid,
     ) -> impl Iterator<Item = &'a Arc<Workload>> + use<'a> {
-        let keys = self.gangs.workloads_by.get(controller);
+        let keys = self.gangs.workloads_by_controller.get(controller);
         keys.filter_map(|key| self.workload(key))
     }
 
@@ -143,7 +142,8 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.gangs.workloads, change) {
             replace(&mut self.gangs.workloads, &delta);
-            update_index(&mut self.gangs.workloads_by, &delta, controller_uid);
+            let index = &mut self.gangs.workloads_by_controller;
+            update_index(index, &delta, controller_uid);
             self.index_orphan(Kind::Workload, &delta, &mut triggers);
             self.trigger_for_workload(&delta, &mut triggers);
         }

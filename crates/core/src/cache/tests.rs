@@ -1,4 +1,5 @@
-//! Minimal objects for cache tests. The LeaderWorkerSet is named `x`.
+//! Minimal objects for cache tests. The LeaderWorkerSet is named `x`, so group 0 has the leader
+//! `x-0` and the worker `x-0-1`. Strings such as `leader0`, `worker0` and `sts0` are UIDs.
 
 mod hash;
 mod predicates;
@@ -86,12 +87,12 @@ pub(crate) fn worker(index: &str, uid: &str, sts: &str, edits: &[Edit<'_>]) -> P
 
 /// Builds a version of the leader in [`one_group`].
 fn leader0(edits: &[Edit<'_>]) -> Pod {
-    leader("0", "l0", edits)
+    leader("0", "leader0", edits)
 }
 
 /// Builds a version of the worker in [`one_group`].
 fn worker0(edits: &[Edit<'_>]) -> Pod {
-    worker("0", "w0", "s0", edits)
+    worker("0", "worker0", "sts0", edits)
 }
 
 fn stateful_set(name: &str, uid: &str, owners: Value, edits: &[Edit<'_>]) -> StatefulSet {
@@ -114,7 +115,7 @@ pub(crate) fn worker_sts(index: &str, uid: &str, leader: &str) -> StatefulSet {
 fn leader_sts(edits: &[Edit<'_>]) -> StatefulSet {
     stateful_set(
         "x",
-        "leader-set",
+        "leader-sts",
         owner("LeaderWorkerSet", "x", "x-uid"),
         edits,
     )
@@ -136,7 +137,8 @@ fn revision(name: &str) -> Revision {
 }
 
 fn node(labels: Value, version: &str) -> Node {
-    let object = json!({"name": "n1", "uid": "n1", "resourceVersion": version, "labels": labels});
+    let object =
+        json!({"name": "node1", "uid": "node1", "resourceVersion": version, "labels": labels});
     serde_json::from_value::<wire::Node>(json!({"metadata": object}))
         .unwrap()
         .into()
@@ -150,26 +152,24 @@ pub(crate) fn terminating() -> Edit<'static> {
     ("/metadata/deletionTimestamp", "2026-01-01T00:00:00Z".into())
 }
 
+/// Adds the scheduling gate at which a new leader waits.
 fn gated() -> Edit<'static> {
     ("/spec/schedulingGates", json!([{"name": REPLACEMENT_GATE}]))
 }
 
+/// Adds the finalizer that keeps the pods of a group that exceeded `maxGroupRestarts`.
 fn retained() -> Edit<'static> {
     ("/metadata/finalizers", json!([BUDGET_FINALIZER]))
 }
 
 fn annotated(key: &'static str, value: &str) -> Edit<'static> {
-    (
-        Box::leak(format!("/metadata/annotations/{}", key.replace('/', "~1")).into_boxed_str()),
-        value.into(),
-    )
+    let pointer = format!("/metadata/annotations/{}", key.replace('/', "~1"));
+    (&*pointer.leak(), value.into())
 }
 
 fn labeled(key: &'static str, value: &str) -> Edit<'static> {
-    (
-        Box::leak(format!("/metadata/labels/{}", key.replace('/', "~1")).into_boxed_str()),
-        value.into(),
-    )
+    let pointer = format!("/metadata/labels/{}", key.replace('/', "~1"));
+    (&*pointer.leak(), value.into())
 }
 
 /// Builds a cache with the leader and one worker of group 0, and their StatefulSets.
@@ -178,7 +178,7 @@ fn one_group() -> Cache {
     cache.apply_leader_worker_sets(Change::Applied(lws(&[])));
     cache.apply_stateful_sets(Change::relisted(vec![
         leader_sts(&[]),
-        worker_sts("0", "s0", "l0"),
+        worker_sts("0", "sts0", "leader0"),
     ]));
     cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
     cache

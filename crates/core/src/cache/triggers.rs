@@ -6,9 +6,9 @@
 //!
 //! Three classes of groups wait for changes outside of the group:
 //!
-//! - *gated* groups, whose leader has the replacement scheduling gate
-//! - *pending* groups, which are in restart backoff
-//! - *retained* groups, whose pods a finalizer keeps after the restart budget is exhausted
+//! - *gated* groups, whose leader waits at a scheduling gate, such as for old pods to exit
+//! - groups in restart backoff
+//! - *retained* groups, whose pods a finalizer keeps after they exceed `maxGroupRestarts`
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl Triggers {
         self.lws.is_empty() && self.groups.is_empty() && self.ds.is_empty()
     }
 
-    fn groups<'a>(&mut self, groups: impl Iterator<Item = &'a ObjectKey>) {
+    fn add_groups<'a>(&mut self, groups: impl Iterator<Item = &'a ObjectKey>) {
         self.groups.extend(groups.cloned());
     }
 
@@ -71,13 +71,13 @@ impl Triggers {
     }
 
     /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one in its
-    /// name label, which may be waiting for a foreign object to release a name.
+    /// name label, which may be waiting for an object of another owner to release a name.
     pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
         for version in delta.versions() {
             let meta = version.meta();
             self.ds.extend(meta.ds_key());
             self.ds.extend(controller(meta, |owner| {
-                owner.kind == "DisaggregatedSet" && is_in_api_group(owner, DS_GROUP)
+                owner.kind == "DisaggregatedSet" && owner.api_group() == DS_GROUP
             }));
         }
     }
@@ -119,15 +119,15 @@ impl Cache {
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
             (_, Some(_)) => {
-                triggers.groups(self.pods.groups_of.get(&lws_key));
+                triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
                 true
             }
             (Some(_), None) | (None, None) => true,
         };
         if affects_groups {
-            triggers.groups(self.pods.retained.get(&lws_key));
-            triggers.groups(self.pods.pending.get(&lws_key));
-            triggers.groups(self.pods.gated.get(&lws_key));
+            triggers.add_groups(self.pods.retained.get(&lws_key));
+            triggers.add_groups(self.pods.in_backoff.get(&lws_key));
+            triggers.add_groups(self.pods.gated.get(&lws_key));
         }
         let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);
         if generation(&delta.old) != generation(&delta.new) {
@@ -155,18 +155,18 @@ impl Cache {
             }
             triggers.groups.extend(controlling_pod(meta));
             if let Some(lws_key) = controlling_lws(meta) {
-                triggers.groups(self.pods.retained.get(&lws_key));
-                triggers.groups(self.pods.gated.get(&lws_key));
+                triggers.add_groups(self.pods.retained.get(&lws_key));
+                triggers.add_groups(self.pods.gated.get(&lws_key));
             }
         }
         self.trigger_for_new_controller(delta, triggers);
     }
 
-    /// Triggers all groups when a leader workload is added or adopted. A leader is managed only
-    /// once its owner references lead to the LeaderWorkerSet.
+    /// Triggers all groups when the leaders' StatefulSet or Deployment is added or adopted. A
+    /// leader is managed only once its owner references lead to the LeaderWorkerSet.
     fn trigger_for_new_controller<T: Object>(&self, delta: &Delta<T>, triggers: &mut Triggers) {
         if let Some(lws_key) = with_new_controller(delta).and_then(controlling_lws) {
-            triggers.groups(self.pods.groups_of.get(&lws_key));
+            triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
         }
     }
 
@@ -181,7 +181,7 @@ impl Cache {
             triggers.lws.extend(meta.lws_key());
             triggers.lws.extend(controlling_lws(meta));
             if let Some(lws_key) = controlling_lws(meta) {
-                triggers.groups(self.pods.retained.get(&lws_key));
+                triggers.add_groups(self.pods.retained.get(&lws_key));
             }
         }
         self.trigger_for_new_controller(delta, triggers);
@@ -205,10 +205,10 @@ impl Cache {
             }
         }
         for lws in terminating {
-            triggers.groups(self.pods.retained.get(&lws));
+            triggers.add_groups(self.pods.retained.get(&lws));
         }
         for (lws, uids) in owners {
-            triggers.groups(self.pods.leaders.get(&lws).filter(|key| {
+            triggers.add_groups(self.pods.leaders.get(&lws).filter(|key| {
                 let owner = self
                     .pod(key)
                     .and_then(|leader| leader.meta.controller_ref.as_ref());
@@ -254,7 +254,7 @@ impl Cache {
                 .extend(delta.versions().filter_map(|pod| pod.meta.lws_key()));
         }
         triggers.add_for_ds_pod(delta);
-        // Whether a retained Hash group is surplus depends on the other leaders.
+        // Whether a retained Hash group exceeds `replicas` depends on the other leaders.
         for pod in delta
             .versions()
             .filter(|pod| leader_changed && pod.is_hash())
@@ -263,7 +263,7 @@ impl Cache {
         }
         let left = old.and_then(|pod| pod.meta.lws_key());
         let joined = new.and_then(|pod| pod.meta.lws_key());
-        // Only Hash leaders compete with each other for admission.
+        // Only Hash leaders compete with each other for the removal of their gates.
         let gated_leader_added =
             old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
         waiting
@@ -275,7 +275,7 @@ impl Cache {
     /// Enqueues the groups that wait for the pods that changed.
     pub(super) fn trigger_waiting(&self, waiting: WaitingGroups, triggers: &mut Triggers) {
         for lws_key in waiting.retained {
-            triggers.groups(self.pods.retained.get(&lws_key));
+            triggers.add_groups(self.pods.retained.get(&lws_key));
         }
         for lws_key in waiting.gated {
             self.trigger_gated(lws_key, triggers);
@@ -294,12 +294,8 @@ impl Cache {
 
     /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate.
     fn trigger_gated(&self, lws_key: ObjectKey, triggers: &mut Triggers) {
-        triggers.groups(self.pods.gated.get(&lws_key));
-        let mut gated = self
-            .pods
-            .gated
-            .get(&lws_key)
-            .filter_map(|key| self.pod(key));
+        triggers.add_groups(self.pods.gated.get(&lws_key));
+        let mut gated = self.pods.gated.lookup(&lws_key, &self.pods.objects);
         if gated.any(|leader| leader.is_hash()) {
             triggers.lws.insert(lws_key);
         }
@@ -311,7 +307,7 @@ impl Cache {
             let lws_key = controlling_lws(&version.meta);
             let delegated = self.delegated(&version.meta.key.namespace);
             for lws_key in lws_key.iter().chain(delegated) {
-                triggers.groups(self.pods.groups_of.get(lws_key));
+                triggers.add_groups(self.pods.groups_by_lws.get(lws_key));
                 triggers.lws.insert(lws_key.clone());
             }
         }
@@ -339,9 +335,7 @@ impl Cache {
             for lws_key in keys {
                 let pods = self.pods_with_index(&lws_key, meta.label(label::GROUP_INDEX));
                 let leaders = pods.filter(|pod| pod.is_leader());
-                triggers
-                    .groups
-                    .extend(leaders.map(|leader| leader.key().clone()));
+                triggers.add_groups(leaders.map(|leader| leader.key()));
                 triggers.lws.insert(lws_key);
             }
         }
@@ -363,7 +357,7 @@ impl Cache {
             .pods_on(&new.meta.key.name)
             .filter(|pod| pod.is_leader())
             .map(|pod| pod.key());
-        triggers.groups(bound.filter(|group| self.waits_for_topology(group)));
+        triggers.add_groups(bound.filter(|group| self.waits_for_topology(group)));
     }
 
     /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
@@ -378,13 +372,7 @@ impl Cache {
                 .meta
                 .annotation(annotation::EXCLUSIVE_TOPOLOGY)
                 .is_empty();
-        // The worker StatefulSet is named after the leader's hostname.
-        let name = if leader.hostname.is_empty() {
-            &group.name
-        } else {
-            leader.hostname.as_ref()
-        };
-        let workers = self.stateful_set(&group.sibling(name));
+        let workers = self.stateful_set(&group.sibling(leader.hostname_or_name()));
         is_exclusive
             && !workers.is_some_and(|object| object.meta.is_controlled_by(&leader.meta.uid))
     }
@@ -436,15 +424,8 @@ fn with_new_controller<T: Object>(delta: &Delta<T>) -> Option<&Meta> {
 
 pub(super) fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
     controller(meta, |owner| {
-        owner.kind == "LeaderWorkerSet" && is_in_api_group(owner, GROUP)
+        owner.kind == "LeaderWorkerSet" && owner.api_group() == GROUP
     })
-}
-
-fn is_in_api_group(owner: &ControllerRef, group: &str) -> bool {
-    owner
-        .api_version
-        .split_once('/')
-        .is_some_and(|(actual, _)| actual == group)
 }
 
 fn controlling_pod(meta: &Meta) -> Option<ObjectKey> {

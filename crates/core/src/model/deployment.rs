@@ -1,4 +1,4 @@
-//! The Deployments and ReplicaSets that run leaders with Hash identity.
+//! The Deployments and ReplicaSets that run leaders with `groupIdentity: Hash`.
 
 use std::sync::Arc;
 
@@ -12,8 +12,7 @@ use super::{CompactMap, Meta, ObjectKey, wire};
 pub struct Deployment {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// A hash of labels, annotations and owner references, whose changes leave the generation as
-    /// is.
+    /// A hash of labels, annotations and owner references, which `generation` does not cover.
     pub metadata_hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub needs_managed_fields_upgrade: bool,
@@ -23,7 +22,7 @@ pub struct Deployment {
     pub selector: Option<CompactMap>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
-    /// The pod template, if this is a leader workload.
+    /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
     /// `spec.strategy`.
     pub strategy: Value,
@@ -55,19 +54,14 @@ impl From<wire::Deployment> for Deployment {
     fn from(deployment: wire::Deployment) -> Self {
         let spec = deployment.spec.unwrap_or_default();
         let status = deployment.status.unwrap_or_default();
-        let wire::Metadata {
-            meta,
-            hash,
-            needs_managed_fields_upgrade,
-            ..
-        } = deployment.metadata;
+        let meta = deployment.metadata.meta;
         let template = spec.template.as_ref();
         Self {
             leader_template: leader_template(&meta, template),
             template_annotations: template_annotations(template),
             meta,
-            metadata_hash: hash,
-            needs_managed_fields_upgrade,
+            metadata_hash: deployment.metadata.hash,
+            needs_managed_fields_upgrade: deployment.metadata.needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             strategy: spec.strategy.unwrap_or_default(),
             selector: match_labels(spec.selector),

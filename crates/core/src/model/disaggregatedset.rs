@@ -1,4 +1,4 @@
-//! DisaggregatedSets and the scalers of their roles.
+//! DisaggregatedSets and the scalers through which autoscalers resize their roles.
 
 use lws_api::disaggregatedset::{DisaggregatedSet, DisaggregatedSetSpec, DisaggregatedSetStatus};
 use lws_api::leaderworkerset::DisruptionPolicy;

@@ -47,7 +47,7 @@ pub(crate) fn volcano() -> Capabilities {
     }
 }
 
-/// Returns the capabilities of a cluster with native gang scheduling.
+/// Returns the capabilities of a cluster that has gang scheduling in `scheduling.k8s.io`.
 pub(crate) fn native() -> Capabilities {
     Capabilities {
         workload_aware_scheduling: true,

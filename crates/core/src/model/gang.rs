@@ -61,7 +61,7 @@ pub struct Workload {
     pub controller_ref: Option<WorkloadControllerRef>,
     /// `spec.podGroupTemplates`.
     pub templates: Vec<StoredTemplate>,
-    /// Whether it has composite templates, which this controller never creates.
+    /// Whether it has `compositePodGroupTemplates`, which this controller never creates.
     pub is_composite: bool,
 }
 

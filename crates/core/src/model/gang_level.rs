@@ -19,17 +19,17 @@ impl Level {
     /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
     pub fn from_spec(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
-        let whole = scheduling.scheduling_policy.is_some()
+        let for_set = scheduling.scheduling_policy.is_some()
             || scheduling.scheduling_constraints.is_some()
             || scheduling.disruption_mode.is_some();
         let role = replica.is_some_and(|fields| fields.leader.is_some() || fields.worker.is_some());
-        let own = replica.is_some_and(|fields| {
+        let has_replica_fields = replica.is_some_and(|fields| {
             fields.scheduling_policy.is_some()
                 || fields.scheduling_constraints.is_some()
                 || fields.disruption_mode.is_some()
         });
-        let group = own || (replica.is_some() && !role);
-        match (whole, group, role) {
+        let group = has_replica_fields || (replica.is_some() && !role);
+        match (for_set, group, role) {
             (true, false, false) => Some(Self::Set),
             (false, _, false) => Some(Self::Replica),
             (false, false, true) => Some(Self::Role),

@@ -1,11 +1,13 @@
 //! The names and keys that assign pods to groups and subgroups.
 //!
-//! Admission and the controllers must agree on them. Callers supply any randomness.
+//! Admission and the controllers must agree on them. Callers supply any randomness. A *key* is the
+//! SHA-1 digest in the `group-key` or `subgroup-key` label. Ordinal and Hash are the values of
+//! `groupIdentity`. As in Kubernetes, a *safe* string uses only the alphabet of generated names.
 
 use sha1::{Digest, Sha1};
 
 /// The alphabet of Kubernetes' generated names. It has no vowels, so that it cannot spell words.
-const SAFE_ALPHABET: [char; 27] = [
+const NAME_ALPHABET: [char; 27] = [
     'b', 'c', 'd', 'f', 'g', 'h', 'j', 'k', 'l', 'm', 'n', 'p', 'q', 'r', 's', 't', 'v', 'w', 'x',
     'z', '2', '4', '5', '6', '7', '8', '9',
 ];
@@ -65,7 +67,7 @@ pub fn safe_string(random: u128, length: usize) -> String {
     let mut text = String::with_capacity(length);
     for _ in 0..length {
         let digit = usize::try_from(rest % 27).unwrap_or_default();
-        text.extend(SAFE_ALPHABET.get(digit));
+        text.extend(NAME_ALPHABET.get(digit));
         rest /= 27;
     }
     text
@@ -73,13 +75,13 @@ pub fn safe_string(random: u128, length: usize) -> String {
 
 /// Encodes the decimal digits of `number` like Kubernetes' `rand.SafeEncodeString`.
 pub fn safe_digits(number: u32) -> String {
-    let letter = |digit: u8| SAFE_ALPHABET.get(usize::from(digit % 27));
+    let letter = |digit: u8| NAME_ALPHABET.get(usize::from(digit % 27));
     number.to_string().bytes().filter_map(letter).collect()
 }
 
 /// Returns whether [`safe_string`] can produce `text` for this length.
 pub fn is_safe_string(text: &str, length: usize) -> bool {
-    text.len() == length && text.chars().all(|c| SAFE_ALPHABET.contains(&c))
+    text.len() == length && text.chars().all(|c| NAME_ALPHABET.contains(&c))
 }
 
 fn sha1_hex(text: &str) -> String {
@@ -98,7 +100,7 @@ mod tests {
     /// Returns the number that is encoded as `text`.
     fn random_for(text: &str) -> u128 {
         text.chars().rev().fold(0, |number, c| {
-            let digit = SAFE_ALPHABET.iter().position(|known| *known == c).unwrap();
+            let digit = NAME_ALPHABET.iter().position(|known| *known == c).unwrap();
             number * 27 + u128::try_from(digit).unwrap()
         })
     }

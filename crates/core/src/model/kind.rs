@@ -3,7 +3,7 @@
 use super::ObjectKey;
 
 /// Kinds that the controllers send requests for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Kind {
     /// `leaderworkerset.x-k8s.io/v1`.
     LeaderWorkerSet,
@@ -24,12 +24,14 @@ pub enum Kind {
     /// `disaggregatedset.x-k8s.io/v1`.
     DisaggregatedSet,
     /// `disaggregatedset.x-k8s.io/v1`.
+    #[strum(serialize = "DisaggregatedSetRoleScaler")]
     RoleScaler,
     /// `scheduling.k8s.io/v1beta1`.
     Workload,
     /// `scheduling.k8s.io/v1beta1`.
     PodGroup,
     /// PodGroup of `scheduling.volcano.sh/v1beta1`.
+    #[strum(serialize = "PodGroup")]
     VolcanoPodGroup,
     /// `policy/v1`.
     PodDisruptionBudget,
@@ -51,21 +53,7 @@ impl Kind {
 
     /// Returns the value of the `kind` field.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::LeaderWorkerSet => "LeaderWorkerSet",
-            Self::StatefulSet => "StatefulSet",
-            Self::Deployment => "Deployment",
-            Self::ControllerRevision => "ControllerRevision",
-            Self::Service => "Service",
-            Self::Pod => "Pod",
-            Self::PersistentVolumeClaim => "PersistentVolumeClaim",
-            Self::Node => "Node",
-            Self::DisaggregatedSet => "DisaggregatedSet",
-            Self::RoleScaler => "DisaggregatedSetRoleScaler",
-            Self::Workload => "Workload",
-            Self::PodGroup | Self::VolcanoPodGroup => "PodGroup",
-            Self::PodDisruptionBudget => "PodDisruptionBudget",
-        }
+        self.into()
     }
 
     /// Returns the resource name that is used in URLs.
@@ -95,4 +83,11 @@ pub struct Target {
     pub kind: Kind,
     /// Namespace and name.
     pub key: ObjectKey,
+}
+
+impl Target {
+    /// Refers to the object of this kind with this namespace and name.
+    pub fn new(kind: Kind, key: ObjectKey) -> Self {
+        Self { kind, key }
+    }
 }

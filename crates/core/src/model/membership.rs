@@ -3,8 +3,8 @@
 //! Anyone who can create a pod can copy labels and owner references, but cannot take the name of a
 //! pod that exists. A member therefore needs a name and an ordinal that its workload would use.
 //!
-//! These checks compare owners by kind and name and accept a pod without one, because restored
-//! pods and the leftovers of a deleted workload have to be adopted or waited for. The controllers
+//! These checks compare owners by kind and name and accept a pod without one, because restored pods
+//! and the remaining pods of a deleted workload have to be adopted or waited for. The controllers
 //! also follow the owner UIDs before they build or recreate a group.
 
 use std::collections::BTreeMap;

@@ -81,6 +81,12 @@ pub struct ControllerRef {
 }
 
 impl ControllerRef {
+    /// Returns the API group, which is empty for the core group.
+    pub(crate) fn api_group(&self) -> &str {
+        let parts = self.api_version.split_once('/');
+        parts.map_or("", |(group, _)| group)
+    }
+
     fn find(references: Option<&Vec<OwnerReference>>) -> Option<Self> {
         let owner = references?.iter().find(|r| r.controller == Some(true))?;
         Some(Self {
@@ -258,13 +264,13 @@ impl Meta {
         (owner.kind == kind.name()).then_some(owner)
     }
 
-    /// Returns the key of the LeaderWorkerSet in the object's name label.
+    /// Returns the key of the LeaderWorkerSet that the object is labeled with.
     pub fn lws_key(&self) -> Option<ObjectKey> {
         let name = self.label(label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
 
-    /// Returns the key of the DisaggregatedSet in the object's name label.
+    /// Returns the key of the DisaggregatedSet that the object is labeled with.
     pub fn ds_key(&self) -> Option<ObjectKey> {
         let name = self.label(ds_label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))

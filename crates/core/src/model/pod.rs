@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::recent_failures::truncate;
 use super::{Meta, ObjectKey, PodConditions, wire};
 
+const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
+
 /// `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Phase {
@@ -59,7 +61,7 @@ pub struct Pod {
     pub gates: Box<[Box<str>]>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
-    /// `spec.readinessGates` lists `group-ready`.
+    /// `spec.readinessGates` lists `group-ready`, which makes the pod wait for its group.
     pub has_group_gate: bool,
     /// The names of the pod's PersistentVolumeClaims. Empty until it terminates, to save memory.
     pub claims: Box<[Box<str>]>,
@@ -97,6 +99,15 @@ impl Pod {
         &self.meta.key
     }
 
+    /// Returns the effective hostname. That of a leader also names its worker StatefulSet.
+    pub(crate) fn hostname_or_name(&self) -> &str {
+        if self.hostname.is_empty() {
+            &self.key().name
+        } else {
+            &self.hostname
+        }
+    }
+
     /// Returns whether the `worker-index` label is `0`.
     pub fn is_leader(&self) -> bool {
         self.meta.label(label::WORKER_INDEX) == "0"
@@ -107,12 +118,13 @@ impl Pod {
         self.meta.annotation(annotation::SIZE).parse().ok()
     }
 
-    /// Returns whether the pod's group has Hash identity.
+    /// Returns whether the pod's group has `groupIdentity: Hash`.
     pub fn is_hash(&self) -> bool {
         self.meta.annotation(annotation::GROUP_IDENTITY) == "Hash"
     }
 
-    /// Returns whether the pod has the replacement scheduling gate.
+    /// Returns whether the pod has the scheduling gate at which a new leader waits, such as for the
+    /// pods of the group that it replaces to exit.
     pub fn is_gated(&self) -> bool {
         self.gates
             .iter()
@@ -124,7 +136,7 @@ impl Pod {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
-    /// Returns whether this leader's group has exhausted its restart budget.
+    /// Returns whether this leader's group is stopped because it exceeded `maxGroupRestarts`.
     pub fn is_exhausted(&self) -> bool {
         self.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
     }
@@ -219,7 +231,9 @@ impl From<wire::Pod> for Pod {
             conditions: PodConditions::new(status.conditions.as_deref().unwrap_or_default()),
             grace_period_seconds: spec
                 .termination_grace_period_seconds
-                .map_or(30, |seconds| seconds.max(0).try_into().unwrap_or(u32::MAX)),
+                .map_or(DEFAULT_GRACE_PERIOD_SECONDS, |seconds| {
+                    seconds.max(0).try_into().unwrap_or(u32::MAX)
+                }),
             restarts: restarts(&status),
             reason: status
                 .reason
@@ -258,19 +272,12 @@ fn phase(text: Option<&str>) -> Phase {
 }
 
 fn restarts(status: &wire::PodStatus) -> Box<[Restart]> {
-    let init = status
-        .init_container_statuses
-        .iter()
-        .flatten()
-        .map(|c| (c, true));
-    let normal = status
-        .container_statuses
-        .iter()
-        .flatten()
-        .map(|c| (c, false));
-    init.chain(normal)
-        .filter(|(c, _)| c.restart_count > 0)
-        .map(|(c, init)| restart(c, init))
+    let init = status.init_container_statuses.iter().flatten();
+    let regular = status.container_statuses.iter().flatten();
+    init.map(|container| (container, true))
+        .chain(regular.map(|container| (container, false)))
+        .filter(|(container, _)| container.restart_count > 0)
+        .map(|(container, is_init)| restart(container, is_init))
         .collect()
 }
 
@@ -283,17 +290,17 @@ fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
         container: container.name.as_str().into(),
         init,
         count: container.restart_count,
-        exit_code: terminated.map(|e| e.exit_code),
+        exit_code: terminated.map(|state| state.exit_code),
         reason: terminated
-            .and_then(|e| e.reason.as_deref())
+            .and_then(|state| state.reason.as_deref())
             .unwrap_or_default()
             .into(),
         message: terminated
-            .and_then(|e| e.message.as_deref())
+            .and_then(|state| state.message.as_deref())
             .map_or("", truncate)
             .into(),
         finished: terminated
-            .and_then(|e| e.finished_at.as_ref())
+            .and_then(|state| state.finished_at.as_ref())
             .map(|time| time.0),
     }
 }

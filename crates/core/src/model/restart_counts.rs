@@ -1,7 +1,9 @@
 //! The `group-restart-counts` annotation of a LeaderWorkerSet.
 //!
 //! It counts how often each group was recreated. The counts are stored on the LeaderWorkerSet
-//! because they must outlive both the group's pods and the manager process.
+//! because they must outlive both the group's pods and the manager process. A *revision key* is the
+//! value of the `template-revision-hash` label, and to *charge* is to count against
+//! `maxGroupRestarts`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +32,7 @@ pub enum CountsError {
 pub struct RestartCounts {
     counts: BTreeMap<String, i32>,
     /// A digest of the last counted leader UID per key, so that a retry does not count twice.
-    charged: BTreeMap<String, String>,
+    counted_leaders: BTreeMap<String, String>,
 }
 
 impl RestartCounts {
@@ -39,12 +41,12 @@ impl RestartCounts {
     /// # Errors
     /// If the annotation is malformed or has a negative count.
     pub fn from_lws(lws: &Lws) -> Result<Self, CountsError> {
-        let charged = lws
+        let counted_leaders = lws
             .meta
             .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
         Ok(Self {
             // Ignoring a malformed value costs at most one extra count.
-            charged: serde_json::from_str(charged).unwrap_or_default(),
+            counted_leaders: serde_json::from_str(counted_leaders).unwrap_or_default(),
             ..Self::parse(lws.meta.annotation(annotation::GROUP_RESTART_COUNTS))?
         })
     }
@@ -81,21 +83,21 @@ impl RestartCounts {
         format!("{revision_key}/{group_index}")
     }
 
-    /// Moves the revision's highest count whose key is not in `owned` to a group that has no count.
-    /// Returns whether anything changed.
+    /// Moves the revision's highest count whose key is not in `in_use` to a group that has no
+    /// count. Returns whether anything changed.
     ///
-    /// A replacement Hash group has a new index, so it would otherwise restart its budget at 0.
+    /// A replacement Hash group has a new index, so it would otherwise start counting at 0.
     pub fn inherit(
         &mut self,
         revision_key: &str,
         group_index: &str,
-        owned: &BTreeSet<String>,
+        in_use: &BTreeSet<String>,
     ) -> bool {
         let own = Self::key(revision_key, group_index);
         if self.counts.contains_key(&own) {
             return false;
         }
-        let highest = self.highest(revision_key, owned).into_iter().next();
+        let highest = self.highest(revision_key, in_use).into_iter().next();
         let Some(count) = highest.and_then(|key| self.counts.remove(&key)) else {
             return false;
         };
@@ -103,35 +105,35 @@ impl RestartCounts {
         true
     }
 
-    /// Keeps only the `number` highest of the revision's counts whose keys are not in `owned`.
+    /// Keeps only the `number` highest of the revision's counts whose keys are not in `in_use`.
     /// Returns whether anything changed.
     pub fn keep_highest(
         &mut self,
         revision_key: &str,
-        owned: &BTreeSet<String>,
+        in_use: &BTreeSet<String>,
         number: usize,
     ) -> bool {
         let obsolete: BTreeSet<_> = self
-            .highest(revision_key, owned)
+            .highest(revision_key, in_use)
             .into_iter()
             .skip(number)
             .collect();
         self.retain(|key| !obsolete.contains(key))
     }
 
-    /// Returns the revision's keys that are not in `owned`, by descending count and then by key.
-    fn highest(&self, revision_key: &str, owned: &BTreeSet<String>) -> Vec<String> {
+    /// Returns the revision's keys that are not in `in_use`, by descending count and then by key.
+    fn highest(&self, revision_key: &str, in_use: &BTreeSet<String>) -> Vec<String> {
         let is_of_revision = |key: &str| {
             key.rsplit_once('/')
                 .is_some_and(|(revision, _)| revision == revision_key)
         };
-        let mut free: Vec<_> = self
+        let mut unused: Vec<_> = self
             .counts
             .iter()
-            .filter(|(key, _)| is_of_revision(key) && !owned.contains(*key))
+            .filter(|(key, _)| is_of_revision(key) && !in_use.contains(*key))
             .collect();
-        free.sort_by_key(|(key, count)| (std::cmp::Reverse(**count), *key));
-        free.into_iter().map(|(key, _)| key.clone()).collect()
+        unused.sort_by_key(|(key, count)| (std::cmp::Reverse(**count), *key));
+        unused.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
     /// Counts the recreation of the group that `leader` leads.
@@ -139,12 +141,13 @@ impl RestartCounts {
         let key = Self::key(revision_key, group_index);
         let count = self.counts.entry(key.clone()).or_default();
         *count = count.saturating_add(1);
-        self.charged.insert(key, digest(leader));
+        self.counted_leaders.insert(key, digest(leader));
     }
 
     /// Returns whether the recreation of the group that `leader` leads is already counted.
     pub fn is_charged(&self, revision_key: &str, group_index: &str, leader: &Uid) -> bool {
-        self.charged.get(&Self::key(revision_key, group_index)) == Some(&digest(leader))
+        let key = Self::key(revision_key, group_index);
+        self.counted_leaders.get(&key) == Some(&digest(leader))
     }
 
     /// Removes the count of a group. Returns whether it existed.
@@ -187,12 +190,13 @@ impl RestartCounts {
     /// Builds the merge patch that stores the counts, or removes the annotations if there are none.
     pub fn patch(&self) -> Value {
         let text = (!self.counts.is_empty()).then(|| json!(self.counts).to_string());
-        let mut charged = self.charged.clone();
-        charged.retain(|key, _| self.counts.contains_key(key));
-        let charged = (!charged.is_empty()).then(|| json!(charged).to_string());
+        let mut counted_leaders = self.counted_leaders.clone();
+        counted_leaders.retain(|key, _| self.counts.contains_key(key));
+        let counted_leaders =
+            (!counted_leaders.is_empty()).then(|| json!(counted_leaders).to_string());
         json!({"metadata": {"annotations": {
             annotation::GROUP_RESTART_COUNTS: text,
-            annotation::GROUP_RESTART_CHARGED_LEADERS: charged,
+            annotation::GROUP_RESTART_CHARGED_LEADERS: counted_leaders,
         }}})
     }
 

@@ -13,8 +13,7 @@ use super::{CompactMap, Meta, ObjectKey, wire};
 pub struct StatefulSet {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// A hash of labels, annotations and owner references, whose changes leave the generation as
-    /// is.
+    /// A hash of labels, annotations and owner references, which `generation` does not cover.
     pub metadata_hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub needs_managed_fields_upgrade: bool,
@@ -32,11 +31,11 @@ pub struct StatefulSet {
     pub may_delete_claims: bool,
     /// Its retention policy deletes claims.
     pub deletes_claims: bool,
-    /// Keys of the labels and annotations of deployment tools.
+    /// Keys of the labels and annotations by which tools such as Argo CD track the object.
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
-    /// The pod template, if this is a leader workload.
+    /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
     /// Status.
     pub status: StatefulSetStatus,
@@ -95,13 +94,7 @@ impl From<wire::StatefulSet> for StatefulSet {
     fn from(sts: wire::StatefulSet) -> Self {
         let spec = sts.spec.unwrap_or_default();
         let status = sts.status.unwrap_or_default();
-        let wire::Metadata {
-            meta,
-            hash,
-            needs_managed_fields_upgrade,
-            tool_keys,
-            ..
-        } = sts.metadata;
+        let meta = sts.metadata.meta;
         let template = spec.template.as_ref();
         let selector = match_labels(spec.selector);
         let runs_leaders = selector
@@ -116,6 +109,8 @@ impl From<wire::StatefulSet> for StatefulSet {
             policy.when_scaled.as_deref(),
         ]
         .contains(&Some("Delete"));
+        let strategy = spec.update_strategy.unwrap_or_default();
+        let partition = strategy.rolling_update.and_then(|update| update.partition);
         let has_unobserved_edit = meta.generation > status.observed_generation.unwrap_or(0).max(1);
         Self {
             may_delete_claims: !claims.is_empty() && (deletes || has_unobserved_edit),
@@ -125,22 +120,15 @@ impl From<wire::StatefulSet> for StatefulSet {
             } else {
                 Box::default()
             },
-            tool_keys,
+            tool_keys: sts.metadata.tool_keys,
             leader_template: leader_template(&meta, template),
             template_annotations: template_annotations(template),
             meta,
-            metadata_hash: hash,
-            needs_managed_fields_upgrade,
+            metadata_hash: sts.metadata.hash,
+            needs_managed_fields_upgrade: sts.metadata.needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
-            on_delete: spec
-                .update_strategy
-                .as_ref()
-                .is_some_and(|strategy| strategy.type_.as_deref() == Some("OnDelete")),
-            partition: spec
-                .update_strategy
-                .and_then(|s| s.rolling_update)
-                .and_then(|r| r.partition)
-                .unwrap_or(0),
+            on_delete: strategy.type_.as_deref() == Some("OnDelete"),
+            partition: partition.unwrap_or(0),
             selector,
             status: StatefulSetStatus {
                 observed_generation: status.observed_generation.unwrap_or_default(),

@@ -6,7 +6,7 @@ use lws_api::names::label;
 use super::Meta;
 use crate::model::identity::parse_ordinal;
 
-/// A PersistentVolumeClaim that has the name label of a LeaderWorkerSet.
+/// A PersistentVolumeClaim that is labeled with the name of a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VolumeClaim {
     /// Metadata, with only the labels and annotations that the controllers read.

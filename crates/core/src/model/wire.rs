@@ -131,7 +131,7 @@ pub struct ReplicaSetSpec {
     pub(super) replicas: Option<i32>,
 }
 
-/// An unparsed pod template. Only those of leader workloads are parsed completely.
+/// An unparsed pod template. Only those of leader pods are parsed completely.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Template(Box<RawValue>);
 

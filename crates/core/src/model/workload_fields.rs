@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::wire::Template;
 use super::{CompactMap, Meta};
 
-/// Parses the pod template of a leader workload. Worker templates are not cached, because there is
-/// one per group and no plan reads them.
+/// Parses the pod template if its pods are leaders. Worker templates are not cached, because there
+/// is one per group and no controller reads them.
 pub(super) fn leader_template(meta: &Meta, template: Option<&Template>) -> Option<Arc<Value>> {
     let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
     template.and_then(Template::parse).map(Arc::new)

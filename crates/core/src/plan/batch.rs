@@ -1,7 +1,7 @@
 //! Limits on the size of one reconcile.
 //!
 //! A small manifest can request a very large change. Planning it in batches bounds the memory of a
-//! plan and returns the worker to other objects in between.
+//! plan and frees the reconcile loop for other objects in between.
 
 use std::time::Duration;
 

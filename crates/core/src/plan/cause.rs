@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::Restart;
 
-/// A pod failure, taken from the cached pod or its tombstone. The `group-failure` annotation
+/// A pod failure, taken from the last observed state of the pod. The `group-failure` annotation
 /// stores its serialized form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
@@ -66,21 +66,20 @@ impl Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let on_node = match &*self.node {
+            "" => String::new(),
+            node => format!(" on node {node}"),
+        };
         match &self.event {
             CauseEvent::Restarted => f.write_str(&self.describe_container()),
             CauseEvent::StartupDeadline => f.write_str("not ready within startupDeadlineSeconds"),
             CauseEvent::UnreadyDeadline => f.write_str("unready for unreadyDeadlineSeconds"),
-            CauseEvent::Disrupted(reason) => write!(f, "{reason}{}", self.describe_node()),
+            CauseEvent::Disrupted(reason) => write!(f, "{reason}{on_node}"),
             CauseEvent::Deleted if self.container.is_some() => {
-                write!(
-                    f,
-                    "Deleted{}, {}",
-                    self.describe_node(),
-                    self.describe_container()
-                )
+                write!(f, "Deleted{on_node}, {}", self.describe_container())
             }
-            CauseEvent::Deleted => write!(f, "Deleted{}", self.describe_node()),
-            CauseEvent::Terminated => write!(f, "Failed{}", self.describe_node()),
+            CauseEvent::Deleted => write!(f, "Deleted{on_node}"),
+            CauseEvent::Terminated => write!(f, "Failed{on_node}"),
             CauseEvent::BackoffEnded => f.write_str("restart backoff ended"),
             CauseEvent::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
         }
@@ -88,14 +87,6 @@ impl fmt::Display for Cause {
 }
 
 impl Cause {
-    fn describe_node(&self) -> String {
-        if self.node.is_empty() {
-            String::new()
-        } else {
-            format!(" on node {}", self.node)
-        }
-    }
-
     fn describe_container(&self) -> String {
         let Some(Restart {
             container,

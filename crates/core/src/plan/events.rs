@@ -40,7 +40,7 @@ pub enum Action {
     Wait,
     /// Reconstructing a lost value.
     Recover,
-    /// Finding a foreign object under a required name.
+    /// Finding an object of another owner under a required name.
     Conflict,
     /// Ignoring an object or a field.
     Ignore,
@@ -65,10 +65,7 @@ pub struct Reference {
 impl From<&Lws> for Reference {
     fn from(lws: &Lws) -> Self {
         Self {
-            target: Target {
-                kind: Kind::LeaderWorkerSet,
-                key: lws.key().clone(),
-            },
+            target: Target::new(Kind::LeaderWorkerSet, lws.key().clone()),
             uid: lws.meta.uid.clone(),
         }
     }
@@ -77,10 +74,7 @@ impl From<&Lws> for Reference {
 impl From<&Pod> for Reference {
     fn from(pod: &Pod) -> Self {
         Self {
-            target: Target {
-                kind: Kind::Pod,
-                key: pod.key().clone(),
-            },
+            target: Target::new(Kind::Pod, pod.key().clone()),
             uid: pod.meta.uid.clone(),
         }
     }
@@ -90,10 +84,7 @@ impl Reference {
     /// Creates a reference to a ControllerRevision.
     pub fn revision(key: ObjectKey, uid: Uid) -> Self {
         Self {
-            target: Target {
-                kind: Kind::ControllerRevision,
-                key,
-            },
+            target: Target::new(Kind::ControllerRevision, key),
             uid,
         }
     }

@@ -2,7 +2,9 @@
 //!
 //! An [`Intent`] can need several [`Request`]s: for example, a create that finds the name taken is
 //! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
-//! lost response at every point.
+//! lost response at every point. To *upgrade* `managedFields` is to convert the entry of a POST
+//! into an apply entry, like client-go's `csaupgrade`. [`Ownership`] defines foreign and leftover
+//! objects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -174,7 +176,7 @@ impl Executor {
                 Request::Read { target }
             }
             (State::Ready | State::Sent, intent) => {
-                let request = request(intent);
+                let request = request(intent.clone());
                 self.state = State::Sent;
                 request
             }
@@ -214,7 +216,7 @@ impl Executor {
             return;
         };
         match (self.state.clone(), response) {
-            (State::Ready | State::Sent, Ok(object)) => self.done(&step, object),
+            (State::Ready | State::Sent, Ok(object)) => self.handle_success(&step, object),
             (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
             (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, object),
             (State::UpgradingBeforeApply, Ok(object)) => {
@@ -227,7 +229,7 @@ impl Executor {
             }
             // A failed upgrade after a create is retried before the next apply.
             (State::UpgradingAfterCreate, Err(_)) => self.advance(),
-            (_, Err(failure)) => self.failed(&step, failure),
+            (_, Err(failure)) => self.handle_failure(&step, failure),
         }
         self.skip_creates_over_quota();
     }
@@ -243,7 +245,7 @@ impl Executor {
         }
     }
 
-    fn done(&mut self, step: &Step, object: Value) {
+    fn handle_success(&mut self, step: &Step, object: Value) {
         match &step.intent {
             Intent::Delete { target, uid, .. } => self.expect_deletion(target, uid),
             Intent::Create { .. }
@@ -251,7 +253,7 @@ impl Executor {
             | Intent::Patch { .. }
             | Intent::SetCondition { .. } => self.expect_version(step, &object),
             Intent::Verify { requirement, .. } if !requirement.is_met_by(Some(&object)) => {
-                return self.unmet(step);
+                return self.handle_unmet_requirement(step);
             }
             Intent::DryRun { .. } | Intent::Verify { .. } => {}
         }
@@ -272,22 +274,22 @@ impl Executor {
         }
     }
 
-    fn failed(&mut self, step: &Step, failure: Failure) {
+    fn handle_failure(&mut self, step: &Step, failure: Failure) {
         match (&step.intent, failure.kind) {
             (Intent::Verify { requirement, .. }, ErrorKind::NotFound) => {
                 if requirement.is_met_by(None) {
                     self.advance()
                 } else {
-                    self.unmet(step)
+                    self.handle_unmet_requirement(step)
                 }
             }
             (Intent::DryRun { .. }, ErrorKind::Rejected) if is_rejection(&failure.message) => {
                 let context = step.context.as_deref().unwrap_or_default();
                 self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
-                self.report(step, failure);
+                self.fail_with_event(step, failure);
             }
             (Intent::DryRun { .. }, ErrorKind::AlreadyExists | ErrorKind::Rejected) => {
-                self.done(step, Value::Null)
+                self.handle_success(step, Value::Null)
             }
             (
                 Intent::Delete {
@@ -311,7 +313,7 @@ impl Executor {
                 if failure.message.contains("exceeded quota") =>
             {
                 self.over_quota.push(target.kind);
-                self.report(step, failure);
+                self.fail_with_event(step, failure);
             }
             (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
                 self.outcome.written.extend(conflicting_version(intent));
@@ -324,11 +326,11 @@ impl Executor {
                 | ErrorKind::Rejected
                 | ErrorKind::Throttled
                 | ErrorKind::Unknown,
-            ) => self.report(step, failure),
+            ) => self.fail_with_event(step, failure),
         }
     }
 
-    fn unmet(&mut self, step: &Step) {
+    fn handle_unmet_requirement(&mut self, step: &Step) {
         self.outcome.events.extend(step.on_failure.clone());
         self.apply_error_policy(step);
     }
@@ -362,7 +364,7 @@ impl Executor {
                     step.intent.target().kind.name(),
                     meta.key
                 );
-                self.report(step, exists(message));
+                self.fail_with_event(step, already_exists(message));
             }
             (OnAlreadyExists::AcceptUnlessTerminating { .. }, Ownership::Owned)
                 if meta.is_terminating() =>
@@ -373,7 +375,7 @@ impl Executor {
             (_, Ownership::Leftover) => self.stop_on_conflict(),
             (OnAlreadyExists::AcceptUnlessTerminating { foreign, .. }, Ownership::Foreign) => {
                 self.outcome.events.push((**foreign).clone());
-                self.fail(step, exists(foreign.note.clone()));
+                self.fail(step, already_exists(foreign.note.clone()));
             }
             // Without the name label the Service is not watched, so no expectation is recorded.
             (OnAlreadyExists::AcceptIfSelectorMatches { selector, .. }, Ownership::Foreign)
@@ -386,7 +388,7 @@ impl Executor {
                 OnAlreadyExists::AcceptIfControlled { foreign, .. }
                 | OnAlreadyExists::AcceptIfSelectorMatches { foreign, .. },
                 Ownership::Foreign,
-            ) => self.report(step, exists(foreign.clone())),
+            ) => self.fail_with_event(step, already_exists(foreign.clone())),
         }
     }
 
@@ -397,7 +399,7 @@ impl Executor {
         self.advance();
     }
 
-    fn report(&mut self, step: &Step, failure: Failure) {
+    fn fail_with_event(&mut self, step: &Step, failure: Failure) {
         if let Some(event) = &step.on_failure {
             self.outcome
                 .events
@@ -496,7 +498,7 @@ impl Executor {
     }
 }
 
-fn exists(message: String) -> Failure {
+fn already_exists(message: String) -> Failure {
     Failure {
         kind: ErrorKind::AlreadyExists,
         message,
@@ -533,24 +535,20 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
     })
 }
 
-fn request(intent: &Intent) -> Request {
+/// Returns the main request of an intent.
+fn request(intent: Intent) -> Request {
     match intent {
-        Intent::Verify { target, .. } => Request::Read {
-            target: target.clone(),
-        },
-        Intent::DryRun { target, body } => Request::DryRun {
-            target: target.clone(),
-            body: body.clone(),
-        },
+        Intent::Verify { target, .. } => Request::Read { target },
+        Intent::DryRun { target, body } => Request::DryRun { target, body },
         Intent::Create {
             target,
             body,
             upgrade_managed_fields,
             on_already_exists: _,
         } => Request::Create {
-            target: target.clone(),
-            body: body.clone(),
-            upgrade_managed_fields: *upgrade_managed_fields,
+            target,
+            body,
+            upgrade_managed_fields,
         },
         Intent::Apply {
             target,
@@ -559,14 +557,12 @@ fn request(intent: &Intent) -> Request {
             body,
             upgrade_managed_fields,
         } => Request::Apply {
-            target: target.clone(),
+            target,
             // The `managedFields` upgrade has already checked the version, and changed it.
             body: with_preconditions(
-                body,
-                uid,
-                resource_version
-                    .as_deref()
-                    .filter(|_| !*upgrade_managed_fields),
+                Arc::unwrap_or_clone(body),
+                &uid,
+                resource_version.filter(|_| !upgrade_managed_fields),
             ),
         },
         Intent::Patch {
@@ -576,9 +572,9 @@ fn request(intent: &Intent) -> Request {
             subresource,
             body,
         } => Request::Patch {
-            target: target.clone(),
-            subresource: *subresource,
-            body: with_preconditions(body, uid, resource_version.as_deref()),
+            target,
+            subresource,
+            body: with_preconditions(body, &uid, resource_version),
         },
         Intent::SetCondition {
             target,
@@ -586,11 +582,11 @@ fn request(intent: &Intent) -> Request {
             resource_version,
             condition,
         } => Request::MergeStatus {
-            target: target.clone(),
+            target,
             body: with_preconditions(
-                &json!({"status": {"conditions": [condition]}}),
-                uid,
-                resource_version.as_deref(),
+                json!({"status": {"conditions": [condition]}}),
+                &uid,
+                resource_version,
             ),
         },
         Intent::Delete {
@@ -600,23 +596,20 @@ fn request(intent: &Intent) -> Request {
             propagation,
             grace_period_seconds,
         } => Request::Delete {
-            target: target.clone(),
-            uid: uid.clone(),
-            resource_version: resource_version.clone(),
-            propagation: *propagation,
-            grace_period_seconds: *grace_period_seconds,
+            target,
+            uid,
+            resource_version,
+            propagation,
+            grace_period_seconds,
         },
     }
 }
 
-fn with_preconditions(body: &Value, uid: &Uid, resource_version: Option<&str>) -> Value {
-    let mut body = body.clone();
+fn with_preconditions(mut body: Value, uid: &Uid, resource_version: Option<Arc<str>>) -> Value {
     json_patch::merge(&mut body, &json!({"metadata": {"uid": uid.as_str()}}));
     if let Some(version) = resource_version {
-        json_patch::merge(
-            &mut body,
-            &json!({"metadata": {"resourceVersion": version}}),
-        );
+        let metadata = json!({"resourceVersion": &*version});
+        json_patch::merge(&mut body, &json!({"metadata": metadata}));
     }
     body
 }
@@ -637,11 +630,7 @@ fn managed_fields_patch(object: &Value) -> Value {
     for entry in entries.as_array_mut().into_iter().flatten() {
         let is_posted = entry["manager"] == lws_api::names::FIELD_MANAGER
             && entry["operation"] == "Update"
-            && entry
-                .get("subresource")
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-                .is_empty();
+            && entry["subresource"].as_str().is_none_or(str::is_empty);
         if is_posted {
             entry["operation"] = json!("Apply");
         }

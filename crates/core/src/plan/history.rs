@@ -1,5 +1,5 @@
-//! Numbers and prunes the ControllerRevisions of both kinds of set, as a Deployment does with its
-//! ReplicaSets.
+//! Numbers and prunes the ControllerRevisions of LeaderWorkerSets and DisaggregatedSets, as a
+//! Deployment does with its ReplicaSets.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -43,10 +43,7 @@ pub fn prune(
     let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
     let delete = |revision: &Revision| {
         let intent = Intent::Delete {
-            target: Target {
-                kind: Kind::ControllerRevision,
-                key: revision.meta.key.clone(),
-            },
+            target: Target::new(Kind::ControllerRevision, revision.meta.key.clone()),
             uid: revision.meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Background,

@@ -51,7 +51,8 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
     }
 }
 
-/// Returns whether `lws` may adopt a leader workload. `selector` is the workload's `matchLabels`.
+/// Returns whether `lws` may adopt a leader workload: the StatefulSet or Deployment of its leaders.
+/// `selector` is the workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
     !meta.is_terminating()
         && meta.controller_ref.is_none()
@@ -59,7 +60,7 @@ pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) ->
         && selector == Some(&CompactMap::all(Some(&leader_selector(lws))))
 }
 
-/// Returns the name of a group's worker StatefulSet and Service, for either identity.
+/// Returns the name of a group's worker StatefulSet and Service, for any `groupIdentity`.
 pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
     format!("{}-{}", lws.name, short_key(group_index))
 }
@@ -109,10 +110,8 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
 /// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
 /// children back, or the garbage collector would delete them.
 pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
-    Step::new(
-        Reason::OwnerCheck,
-        Intent::assert_unchanged(kind, owner, Subresource::Status),
-    )
+    let intent = Intent::assert_unchanged(kind, owner, Subresource::Status);
+    Step::new(Reason::OwnerCheck, intent)
 }
 
 /// Returns whether `name` starts with `<LeaderWorkerSet name>-`.
@@ -123,11 +122,8 @@ pub(crate) fn is_named_after(lws: &Lws, name: &str) -> bool {
 
 /// Builds the step that makes `lws` the controller of an orphan.
 pub(crate) fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
-    adopt(
-        kind,
-        orphan,
-        vec![controller_reference(Kind::LeaderWorkerSet, &lws.meta)],
-    )
+    let owner = controller_reference(Kind::LeaderWorkerSet, &lws.meta);
+    adopt(kind, orphan, vec![owner])
 }
 
 /// Builds the step that hands an orphan to its leader, or deletes it if there is no leader.
@@ -146,19 +142,15 @@ pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -
 
 /// Builds the step that deletes an orphan, unless it changed since it was read.
 pub(crate) fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
-    Step::new(
-        Reason::OrphanObsolete,
-        Intent::delete_unchanged(kind, orphan),
-    )
+    let intent = Intent::delete_unchanged(kind, orphan);
+    Step::new(Reason::OrphanObsolete, intent)
 }
 
 /// Builds the step that sets the owners of an orphan.
 pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
     let body = json!({"metadata": {"ownerReferences": owners}});
-    Step::new(
-        Reason::OrphanAdopted,
-        Intent::patch_unchanged(kind, orphan, body),
-    )
+    let intent = Intent::patch_unchanged(kind, orphan, body);
+    Step::new(Reason::OrphanAdopted, intent)
 }
 
 /// Returns the selector of the leader workload.

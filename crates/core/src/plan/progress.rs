@@ -1,8 +1,9 @@
-//! Measures `progressDeadlineSeconds` for both kinds of set.
+//! Measures `progressDeadlineSeconds` for LeaderWorkerSets and DisaggregatedSets.
 //!
 //! The status records the furthest point that a rollout has reached, and when. Only getting beyond
-//! that point is progress. Comparing with the previous status, as a Deployment does, would let a
-//! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
+//! that point is progress. Its *score* is the sum of the updated, ready and available groups, minus
+//! the outdated ones. Comparing with the previous status, as a Deployment does, would let a group
+//! that repeatedly becomes ready and crashes postpone the deadline indefinitely.
 
 use std::time::Duration;
 
@@ -132,49 +133,57 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    /// `O` is outdated. Updated groups are `n` (unready), `r` (ready) or `N` (available).
+    /// Builds a rollout from the state of each group: `old`, `missing`, or, for an updated group,
+    /// `unready`, `ready` or `available`.
     fn rollout(target: &str, groups: &str) -> Rollout {
-        let count = |kinds: &str| u32::try_from(groups.matches(|c| kinds.contains(c)).count());
+        let groups: Vec<_> = groups.split(' ').collect();
+        let count = |state: &str| {
+            let matching = groups.iter().filter(|group| **group == state);
+            u32::try_from(matching.count()).unwrap()
+        };
         Rollout {
             target: target.to_owned(),
-            replicas: count("OnrN-").unwrap(),
-            outdated: count("O").unwrap(),
-            updated: count("nrN").unwrap(),
-            ready: count("rN").unwrap(),
-            available: count("N").unwrap(),
-            is_complete: groups.chars().all(|group| group == 'N'),
+            replicas: u32::try_from(groups.len()).unwrap(),
+            outdated: count("old"),
+            updated: count("unready") + count("ready") + count("available"),
+            ready: count("ready") + count("available"),
+            available: count("available"),
+            is_complete: groups.iter().all(|group| *group == "available"),
         }
     }
 
     #[test]
     fn only_getting_further_restarts_the_clock() {
         let mut stored = None;
-        for (now, target, groups, since, what) in [
-            (0, "a", "OOO", Some(0), "start"),
-            (1, "a", "OO-", Some(1), "old group deleted"),
-            (2, "a", "OOn", Some(2), "new group created"),
-            (3, "a", "OOr", Some(3), "ready"),
-            (4, "a", "OO-", Some(3), "crash"),
-            (5, "a", "OOr", Some(3), "ready again"),
-            (6, "a", "OON", Some(6), "available"),
-            (7, "a", "OO", Some(6), "scale-down"),
-            (8, "a", "On", Some(8), "progress below the earlier score"),
-            (9, "b", "OO", Some(9), "new target"),
-            (10, "b", "NN", None, "complete"),
-            (11, "b", "Nn", None, "later failure"),
-            (12, "b", "NN-", None, "later scale-up"),
-            (13, "b", "OOO", Some(13), "restart of the leader workload"),
+        for (now, target, groups, since, case) in [
+            (0, "a", "old old old", Some(0), "start"),
+            (1, "a", "old old missing", Some(1), "old group deleted"),
+            (2, "a", "old old unready", Some(2), "new group created"),
+            (3, "a", "old old ready", Some(3), "ready"),
+            (4, "a", "old old missing", Some(3), "crash"),
+            (5, "a", "old old ready", Some(3), "ready again"),
+            (6, "a", "old old available", Some(6), "available"),
+            (7, "a", "old old", Some(6), "scale-down"),
+            (8, "a", "old unready", Some(8), "progress at a lower score"),
+            (9, "b", "old old", Some(9), "new target"),
+            (10, "b", "available available", None, "complete"),
+            (11, "b", "available unready", None, "later failure"),
+            (12, "b", "available available missing", None, "scale-up"),
+            (13, "b", "old old old", Some(13), "rollout restart"),
         ] {
             stored = rollout(target, groups).track(stored.as_ref(), Some(60), at(now));
             let actual = stored.clone().unwrap().last_progress_time;
-            assert_eq!(actual, since.map(at).map(Time), "{what}");
+            assert_eq!(actual, since.map(at).map(Time), "{case}");
         }
-        assert_eq!(rollout("b", "O").track(stored.as_ref(), None, at(14)), None);
+        assert_eq!(
+            rollout("b", "old").track(stored.as_ref(), None, at(14)),
+            None
+        );
     }
 
     #[test]
     fn deadline_is_either_pending_or_exceeded() {
-        let progress = rollout("a", "O").track(None, Some(60), at(10));
+        let progress = rollout("a", "old").track(None, Some(60), at(10));
         for (now, left) in [(10, Some(60)), (69, Some(1)), (70, None), (500, None)] {
             let (progress, now) = (progress.as_ref(), at(now));
             let expected = left.map(Duration::from_secs);

@@ -1,7 +1,7 @@
 //! Removes the scheduling gate that holds a leader back until its group can start.
 //!
-//! The group controller decides this for Ordinal leaders. The LeaderWorkerSet controller decides it
-//! for Hash leaders, because they compete with each other.
+//! The group controller decides this with `groupIdentity: Ordinal`. The LeaderWorkerSet controller
+//! decides it with `Hash`, where only some of the waiting leaders may start.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
@@ -18,12 +18,8 @@ pub(crate) const COST_WHILE_GATED: &str = "-100";
 pub(crate) fn remove_gate(lws: &Lws, leader: &Pod) -> Step {
     let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, without_gate(leader));
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
-    Step::new(Reason::GateRemoved, intent).event_on_success(new_event(
-        lws,
-        leader,
-        "GroupReplacementAdmitted",
-        note,
-    ))
+    let event = new_event(lws, leader, "GroupReplacementAdmitted", note);
+    Step::new(Reason::GateRemoved, intent).event_on_success(event)
 }
 
 /// Builds the event for a leader that waits for terminating groups.

@@ -23,14 +23,8 @@ impl Unsupported {
         let event = cause
             .as_ref()
             .filter(|cause| known.is_none_or(|known| known.message != cause.message))
-            .map(|cause| {
-                Event::warning(
-                    object,
-                    UNSUPPORTED_FIELDS,
-                    Action::Ignore,
-                    cause.message.clone(),
-                )
-            });
+            .map(|cause| cause.message.as_str())
+            .map(|note| Event::warning(object, UNSUPPORTED_FIELDS, Action::Ignore, note));
         conditions::set_or_remove(conditions, UNSUPPORTED_FIELDS, cause, generation, now);
         event
     }

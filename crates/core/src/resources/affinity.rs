@@ -1,4 +1,5 @@
-//! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
+//! The pod affinity that colocates each slice (one copy of all roles) of a DisaggregatedSet and
+//! separates it from others.
 
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
@@ -168,7 +169,7 @@ mod tests {
     }
 
     /// Counts the expressions in each affinity term and each anti-affinity term.
-    fn shape(placement: Placement<'_>) -> (Vec<usize>, Vec<usize>) {
+    fn expression_counts(placement: Placement<'_>) -> (Vec<usize>, Vec<usize>) {
         let mut template = json!({"spec": {"containers": []}});
         placement.add_to(&mut template);
         let counts = |kind: &str| -> Vec<usize> {
@@ -202,7 +203,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                shape(placement(kind, slice, topology)),
+                expression_counts(placement(kind, slice, topology)),
                 expected,
                 "{kind:?} {slice}"
             );

@@ -1,4 +1,5 @@
-//! The child LeaderWorkerSets of a DisaggregatedSet: one per slice, revision and role.
+//! The child LeaderWorkerSets of a DisaggregatedSet: one per revision and role in each slice, which
+//! is an independent copy of all roles.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -26,7 +27,8 @@ pub struct ChildLws<'a> {
     pub slice: u32,
     /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// The hash of the current roles. It differs from `revision` if that revision was adopted.
+    /// The hash of the current roles. It differs from `revision` if an equivalent revision already
+    /// ran under another hash, as after a migration from upstream.
     pub content_hash: &'a str,
     /// The number of groups at creation.
     pub replicas: u32,
@@ -146,7 +148,7 @@ pub fn budget_patch(budget: (u32, u32)) -> Value {
     json!({"spec": non_default_fields(&spec)})
 }
 
-/// Converts a budget to integers. A percentage could round to 0 while the child is being scaled.
+/// Writes both limits as integers. A percentage could round to 0 while the child is being scaled.
 fn rolling_update(
     (surge, unavailable): (u32, u32),
     partition: Option<i32>,

@@ -13,7 +13,7 @@ use crate::model::{Ds, Kind};
 /// The inputs of a ControllerRevision.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DsRevision<'a> {
-    /// The revision label of the children.
+    /// The revision label of the roles' LeaderWorkerSets.
     pub revision: &'a str,
     /// The hash of the roles.
     pub hash: &'a str,

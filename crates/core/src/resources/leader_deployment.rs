@@ -1,4 +1,4 @@
-//! The leader Deployment of a LeaderWorkerSet with Hash identity.
+//! The leader Deployment of a LeaderWorkerSet with `groupIdentity: Hash`.
 
 use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,

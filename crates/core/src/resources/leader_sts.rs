@@ -1,4 +1,4 @@
-//! The leader StatefulSet of a LeaderWorkerSet with Ordinal identity.
+//! The leader StatefulSet of a LeaderWorkerSet with `groupIdentity: Ordinal`.
 
 use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetSpec, StatefulSetUpdateStrategy,

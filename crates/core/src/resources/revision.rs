@@ -1,6 +1,7 @@
 //! The ControllerRevisions of a LeaderWorkerSet.
 //!
-//! The data and its hash use upstream's format. Changing either would restart pods on upgrade.
+//! The data and its hash use the format of the upstream Go controller. Changing either would
+//! restart pods on upgrade.
 
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
@@ -66,7 +67,7 @@ pub fn revision_name(lws: &str, hash: &str, number: i64) -> String {
     format!("{prefix}-{hash}-{number}")
 }
 
-/// Builds a ControllerRevision that stores `data`.
+/// Builds a ControllerRevision that stores `data`. `revision_key` is its revision label.
 pub fn revision(lws: &Lws, name: &str, revision_key: &str, number: i64, data: &Value) -> Value {
     let labels = lws_labels(lws, &[(label::REVISION, revision_key)]);
     let mut metadata = owned_metadata(name, labels, Kind::LeaderWorkerSet, &lws.meta);

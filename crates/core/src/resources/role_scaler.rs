@@ -1,4 +1,4 @@
-//! The DisaggregatedSetRoleScaler of an externally scaled role or sub-role.
+//! The DisaggregatedSetRoleScaler through which an autoscaler resizes a role or sub-role.
 
 use lws_api::names::ds_label;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerSpec;
@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn builds_role_scaler() {
-        let object = ds("pd", json!({"roles": []}));
+        let object = ds("demo", json!({"roles": []}));
         let scaler = role_scaler(&object, "decode", Some("long"), 3);
         assert_eq!(
             scaler,
@@ -46,19 +46,19 @@ mod tests {
                 "apiVersion": "disaggregatedset.x-k8s.io/v1",
                 "kind": "DisaggregatedSetRoleScaler",
                 "metadata": {
-                    "name": "pd-decode-long",
+                    "name": "demo-decode-long",
                     "namespace": "ns",
-                    "labels": {ds_label::NAME: "pd", ds_label::ROLE: "decode", ds_label::SUBROLE: "long"},
+                    "labels": {ds_label::NAME: "demo", ds_label::ROLE: "decode", ds_label::SUBROLE: "long"},
                     "ownerReferences": [{
-                        "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": "pd",
-                        "uid": "pd-uid", "controller": true, "blockOwnerDeletion": true,
+                        "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": "demo",
+                        "uid": "demo-uid", "controller": true, "blockOwnerDeletion": true,
                     }],
                 },
                 "spec": {"replicas": 3},
             })
         );
         let whole = role_scaler(&object, "decode", None, 0);
-        assert_eq!(whole["metadata"]["name"], "pd-decode");
+        assert_eq!(whole["metadata"]["name"], "demo-decode");
         assert_eq!(whole["metadata"]["labels"].get(ds_label::SUBROLE), None);
     }
 }

@@ -312,11 +312,11 @@ fn malformed_templates_do_not_panic() {
 
 #[test]
 fn removes_nulls_from_templates() {
-    let object = lws(demo());
-    let mut spec = object.spec.clone();
+    let mut object = lws(demo());
+    let spec = &mut object.spec;
     let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"volumes": [{"name": "v", "emptyDir": {}, "secret": null}]}});
     spec.leader_worker_template.leader_template = serde_json::from_value(template).unwrap();
-    let built = build_leader_sts(&Lws { spec, ..object }, false);
+    let built = build_leader_sts(&object, false);
     assert_eq!(
         built["spec"]["template"]["spec"]["volumes"],
         json!([{"name": "v", "emptyDir": {}}])
@@ -342,11 +342,10 @@ fn preserves_third_party_template_fields() {
         "fieldOfTheFuture": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
-    let object = lws(demo());
-    let mut spec = object.spec.clone();
+    let mut object = lws(demo());
+    let spec = &mut object.spec;
     spec.leader_worker_template.leader_template = serde_json::from_value(template.clone()).unwrap();
     spec.leader_worker_template.worker_template = serde_json::from_value(template).unwrap();
-    let object = Lws { spec, ..object };
     for built in build_both(&object) {
         let template = &built["spec"]["template"];
         for kind in ["labels", "annotations"] {

@@ -31,11 +31,7 @@ pub struct WorkerSts<'a> {
 
 /// Returns the name of a leader's worker StatefulSet.
 pub fn worker_sts_name(leader: &Pod) -> &str {
-    if leader.hostname.is_empty() {
-        &leader.key().name
-    } else {
-        &leader.hostname
-    }
+    leader.hostname_or_name()
 }
 
 /// Builds the StatefulSet. Its pod template is never updated: a rollout replaces the whole group.

@@ -11,7 +11,7 @@ use super::schema_defaults::SchemaDefaults;
 use super::{LEADER_GATE, without_nulls};
 
 /// Fields of a role's spec that are updated in place, without a rollout.
-const LIVE: [&str; 8] = [
+const IN_PLACE_FIELDS: [&str; 8] = [
     "replicas",
     "rolloutStrategy",
     "groupReplacementPolicy",
@@ -22,7 +22,7 @@ const LIVE: [&str; 8] = [
     "revisionHistoryLimit",
 ];
 /// Fields of `leaderWorkerTemplate` that are updated in place.
-const LIVE_IN_TEMPLATE: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
+const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
 /// Returns the first 8 hex digits of the SHA-256 of the canonical roles.
 pub(crate) fn hash(roles: &[Role]) -> String {
@@ -66,9 +66,9 @@ pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
 pub(crate) fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
     drop_generated_fields(&mut spec);
-    remove(&mut spec, &LIVE);
+    remove(&mut spec, &IN_PLACE_FIELDS);
     if let Some(template) = spec.get_mut("leaderWorkerTemplate") {
-        remove(template, &LIVE_IN_TEMPLATE);
+        remove(template, &IN_PLACE_TEMPLATE_FIELDS);
     }
     replace_aliases(&mut spec);
     SchemaDefaults::for_role().reduce(&mut spec);

@@ -42,7 +42,8 @@ impl GangSnapshot {
         })
     }
 
-    /// Returns the Workload name that existing leaders use, unless an orphan has it.
+    /// Returns the Workload name that existing leaders use, without its random suffix
+    /// (incarnation), unless an orphan has it.
     ///
     /// A new name derives from the LeaderWorkerSet's UID, which a restore changes. The name is
     /// part of the pod template, so keeping it avoids replacing all groups.
@@ -59,10 +60,10 @@ impl GangSnapshot {
     }
 }
 
-/// Adopts a native PodGroup. If no pod uses it, the regular cleanup deletes it later.
+/// Adopts a `scheduling.k8s.io` PodGroup. If no pod uses it, the regular cleanup deletes it later.
 fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     let meta = &group.meta;
-    let is_owned = meta.controller_ref.is_none()
+    let is_adoptable = meta.controller_ref.is_none()
         && !meta.is_terminating()
         && group
             .owners
@@ -71,7 +72,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
         && meta.label(label::NAME) == &*lws.key().name
         && !meta.label(label::SCHEDULING_LEVEL).is_empty()
         && is_named_after(lws, &meta.key.name);
-    is_owned.then(|| {
+    is_adoptable.then(|| {
         let mut owners = group.owners.clone();
         owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
         adopt(Kind::PodGroup, meta, owners)

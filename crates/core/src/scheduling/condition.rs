@@ -50,13 +50,10 @@ impl SchedulingStatus {
             observed_generation: Some(lws.meta.generation),
             last_transition_time: Time(now),
         };
-        let stored = lws
-            .status
-            .conditions
-            .iter()
-            .find(|item| item.type_ == CONDITION_TYPE);
+        let has_type = |condition: &&Condition| condition.type_ == CONDITION_TYPE;
+        let stored = lws.status.conditions.iter().find(has_type);
         put(conditions, condition);
-        let has_changed = conditions.iter().find(|item| item.type_ == CONDITION_TYPE) != stored;
+        let has_changed = conditions.iter().find(has_type) != stored;
         (has_changed && result.is_err())
             .then(|| Event::warning(lws, reason, Action::Create, message))
     }

@@ -18,7 +18,7 @@ pub enum SchedulingReason {
     WorkloadCreateFailed,
     /// A PodGroup cannot be written, or has another owner.
     PodGroupCreateFailed,
-    /// The ancestor's Workload cannot be found.
+    /// The Workload of the LeaderWorkerSet's owner cannot be found.
     #[strum(serialize = "ParentWorkloadNotReady")]
     ParentNotReady,
     /// A required PodGroup is terminating.
@@ -65,7 +65,8 @@ impl SchedulingError {
         )
     }
 
-    /// Reports an ambiguous level, which is only possible if the webhook was bypassed.
+    /// Reports that more than one [`Level`](crate::model::Level) is set, which is only possible if
+    /// the webhook was bypassed.
     pub(crate) fn ambiguous_level() -> Self {
         Self::new(
             SchedulingReason::Invalid,
@@ -73,7 +74,8 @@ impl SchedulingError {
         )
     }
 
-    /// Reports role-level scheduling with a parent Workload, which the webhook also rejects.
+    /// Reports separate PodGroups for leader and workers with an owner's Workload, which the
+    /// webhook also rejects.
     pub(crate) fn roles_with_parent() -> Self {
         Self::new(
             SchedulingReason::Invalid,

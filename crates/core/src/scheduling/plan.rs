@@ -1,4 +1,4 @@
-//! The inputs and outputs that all providers share.
+//! The inputs and outputs that all gang scheduling providers share.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::{Action, Event};
 use crate::plan::{OnError, Plan, PlanError, Step};
 
-/// A LeaderWorkerSet whose leader workload is about to be written.
+/// A LeaderWorkerSet whose leader workload (StatefulSet or Deployment) is about to be written.
 pub(crate) struct LwsInput<'a> {
     pub lws: &'a Lws,
     pub gangs: &'a GangSnapshot,
@@ -24,7 +24,7 @@ pub(crate) struct LwsInput<'a> {
     pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// The annotations of the existing leader template, or of a restored leader.
     pub leader_annotations: Option<&'a CompactMap>,
-    /// `None` with Hash identity.
+    /// `None` with `groupIdentity: Hash`.
     pub ordinals: Option<Ordinals<'a>>,
     pub now: Timestamp,
 }
@@ -33,11 +33,11 @@ pub(crate) struct LwsInput<'a> {
 pub(crate) struct Ordinals<'a> {
     pub replicas: u32,
     pub partition: u32,
-    /// The revision key of leaders at or above the partition.
+    /// The revision label of leaders at or above the partition.
     pub revision: &'a str,
-    /// The revision key of missing leaders below the partition.
+    /// The revision label of missing leaders below the partition.
     pub previous_revision: &'a str,
-    /// Returns the spec at a revision key, or `None` if the live spec applies.
+    /// Returns the spec for a revision label, or `None` if the live spec applies.
     pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, SchedulingError>,
 }
 
@@ -106,7 +106,7 @@ pub(crate) struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
     pub event: Option<Event>,
-    /// The reason why the leader must stay gated and get no workers, if any.
+    /// The reason why the leader must keep its scheduling gate and get no workers, if any.
     pub blocked: Option<SchedulingError>,
 }
 

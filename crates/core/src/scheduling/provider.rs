@@ -21,9 +21,9 @@ pub(crate) enum Provider {
 }
 
 impl Provider {
-    /// Plans the objects that must exist before the leader workload is written.
+    /// Plans the objects that must exist before the leader StatefulSet or Deployment is written.
     ///
-    /// Errors that affect only single groups are reported but do not block the leader workload.
+    /// Errors that affect only single groups are reported but do not block that write.
     pub fn plan_lws(self, input: &LwsInput<'_>, scheduling: &Scheduling) -> LwsGangPlan {
         let mut out = LwsGangPlan::default();
         let result = match self {
@@ -81,7 +81,8 @@ impl GangSnapshot {
         }
     }
 
-    /// Returns whether the PodGroups of a Hash leader are usable, so that it can be ungated.
+    /// Returns whether the PodGroups of a leader with `groupIdentity: Hash` are usable, so that its
+    /// scheduling gate can be removed.
     pub(crate) fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
         match (self.provider(), &lws.spec.scheduling) {
             (Provider::Disabled | Provider::Native, None) => true,

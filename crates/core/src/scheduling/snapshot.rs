@@ -19,9 +19,9 @@ pub struct GangSnapshot {
     pub capabilities: Capabilities,
     /// The Workloads that the LeaderWorkerSet controls.
     pub workloads: Vec<Arc<Workload>>,
-    /// The parent Workload, if the LeaderWorkerSet uses one.
+    /// The Workload of an owner, if the LeaderWorkerSet uses it instead of its own.
     pub parent: Option<Parent>,
-    /// Native PodGroups by name, regardless of their owner.
+    /// Native (`scheduling.k8s.io`) PodGroups by name, regardless of their owner.
     pub pod_groups: BTreeMap<Arc<str>, Arc<PodGroup>>,
     /// Volcano PodGroups by name, regardless of their owner.
     pub volcano_groups: BTreeMap<Arc<str>, Arc<VolcanoGroup>>,

@@ -1,8 +1,8 @@
 //! Gang scheduling with Volcano: one PodGroup per group and revision, whose spec is never updated.
 //!
-//! With `spec.scheduling` and Ordinal identity, the LeaderWorkerSet owns the PodGroups and creates
-//! them before the leaders. Otherwise each PodGroup is created for an existing leader, which owns
-//! it.
+//! With `spec.scheduling` and `groupIdentity: Ordinal`, the LeaderWorkerSet owns the PodGroups and
+//! creates them before the leaders. Otherwise each PodGroup is created for an existing leader,
+//! which owns it.
 
 pub(super) mod plan;
 mod resources;
@@ -78,7 +78,7 @@ struct DesiredPodGroup<'a> {
     /// The revision label of the pods.
     pub revision: &'a str,
     pub owner: Owner<'a>,
-    /// The object that receives the event if a foreign PodGroup holds the name.
+    /// The object that receives the event if a PodGroup of another owner holds the name.
     pub regarding: Reference,
 }
 
@@ -173,10 +173,10 @@ fn create(desired: &DesiredPodGroup<'_>) -> Step {
     let controller = desired.owner.expected();
     let message = conflict_message(desired.name, &controller);
     let intent = Intent::Create {
-        target: Target {
-            kind: Kind::VolcanoPodGroup,
-            key: desired.lws.key().sibling(desired.name),
-        },
+        target: Target::new(
+            Kind::VolcanoPodGroup,
+            desired.lws.key().sibling(desired.name),
+        ),
         body: Arc::new(resources::volcano_group(desired)),
         on_already_exists: OnAlreadyExists::AcceptUnlessTerminating {
             controller,

@@ -1,13 +1,14 @@
-//! Triggers and lookups for Hash identity.
+//! Enqueued keys and lookups for the LeaderWorkerSet `x` with `groupIdentity: Hash`.
 
-use super::triggers::expected_triggers;
+use super::triggers::enqueued;
 use super::*;
 use crate::cache::Change::{Applied, Deleted};
 use crate::model::{Deployment, ReplicaSet};
 
 fn deployment(edits: &[Edit<'_>]) -> Deployment {
     let owner = owner("LeaderWorkerSet", "x", "x-uid");
-    let object = json!({"metadata": metadata("x", "d"), "spec": {"selector": {}, "template": {}}});
+    let object =
+        json!({"metadata": metadata("x", "deployment"), "spec": {"selector": {}, "template": {}}});
     let object = edited(object, &[("/metadata/ownerReferences", owner)]);
     serde_json::from_value::<crate::model::wire::Deployment>(edited(object, edits))
         .unwrap()
@@ -33,16 +34,17 @@ fn hash_leader(index: &str, edits: &[Edit<'_>]) -> Pod {
     leader(index, index, &all)
 }
 
-/// Builds a cache with a normal group `a`, a gated group `g` and a retained group `r`.
+/// Builds a cache with the groups `normal`, `gated` (its leader has a scheduling gate) and `kept`
+/// (retained by a finalizer after exceeding `maxGroupRestarts`).
 fn three_groups() -> Cache {
     let mut cache = Cache::default();
     cache.apply_leader_worker_sets(Applied(lws(&[])));
     cache.apply_deployments(Applied(deployment(&[])));
-    cache.apply_replica_sets(Applied(replica_set("rs", "d")));
+    cache.apply_replica_sets(Applied(replica_set("rs", "deployment")));
     cache.apply_pods(Change::relisted(vec![
-        hash_leader("a", &[]),
-        hash_leader("g", &[gated()]),
-        hash_leader("r", &[retained()]),
+        hash_leader("normal", &[]),
+        hash_leader("gated", &[gated()]),
+        hash_leader("kept", &[retained()]),
     ]));
     cache
 }
@@ -52,17 +54,17 @@ fn deployment_triggers_its_lws_and_retained_groups() {
     for (change, expected, case) in [
         (
             Applied(deployment(&[version("2")])),
-            expected_triggers(&["x"], &["x-r"]),
+            enqueued(&["x"], &["x-kept"]),
             "changed",
         ),
         (
             Deleted(deployment(&[])),
-            expected_triggers(&["x"], &["x-r"]),
+            enqueued(&["x"], &["x-kept"]),
             "gone",
         ),
         (
             Change::relisted(vec![deployment(&[])]),
-            expected_triggers(&[], &[]),
+            enqueued(&[], &[]),
             "unchanged in a relist",
         ),
     ] {
@@ -72,7 +74,7 @@ fn deployment_triggers_its_lws_and_retained_groups() {
     cache.apply_deployments(Deleted(deployment(&[])));
     assert_eq!(
         cache.apply_deployments(Applied(deployment(&[]))),
-        expected_triggers(&["x"], &["x-a", "x-g", "x-r"]),
+        enqueued(&["x"], &["x-normal", "x-gated", "x-kept"]),
         "the Deployment completes the owner chain"
     );
 }
@@ -80,14 +82,14 @@ fn deployment_triggers_its_lws_and_retained_groups() {
 #[test]
 fn new_replica_set_triggers_its_leaders() {
     let mut cache = three_groups();
-    cache.apply_replica_sets(Deleted(replica_set("rs", "d")));
+    cache.apply_replica_sets(Deleted(replica_set("rs", "deployment")));
     assert_eq!(
-        cache.apply_replica_sets(Applied(replica_set("rs", "d"))),
-        expected_triggers(&["x"], &["x-a", "x-g", "x-r"])
+        cache.apply_replica_sets(Applied(replica_set("rs", "deployment"))),
+        enqueued(&["x"], &["x-normal", "x-gated", "x-kept"])
     );
     assert_eq!(
-        cache.apply_replica_sets(Applied(replica_set("other", "d"))),
-        expected_triggers(&["x"], &[])
+        cache.apply_replica_sets(Applied(replica_set("other", "deployment"))),
+        enqueued(&["x"], &[])
     );
     let found = cache.replica_sets_of(&key("x"));
     assert_eq!(names(found), ["other", "rs"]);
@@ -96,26 +98,26 @@ fn new_replica_set_triggers_its_leaders() {
 #[test]
 fn changes_that_can_ungate_a_leader_trigger_the_lws() {
     let mut cache = three_groups();
-    cache.apply_pods(Applied(worker("7", "w", "s", &[])));
+    cache.apply_pods(Applied(worker("7", "worker", "sts", &[])));
     assert_eq!(
-        cache.apply_pods(Deleted(worker("7", "w", "s", &[]))),
-        expected_triggers(&["x"], &["x-7", "x-g"]),
+        cache.apply_pods(Deleted(worker("7", "worker", "sts", &[]))),
+        enqueued(&["x"], &["x-7", "x-gated"]),
         "the last pod of a group"
     );
     assert_eq!(
-        cache.apply_pods(Applied(hash_leader("h", &[gated()]))),
-        expected_triggers(&["x"], &["x-g", "x-h", "x-r"]),
+        cache.apply_pods(Applied(hash_leader("new", &[gated()]))),
+        enqueued(&["x"], &["x-gated", "x-new", "x-kept"]),
         "another gated leader"
     );
     assert_eq!(
-        cache.apply_pods(Applied(hash_leader("h", &[version("2")]))),
-        expected_triggers(&["x"], &["x-h", "x-r"]),
+        cache.apply_pods(Applied(hash_leader("new", &[version("2")]))),
+        enqueued(&["x"], &["x-new", "x-kept"]),
         "gate removed"
     );
-    let service = service("x-g", owner("Pod", "x-g", "g"));
+    let service = service("x-gated", owner("Pod", "x-gated", "gated"));
     assert_eq!(
         cache.apply_services(Applied(service)),
-        expected_triggers(&["x"], &["x-g"]),
+        enqueued(&["x"], &["x-gated"]),
         "the Service of a gated group"
     );
 }
@@ -123,9 +125,14 @@ fn changes_that_can_ungate_a_leader_trigger_the_lws() {
 #[test]
 fn pod_lookup_excludes_an_lws_with_a_longer_name() {
     let mut cache = three_groups();
-    cache.apply_pods(Applied(worker("a", "w", "s", &[])));
-    cache.apply_pods(Applied(leader("o", "o", &[labeled(label::NAME, "xx")])));
-    let (sts, other) = (key("x"), key("xx"));
-    assert_eq!(names(cache.pods_of(&sts)), ["x-a", "x-a-1", "x-g", "x-r"]);
-    assert_eq!(names(cache.pods_of(&other)), ["x-o"]);
+    cache.apply_pods(Applied(worker("normal", "worker", "sts", &[])));
+    cache.apply_pods(Applied(leader(
+        "other",
+        "other",
+        &[labeled(label::NAME, "xx")],
+    )));
+    let (lws_key, other) = (key("x"), key("xx"));
+    let expected = ["x-gated", "x-kept", "x-normal", "x-normal-1"];
+    assert_eq!(names(cache.pods_of(&lws_key)), expected);
+    assert_eq!(names(cache.pods_of(&other)), ["x-other"]);
 }

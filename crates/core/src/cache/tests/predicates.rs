@@ -1,11 +1,11 @@
-//! Updates that are filtered out, and similar ones that are not.
+//! Updates that trigger no reconcile, and similar ones that do. [`super`] explains the fixtures.
 
 use super::*;
 
 /// Builds a cache with the leader and worker StatefulSet of group 0.
 fn group() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::relisted(vec![worker_sts("0", "s0", "l0")]));
+    cache.apply_stateful_sets(Change::relisted(vec![worker_sts("0", "sts0", "leader0")]));
     cache.apply_pods(Change::relisted(vec![leader0(&[])]));
     cache
 }
@@ -39,7 +39,7 @@ fn healthy_worker_startup_triggers_nothing() {
     let mut cache = group();
     // The last worker to become ready does trigger the group, so this is the first of two.
     let edits = [version("2"), ("/spec/replicas", 2.into())];
-    let sts = stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits);
+    let sts = stateful_set("x-0", "sts0", owner("Pod", "x-0", "leader0"), &edits);
     cache.apply_stateful_sets(Change::Applied(sts));
     for (edits, case) in [
         (vec![], "created"),
@@ -87,8 +87,8 @@ fn every_worker_update_triggers_an_unhealthy_group() {
     let second = |version: &str| {
         let mut pod = worker(
             "0",
-            "w1",
-            "s0",
+            "worker1",
+            "sts0",
             &[("/metadata/resourceVersion", version.into()), running()],
         );
         pod.meta.key = key("x-0-2");
@@ -103,7 +103,7 @@ fn every_worker_update_triggers_an_unhealthy_group() {
     assert!(triggers(&mut cache, "4"), "a worker restarted");
     cache.apply_pods(Change::Deleted(worker0(&[version("5")])));
     assert!(triggers(&mut cache, "6"), "a worker was deleted");
-    cache.remove_tombstone(&key("x-0"), &"w0".into());
+    cache.remove_tombstone(&key("x-0"), &"worker0".into());
     assert!(!triggers(&mut cache, "7"), "the tombstone was handled");
     cache.apply_pods(Change::Applied(leader0(&[version("8"), restarted()])));
     assert!(triggers(&mut cache, "9"), "the leader restarted");
@@ -122,7 +122,7 @@ fn worker_sts_status_triggers_only_when_readiness_changes() {
                 json!({"replicas": available, "availableReplicas": available}),
             ),
         ];
-        stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits)
+        stateful_set("x-0", "sts0", owner("Pod", "x-0", "leader0"), &edits)
     };
     let mut cache = Cache::default();
     let mut is_triggered = |sts| !cache.apply_stateful_sets(Change::Applied(sts)).is_empty();
@@ -162,20 +162,20 @@ fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
         (triggers.lws.contains(&key("x")), sts.is_ready())
     };
     for (name, owner) in [
-        ("x-0-9", "s0"),
-        ("x-0-0", "s0"),
-        ("x-0-01", "s0"),
+        ("x-0-9", "sts0"),
+        ("x-0-0", "sts0"),
+        ("x-0-01", "sts0"),
         ("x-0-1", "other"),
     ] {
         assert!(!apply(name, owner, &[running()]).1, "{name} of {owner}");
     }
     assert_eq!(
-        apply("x-0-1", "s0", &[version("2"), running()]),
+        apply("x-0-1", "sts0", &[version("2"), running()]),
         (true, true)
     );
     assert_eq!(
-        apply("x-0-1", "s0", &[version("3"), running()]),
+        apply("x-0-1", "sts0", &[version("3"), running()]),
         (false, true)
     );
-    assert_eq!(apply("x-0-1", "s0", &[version("4")]), (true, false));
+    assert_eq!(apply("x-0-1", "sts0", &[version("4")]), (true, false));
 }

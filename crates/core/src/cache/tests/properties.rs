@@ -1,4 +1,5 @@
-//! Property tests with arbitrary sequences of pod events.
+//! Property tests with arbitrary sequences of pod events. A [tombstone](crate::cache::Tombstone) is
+//! the record of a deleted worker.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,17 @@ use crate::model::{CompactMap, wire};
 /// The parameters of a pod, with enough variety to move it between all indexes.
 #[derive(Clone, Debug, PartialEq)]
 struct PodParams {
+    /// An index into [`NAMES`].
     name: usize,
-    incarnation: u8,
+    uid: u8,
     version: u8,
     is_leader: bool,
     in_main_lws: bool,
-    flags: u8,
+    is_gated: bool,
+    has_finalizer: bool,
+    is_terminating: bool,
+    is_in_backoff: bool,
+    is_scheduled: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -31,34 +37,37 @@ const NAMES: [&str; 6] = ["x-0", "x-0-1", "x-0-2", "x-1", "x-1-1", "stray"];
 impl PodParams {
     fn pod(&self) -> Pod {
         let name = NAMES[self.name];
-        let has = |bit: u8| self.flags & (1 << bit) != 0;
         let labels = [
             (label::NAME, if self.in_main_lws { "x" } else { "y" }),
             (label::WORKER_INDEX, if self.is_leader { "0" } else { "1" }),
             (label::GROUP_INDEX, "0"),
         ];
-        let pending = has(3).then_some((annotation::GROUP_RECREATE_PENDING, "true"));
+        let pending = self
+            .is_in_backoff
+            .then_some((annotation::GROUP_RECREATE_PENDING, "true"));
         let owned = |text: &str| Box::<str>::from(text);
         Pod {
             meta: Meta {
                 key: key(name),
-                uid: format!("{name}-{}", self.incarnation).as_str().into(),
+                uid: format!("{name}-{}", self.uid).as_str().into(),
                 resource_version: (u32::from(self.version) + 1).to_string().into(),
-                deletion_timestamp: has(2).then_some(jiff::Timestamp::UNIX_EPOCH),
+                deletion_timestamp: self.is_terminating.then_some(jiff::Timestamp::UNIX_EPOCH),
                 labels: pairs(&labels),
                 annotations: pairs(pending.as_slice()),
-                finalizers: has(1)
+                finalizers: self
+                    .has_finalizer
                     .then(|| owned(BUDGET_FINALIZER))
                     .into_iter()
                     .collect(),
                 ..Meta::filtered(&Default::default())
             },
-            gates: has(0)
+            gates: self
+                .is_gated
                 .then(|| owned(REPLACEMENT_GATE))
                 .into_iter()
                 .collect(),
             scheduling_group: owned(""),
-            node: owned(if has(4) { "n1" } else { "" }),
+            node: owned(if self.is_scheduled { "node1" } else { "" }),
             ..wire::Pod::default().into()
         }
     }
@@ -71,25 +80,18 @@ fn pairs(pairs: &[(&str, &str)]) -> CompactMap {
     CompactMap::all(Some(&map.collect()))
 }
 
-fn params() -> impl Strategy<Value = PodParams> {
-    (
-        0..NAMES.len(),
-        0..3u8,
-        0..4u8,
-        any::<bool>(),
-        any::<bool>(),
-        0..32u8,
-    )
-        .prop_map(
-            |(name, incarnation, version, is_leader, in_main_lws, flags)| PodParams {
-                name,
-                incarnation,
-                version,
-                is_leader,
-                in_main_lws,
-                flags,
-            },
-        )
+prop_compose! {
+    fn params()(
+        name in 0..NAMES.len(), uid in 0..3u8, version in 0..4u8,
+        is_leader in any::<bool>(), in_main_lws in any::<bool>(), is_gated in any::<bool>(),
+        has_finalizer in any::<bool>(), is_terminating in any::<bool>(),
+        is_in_backoff in any::<bool>(), is_scheduled in any::<bool>(),
+    ) -> PodParams {
+        PodParams {
+            name, uid, version, is_leader, in_main_lws, is_gated, has_finalizer, is_terminating,
+            is_in_backoff, is_scheduled,
+        }
+    }
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -116,8 +118,8 @@ fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: 
             let last = stored.remove(params.pod().key());
             cache.apply_pods(Change::Deleted(last.unwrap_or_else(|| params.pod())))
         }
-        Event::Relist(shapes) => {
-            let pods: Vec<_> = shapes.iter().map(PodParams::pod).collect();
+        Event::Relist(list) => {
+            let pods: Vec<_> = list.iter().map(PodParams::pod).collect();
             *stored = pods
                 .iter()
                 .map(|pod| (pod.key().clone(), pod.clone()))

@@ -1,4 +1,4 @@
-//! Lookups, and the detection of observed writes.
+//! Lookups, and the detection of observed writes. [`super`] explains the fixtures.
 
 use super::*;
 use crate::model::{Kind, Target, Uid};
@@ -7,7 +7,7 @@ use crate::plan::outcome::{Expectation, Written};
 #[test]
 fn finds_objects_by_label_name_and_uid() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(leader("1", "l1", &[])));
+    cache.apply_pods(Change::Applied(leader("1", "leader1", &[])));
     cache.apply_pods(Change::Applied(leader(
         "9",
         "other",
@@ -25,7 +25,9 @@ fn finds_objects_by_label_name_and_uid() {
         [&key("x-0"), &key("x-1")]
     );
     assert_eq!(
-        cache.stateful_set_by_uid(&"s0".into()).map(|sts| sts.key()),
+        cache
+            .stateful_set_by_uid(&"sts0".into())
+            .map(|sts| sts.key()),
         Some(&key("x-0"))
     );
     assert_eq!(cache.stateful_set_by_uid(&"gone".into()), None);
@@ -37,7 +39,7 @@ fn finds_objects_by_label_name_and_uid() {
 #[test]
 fn finds_pods_by_parent_name_and_canonical_ordinal() {
     let mut cache = Cache::default();
-    let elsewhere = ("/metadata/namespace", "nt".into());
+    let elsewhere = ("/metadata/namespace", "other".into());
     for name in [
         "x-0",
         "x-0-1",
@@ -60,16 +62,9 @@ fn finds_pods_by_parent_name_and_canonical_ordinal() {
     )));
     let found: Vec<_> = cache
         .pods_named_after(&key("x-0"))
-        .map(|(ordinal, pod)| (ordinal, pod.key().name.to_string()))
+        .map(|(ordinal, pod)| (ordinal, &*pod.key().name))
         .collect();
-    assert_eq!(
-        found,
-        [
-            (1, "x-0-1".to_owned()),
-            (10, "x-0-10".to_owned()),
-            (2, "x-0-2".to_owned())
-        ]
-    );
+    assert_eq!(found, [(1, "x-0-1"), (10, "x-0-10"), (2, "x-0-2")]);
 }
 
 #[test]
@@ -133,10 +128,7 @@ fn group_is_removed_with_its_last_pod() {
 
 fn written(uid: &str, expectation: Expectation) -> Written {
     Written {
-        target: Target {
-            kind: Kind::Pod,
-            key: key("x-0"),
-        },
+        target: Target::new(Kind::Pod, key("x-0")),
         uid: uid.into(),
         expectation,
     }
@@ -160,7 +152,7 @@ fn write_is_observed_by_resource_version() {
             cache.apply_pods(Change::Applied(leader0(&[super::version(cached)])));
         }
         assert_eq!(
-            cache.has_observed(&written("l0", version(expected))),
+            cache.has_observed(&written("leader0", version(expected))),
             observed,
             "{cached:?} {expected}"
         );
@@ -171,7 +163,7 @@ fn write_is_observed_by_resource_version() {
 fn write_to_a_deleted_object_is_observed() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(leader0(&[version("2")])));
-    let patched = written("l0", Expectation::Version("5".into()));
+    let patched = written("leader0", Expectation::Version("5".into()));
     assert!(!cache.has_observed(&patched));
     cache.apply_pods(Change::Deleted(leader0(&[version("6")])));
     assert!(cache.has_observed(&patched));
@@ -179,20 +171,20 @@ fn write_to_a_deleted_object_is_observed() {
 
 #[test]
 fn delete_is_observed_when_terminating_absent_or_replaced() {
-    let deleted = written("l0", Expectation::Deleted);
+    let deleted = written("leader0", Expectation::Deleted);
     let mut cache = Cache::default();
     assert!(cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader0(&[])));
     assert!(!cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader0(&[terminating()])));
     assert!(cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
+    cache.apply_pods(Change::Applied(leader("0", "leader1", &[])));
     assert!(cache.has_observed(&deleted));
 }
 
 #[test]
 fn conflict_is_resolved_by_any_other_version() {
-    let rejected = written("l0", Expectation::NotVersion("1".into()));
+    let rejected = written("leader0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
     assert!(cache.has_observed(&rejected));
     cache.apply_pods(Change::Applied(leader0(&[])));
@@ -218,10 +210,7 @@ fn writes_are_observed_for_each_kind() {
         (Kind::Pod, "x-0"),
     ] {
         let observed = |name: &str, expected: &str| {
-            let target = Target {
-                kind,
-                key: key(name),
-            };
+            let target = Target::new(kind, key(name));
             cache.has_observed(&Written {
                 target,
                 uid: uid.clone(),

@@ -17,9 +17,9 @@ fn pod_group(uid: &str) -> PodGroup {
 }
 
 /// Marks the PodGroup as unneeded at each time, and returns the recorded start, in seconds.
-fn since(cache: &mut Cache, noted: &[i64]) -> Option<i64> {
+fn since(cache: &mut Cache, seconds: &[i64]) -> Option<i64> {
     let uid = Uid::from("group");
-    for second in noted {
+    for second in seconds {
         let now = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(*second);
         cache.mark_unneeded(&key("x"), std::slice::from_ref(&uid), now);
     }

@@ -1,4 +1,4 @@
-//! Tombstones of deleted workers.
+//! Tombstones: the last states of deleted workers. [`super`] explains the fixtures.
 
 use std::time::Duration;
 
@@ -14,24 +14,23 @@ fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
         .flat_map(|group| group.tombstones())
         .map(|tombstone| {
             let meta = &tombstone.pod.meta;
-            let chain = tombstone
-                .sts_owner
-                .as_ref()
-                .map(|owner| owner.uid.to_string());
-            (meta.key.name.to_string(), meta.uid.to_string(), chain)
+            let leader = tombstone.sts_owner.as_ref();
+            let leader_uid = leader.map(|leader| leader.uid.to_string());
+            (meta.key.name.to_string(), meta.uid.to_string(), leader_uid)
         })
         .collect()
 }
 
-fn of_w0() -> Vec<(String, String, Option<String>)> {
-    vec![("x-0-1".into(), "w0".into(), Some("l0".into()))]
+/// Returns the expected [`tombstones`] after the worker of [`one_group`] is deleted.
+fn deleted_worker() -> Vec<(String, String, Option<String>)> {
+    vec![("x-0-1".into(), "worker0".into(), Some("leader0".into()))]
 }
 
 #[test]
 fn deleted_worker_leaves_a_tombstone() {
     let gone = worker0(&[version("2"), terminating()]);
     let leader = leader0(&[]);
-    let successor = worker("0", "w1", "s0", &[]);
+    let successor = worker("0", "worker1", "sts0", &[]);
     for (change, case) in [
         (Deleted(gone), "delete event"),
         (
@@ -46,7 +45,7 @@ fn deleted_worker_leaves_a_tombstone() {
     ] {
         let mut cache = one_group();
         let triggers = cache.apply_pods(change);
-        assert_eq!(tombstones(&cache), of_w0(), "{case}");
+        assert_eq!(tombstones(&cache), deleted_worker(), "{case}");
         assert!(triggers.groups.contains(&key("x-0")), "{case}");
     }
 }
@@ -57,7 +56,7 @@ fn removing_the_name_label_counts_as_a_deletion() {
     let mut unlabeled = worker0(&[version("2")]);
     unlabeled.meta.labels = Default::default();
     cache.apply_pods(Deleted(unlabeled));
-    assert_eq!(tombstones(&cache), of_w0());
+    assert_eq!(tombstones(&cache), deleted_worker());
     let group = cache.group(&key("x-0")).unwrap();
     let tombstone = group.tombstones().next().unwrap();
     assert_eq!(
@@ -82,18 +81,18 @@ fn tombstone_keeps_the_state_from_the_delete_event() {
             .collect::<Vec<_>>(),
         ["Evicted"]
     );
-    cache.apply_pods(Deleted(pod("x-0-2", "w2", "2", "0", &[])));
+    cache.apply_pods(Deleted(pod("x-0-2", "worker2", "2", "0", &[])));
     assert_eq!(tombstones(&cache).len(), 2);
 }
 
 #[test]
 fn only_the_latest_tombstone_per_name_is_kept() {
     let mut cache = one_group();
-    cache.apply_pods(Applied(worker("0", "w1", "s0", &[])));
-    cache.apply_pods(Applied(worker("0", "w2", "s0", &[])));
+    cache.apply_pods(Applied(worker("0", "worker1", "sts0", &[])));
+    cache.apply_pods(Applied(worker("0", "worker2", "sts0", &[])));
     assert_eq!(
         tombstones(&cache),
-        [("x-0-1".into(), "w1".into(), Some("l0".into()))]
+        [("x-0-1".into(), "worker1".into(), Some("leader0".into()))]
     );
 }
 
@@ -103,7 +102,7 @@ fn deleted_leader_leaves_no_tombstone() {
     cache.apply_pods(Deleted(leader0(&[])));
     assert_eq!(tombstones(&cache), []);
     let mut cache = one_group();
-    cache.apply_pods(Applied(leader("0", "l1", &[])));
+    cache.apply_pods(Applied(leader("0", "leader1", &[])));
     assert_eq!(tombstones(&cache), []);
 }
 
@@ -111,27 +110,31 @@ fn deleted_leader_leaves_no_tombstone() {
 fn handled_tombstone_is_removed() {
     let mut cache = one_group();
     cache.apply_pods(Deleted(worker0(&[])));
-    cache.remove_tombstone(&key("x-0"), &"w9".into());
-    assert_eq!(tombstones(&cache), of_w0(), "another pod was handled");
-    cache.remove_tombstone(&key("x-1"), &"w0".into());
-    assert_eq!(tombstones(&cache), of_w0(), "in another group");
-    cache.remove_tombstone(&key("x-0"), &"w0".into());
+    cache.remove_tombstone(&key("x-0"), &"worker9".into());
+    assert_eq!(
+        tombstones(&cache),
+        deleted_worker(),
+        "another pod was handled"
+    );
+    cache.remove_tombstone(&key("x-1"), &"worker0".into());
+    assert_eq!(tombstones(&cache), deleted_worker(), "in another group");
+    cache.remove_tombstone(&key("x-0"), &"worker0".into());
     assert_eq!(tombstones(&cache), []);
 }
 
 #[test]
 fn tombstones_are_removed_with_the_leader() {
-    let same = || worker("0", "w1", "s0", &[]);
+    let same = || worker("0", "worker1", "sts0", &[]);
     for (change, case) in [
         (Deleted(leader0(&[])), "leader gone"),
         (Applied(leader0(&[terminating()])), "leader terminating"),
-        (Applied(leader("0", "l1", &[])), "another leader"),
+        (Applied(leader("0", "leader1", &[])), "another leader"),
         (
             Applied(leader0(&[labeled(label::WORKER_INDEX, "1")])),
             "no leader any more",
         ),
         (
-            Change::relisted(vec![leader("0", "l1", &[]), same()]),
+            Change::relisted(vec![leader("0", "leader1", &[]), same()]),
             "another leader in a relist",
         ),
         (
@@ -141,7 +144,7 @@ fn tombstones_are_removed_with_the_leader() {
     ] {
         let mut cache = one_group();
         cache.apply_pods(Applied(same()));
-        assert_eq!(tombstones(&cache), of_w0(), "{case}");
+        assert_eq!(tombstones(&cache), deleted_worker(), "{case}");
         cache.apply_pods(change);
         assert_eq!(tombstones(&cache), [], "{case}");
     }
@@ -155,7 +158,7 @@ fn leader_update_keeps_tombstones() {
         version("2"),
         annotated(annotation::RECOVER, "true"),
     ])));
-    assert_eq!(tombstones(&cache), of_w0());
+    assert_eq!(tombstones(&cache), deleted_worker());
 }
 
 #[test]
@@ -176,14 +179,17 @@ fn worker_without_a_live_leader_leaves_no_tombstone() {
 fn tombstone_records_the_owner_at_deletion_time() {
     let mut cache = one_group();
     cache.apply_pods(Deleted(worker0(&[])));
-    cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
-    assert_eq!(tombstones(&cache), of_w0());
+    cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
+    assert_eq!(tombstones(&cache), deleted_worker());
 
     let mut cache = one_group();
-    cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
+    cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
     cache.apply_pods(Deleted(worker0(&[])));
-    cache.apply_stateful_sets(Applied(worker_sts("0", "s1", "l0")));
-    assert_eq!(tombstones(&cache), [("x-0-1".into(), "w0".into(), None)]);
+    cache.apply_stateful_sets(Applied(worker_sts("0", "sts1", "leader0")));
+    assert_eq!(
+        tombstones(&cache),
+        [("x-0-1".into(), "worker0".into(), None)]
+    );
 }
 
 #[test]
@@ -191,18 +197,18 @@ fn late_stateful_set_resolves_the_tombstone_owner() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
     cache.apply_pods(Deleted(worker0(&[])));
-    let triggers = cache.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
-    assert_eq!(tombstones(&cache), of_w0());
+    let triggers = cache.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
+    assert_eq!(tombstones(&cache), deleted_worker());
     assert!(triggers.groups.contains(&key("x-0")));
     cache.apply_stateful_sets(Applied(stateful_set(
         "x-0",
-        "s0",
-        owner("Pod", "x-0", "l9"),
+        "sts0",
+        owner("Pod", "x-0", "leader9"),
         &[version("2")],
     )));
     assert_eq!(
         tombstones(&cache),
-        of_w0(),
+        deleted_worker(),
         "a known owner is not overwritten"
     );
 }
@@ -222,7 +228,7 @@ fn tombstone_waits_for_the_stateful_set_watch() {
     cache.apply_stateful_sets(Applied(leader_sts(&[version("6")])));
     assert!(!can_classify(&cache), "the StatefulSet watch is behind");
     let mut behind = cache.clone();
-    behind.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
+    behind.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
     assert!(can_classify(&behind), "the owner is known");
     cache.apply_stateful_sets(Applied(leader_sts(&[version("7")])));
     assert!(can_classify(&cache), "its StatefulSet is gone");
@@ -235,7 +241,7 @@ fn tombstones_expire_after_their_ttl() {
     cache.apply_pods(Deleted(worker0(&[])));
     cache.expire_tombstones(start);
     cache.expire_tombstones(start + TOMBSTONE_TTL);
-    assert_eq!(tombstones(&cache), of_w0());
+    assert_eq!(tombstones(&cache), deleted_worker());
     cache.expire_tombstones(start + TOMBSTONE_TTL + Duration::from_millis(1));
     assert_eq!(tombstones(&cache), []);
     assert!(cache.group(&key("x-0")).is_some());

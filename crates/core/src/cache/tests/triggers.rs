@@ -1,10 +1,12 @@
-//! The keys that each watch event enqueues.
+//! The keys that each watch event enqueues. [`super`] explains the fixtures, and
+//! [`crate::cache::triggers`] defines the waiting groups: gated, in backoff and retained.
 
 use super::*;
 use crate::cache::Change::{Applied, Deleted};
 use crate::cache::Triggers;
 
-pub(super) fn expected_triggers(sets: &[&str], groups: &[&str]) -> Triggers {
+/// Builds the triggers for these LeaderWorkerSets and for the groups of these leader pods.
+pub(super) fn enqueued(sets: &[&str], groups: &[&str]) -> Triggers {
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect();
     Triggers {
         lws: keys(sets),
@@ -29,24 +31,28 @@ fn five_groups() -> Cache {
     cache.apply_pods(Change::relisted(vec![
         leader0(&[]),
         worker0(&[]),
-        leader("1", "l1", &[gated()]),
+        leader("1", "leader1", &[gated()]),
         leader(
             "2",
-            "l2",
+            "leader2",
             &[annotated(annotation::GROUP_RECREATE_PENDING, "true")],
         ),
-        leader("3", "l3", &[]),
-        worker("3", "w3", "s3", &[retained()]),
-        leader("4", "l4", &[retained()]),
-        leader("9", "l9", &[labeled(label::NAME, "y"), gated(), retained()]),
+        leader("3", "leader3", &[]),
+        worker("3", "worker3", "sts3", &[retained()]),
+        leader("4", "leader4", &[retained()]),
+        leader(
+            "9",
+            "leader9",
+            &[labeled(label::NAME, "y"), gated(), retained()],
+        ),
     ]));
     cache
 }
 
 #[test]
 fn lws_change_triggers_itself_and_its_waiting_groups() {
-    let all = expected_triggers(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
-    let only_set = expected_triggers(&["x"], &[]);
+    let all = enqueued(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
+    let only_set = enqueued(&["x"], &[]);
     let deleted = |version| [super::version(version), terminating()];
     for (change, expected, case) in [
         (
@@ -65,7 +71,7 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
         ),
         (
             Change::relisted(vec![lws(&[])]),
-            &expected_triggers(&[], &[]),
+            &enqueued(&[], &[]),
             "unchanged in a relist",
         ),
     ] {
@@ -81,7 +87,7 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
 fn new_lws_triggers_all_its_groups() {
     let mut cache = five_groups();
     cache.apply_leader_worker_sets(Deleted(lws(&[])));
-    let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
+    let all = enqueued(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
     assert_eq!(triggered_keys(&mut cache, Applied(lws(&[]))), all);
     let successor = lws(&[("/metadata/uid", "new".into())]);
     assert_eq!(triggered_keys(&mut cache, Applied(successor)), all);
@@ -108,7 +114,7 @@ fn new_generation_resets_the_backoff() {
 
 #[test]
 fn stateful_set_triggers_its_owners_and_waiting_groups() {
-    let of_leaders = expected_triggers(&["x"], &["x-1", "x-3", "x-4"]);
+    let lws_and_waiting = enqueued(&["x"], &["x-1", "x-3", "x-4"]);
     let unlabeled = |sts: StatefulSet| {
         let meta = Meta {
             labels: Default::default(),
@@ -120,32 +126,28 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
     for (change, expected, case) in [
         (
             Applied(leader_sts(&[version("2")])),
-            of_leaders.clone(),
+            lws_and_waiting.clone(),
             "leader StatefulSet",
         ),
         (
             Deleted(leader_sts(&[])),
-            of_leaders.clone(),
+            lws_and_waiting.clone(),
             "leader StatefulSet deleted",
         ),
         (
-            Applied(worker_sts("0", "s0", "l0")),
-            expected_triggers(&["x"], &["x-0"]),
+            Applied(worker_sts("0", "sts0", "leader0")),
+            enqueued(&["x"], &["x-0"]),
             "worker StatefulSet",
         ),
         (
-            Applied(worker_sts("7", "s7", "l7")),
-            expected_triggers(&["x"], &["x-7"]),
+            Applied(worker_sts("7", "sts7", "leader7")),
+            enqueued(&["x"], &["x-7"]),
             "leader not cached",
         ),
+        (Applied(by_label_only), enqueued(&["x"], &[]), "label only"),
         (
-            Applied(by_label_only),
-            expected_triggers(&["x"], &[]),
-            "label only",
-        ),
-        (
-            Applied(unlabeled(worker_sts("0", "s0", "l0"))),
-            expected_triggers(&[], &[]),
+            Applied(unlabeled(worker_sts("0", "sts0", "leader0"))),
+            enqueued(&[], &[]),
             "no label",
         ),
         (
@@ -155,15 +157,19 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
                 owner("LeaderWorkerSet", "y", "y"),
                 &[],
             )),
-            expected_triggers(&["x", "y"], &["x-9"]),
+            enqueued(&["x", "y"], &["x-9"]),
             "controller differs from the name label",
         ),
         (
             Change::relisted(vec![leader_sts(&[])]),
-            expected_triggers(&[], &[]),
+            enqueued(&[], &[]),
             "unchanged in a relist",
         ),
-        (Change::relisted(vec![]), of_leaders, "absent from a relist"),
+        (
+            Change::relisted(vec![]),
+            lws_and_waiting,
+            "absent from a relist",
+        ),
     ] {
         assert_eq!(
             five_groups().apply_stateful_sets(change),
@@ -176,7 +182,7 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
 #[test]
 fn new_or_adopted_leader_sts_triggers_all_groups() {
     let mut cache = five_groups();
-    let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
+    let all = enqueued(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
     cache.apply_stateful_sets(Deleted(leader_sts(&[])));
     assert_eq!(cache.apply_stateful_sets(Applied(leader_sts(&[]))), all);
     let orphan = leader_sts(&[version("2"), ("/metadata/ownerReferences", json!([]))]);
@@ -188,30 +194,30 @@ fn new_or_adopted_leader_sts_triggers_all_groups() {
 #[test]
 fn old_and_new_owners_are_both_triggered() {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Applied(worker_sts("0", "s0", "l0")));
+    cache.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
     let moved = stateful_set(
         "x-0",
-        "s0",
-        owner("Pod", "y-0", "m0"),
+        "sts0",
+        owner("Pod", "y-0", "other"),
         &[version("2"), labeled(label::NAME, "y")],
     );
     assert_eq!(
         cache.apply_stateful_sets(Applied(moved)),
-        expected_triggers(&["x", "y"], &["x-0", "y-0"])
+        enqueued(&["x", "y"], &["x-0", "y-0"])
     );
     cache.apply_pods(Applied(leader0(&[])));
     let moved = leader0(&[version("2"), labeled(label::NAME, "y")]);
     assert_eq!(
         cache.apply_pods(Applied(moved)),
-        expected_triggers(&["x", "y"], &["x-0"])
+        enqueued(&["x", "y"], &["x-0"])
     );
 }
 
 #[test]
 fn previous_worker_sts_triggers_the_replacement_leader() {
     let mut cache = one_group();
-    cache.apply_pods(Applied(leader("0", "l1", &[])));
-    let gone = cache.apply_stateful_sets(Deleted(worker_sts("0", "s0", "l0")));
+    cache.apply_pods(Applied(leader("0", "leader1", &[])));
+    let gone = cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
     assert_eq!(gone.groups, [key("x-0")].into());
 }
 
@@ -220,11 +226,11 @@ fn service_triggers_its_controller() {
     for (owners, expected) in [
         (
             owner("LeaderWorkerSet", "x", "x-uid"),
-            expected_triggers(&["x"], &[]),
+            enqueued(&["x"], &[]),
         ),
-        (owner("Pod", "x-0", "l0"), expected_triggers(&[], &["x-0"])),
-        (owner("Deployment", "x", "d"), expected_triggers(&[], &[])),
-        (json!([]), expected_triggers(&[], &[])),
+        (owner("Pod", "x-0", "leader0"), enqueued(&[], &["x-0"])),
+        (owner("Deployment", "x", "d"), enqueued(&[], &[])),
+        (json!([]), enqueued(&[], &[])),
     ] {
         let mut cache = Cache::default();
         assert_eq!(
@@ -276,16 +282,20 @@ fn only_relevant_pod_changes_trigger_the_lws() {
     let v2 = || version("2");
     let changed = |edit: Edit<'static>| Applied(leader0(&[v2(), edit]));
     for (change, triggered, case) in [
-        (Applied(leader("7", "l7", &[])), true, "leader created"),
+        (Applied(leader("7", "leader7", &[])), true, "leader created"),
         (
-            Applied(worker("7", "w7", "s7", &[])),
+            Applied(worker("7", "worker7", "sts7", &[])),
             false,
             "worker created",
         ),
         (Deleted(leader0(&[])), true, "leader deleted"),
         (Deleted(worker0(&[])), false, "worker deleted"),
         (Deleted(worker0(&[gang])), true, "worker of a gang deleted"),
-        (Applied(leader("0", "l1", &[])), true, "leader replaced"),
+        (
+            Applied(leader("0", "leader1", &[])),
+            true,
+            "leader replaced",
+        ),
         (changed(exhausted.clone()), true, "budget exhausted"),
         (
             Applied(worker0(&[v2(), exhausted])),
@@ -324,7 +334,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
 
 #[test]
 fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
-    let ds_name_label = || labeled(ds_label::NAME, "pd");
+    let ds_name_label = || labeled(ds_label::NAME, "my-ds");
     let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
@@ -340,7 +350,7 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         cache.apply_pods(Applied(worker0(&[ds_name_label()])));
         let changed = worker0(&[ds_name_label(), version("2"), edit]);
         let actual = cache.apply_pods(Applied(changed));
-        assert_eq!(actual.ds.contains(&key("pd")), triggered, "{case}");
+        assert_eq!(actual.ds.contains(&key("my-ds")), triggered, "{case}");
     }
 }
 
@@ -352,7 +362,7 @@ fn pod_changes_trigger_their_group() {
             Applied(worker0(&[version("2"), terminating()])),
             vec!["x-0"],
         ),
-        (Applied(worker("7", "w7", "s7", &[])), vec!["x-7"]),
+        (Applied(worker("7", "worker7", "sts7", &[])), vec!["x-7"]),
         (Deleted(worker0(&[])), vec!["x-0"]),
         (Deleted(leader0(&[])), vec!["x-0"]),
         (
@@ -380,49 +390,54 @@ fn pod_deletions_trigger_gated_groups() {
         (Deleted(worker0(&[])), vec!["x-0", "x-1"]),
         (Deleted(leader0(&[])), vec!["x-0", "x-1"]),
         // A new UID under the same name implies a deletion.
-        (Applied(worker("0", "w9", "s0", &[])), vec!["x-0", "x-1"]),
+        (
+            Applied(worker("0", "worker9", "sts0", &[])),
+            vec!["x-0", "x-1"],
+        ),
         // Additions and updates trigger only their own group, whether or not it is gated.
-        (Applied(leader("7", "l7", &[gated()])), vec!["x-7"]),
-        (Applied(leader("7", "l7", &[])), vec!["x-7"]),
-        (Applied(worker("7", "w7", "s7", &[gated()])), vec!["x-7"]),
+        (Applied(leader("7", "leader7", &[gated()])), vec!["x-7"]),
+        (Applied(leader("7", "leader7", &[])), vec!["x-7"]),
+        (
+            Applied(worker("7", "worker7", "sts7", &[gated()])),
+            vec!["x-7"],
+        ),
         (Applied(leader0(&[version("2")])), vec!["x-0"]),
-        (Applied(leader("1", "l1", &[version("2")])), vec!["x-1"]),
+        (
+            Applied(leader("1", "leader1", &[version("2")])),
+            vec!["x-1"],
+        ),
     ] {
         let actual = five_groups().apply_pods(change.clone()).groups;
-        assert_eq!(
-            actual,
-            expected_triggers(&[], &expected).groups,
-            "{change:?}"
-        );
+        assert_eq!(actual, enqueued(&[], &expected).groups, "{change:?}");
     }
 }
 
-/// Builds a cache with leaders 0 to 2 on node `n1`. Only leader 1 has its worker StatefulSet.
+/// Builds a cache with leaders 0 to 2 on node `node1`. Only leader 1 has its worker StatefulSet.
 fn exclusive(topology: &str) -> Cache {
-    let on_n1 = || ("/spec/nodeName", json!("n1"));
+    let on_node1 = || ("/spec/nodeName", json!("node1"));
     let mut cache = Cache::default();
     cache.apply_leader_worker_sets(Applied(lws(&[annotated(
         annotation::EXCLUSIVE_TOPOLOGY,
         topology,
     )])));
     cache.apply_pods(Change::relisted(vec![
-        leader0(&[on_n1()]),
-        leader("1", "l1", &[on_n1()]),
-        leader("2", "l2", &[on_n1()]),
-        leader("3", "l3", &[("/spec/nodeName", json!("n2"))]),
-        leader("4", "l4", &[]),
-        worker("5", "w5", "s5", &[on_n1()]),
+        leader0(&[on_node1()]),
+        leader("1", "leader1", &[on_node1()]),
+        leader("2", "leader2", &[on_node1()]),
+        leader("3", "leader3", &[("/spec/nodeName", json!("node2"))]),
+        leader("4", "leader4", &[]),
+        worker("5", "worker5", "sts5", &[on_node1()]),
     ]));
     cache.apply_stateful_sets(Change::relisted(vec![
-        worker_sts("1", "s1", "l1"),
-        worker_sts("2", "s2", "previous"),
+        worker_sts("1", "sts1", "leader1"),
+        worker_sts("2", "sts2", "previous"),
     ]));
     cache
 }
 
 #[test]
 fn node_labels_trigger_groups_that_wait_for_topology() {
-    let (waiting, none) = (expected_triggers(&[], &["x-0", "x-2"]), Triggers::default());
+    let (waiting, none) = (enqueued(&[], &["x-0", "x-2"]), Triggers::default());
     let rack = || json!({"rack": "a"});
     let mut cache = exclusive("rack");
     for (change, expected, case) in [
@@ -442,10 +457,10 @@ fn worker_sts_is_found_by_the_leader_hostname() {
     let mut cache = exclusive("rack");
     cache.apply_pods(Applied(leader(
         "1",
-        "l1",
+        "leader1",
         &[
             version("2"),
-            ("/spec/nodeName", json!("n1")),
+            ("/spec/nodeName", json!("node1")),
             ("/spec/hostname", json!("h")),
         ],
     )));
@@ -453,8 +468,8 @@ fn worker_sts_is_found_by_the_leader_hostname() {
     assert!(triggered.groups.contains(&key("x-1")));
     cache.apply_stateful_sets(Applied(stateful_set(
         "h",
-        "sh",
-        owner("Pod", "x-1", "l1"),
+        "other",
+        owner("Pod", "x-1", "leader1"),
         &[],
     )));
     let triggered = cache.apply_nodes(Applied(node(json!({"rack": "a"}), "2")));
@@ -491,7 +506,7 @@ fn volcano_pod_group_triggers_its_group_and_lws() {
     };
     let lws_labels = json!({label::NAME: "x"});
     let mut cache = one_group();
-    let of_leader = group(owner("Pod", "x-0", "l0"), lws_labels);
+    let of_leader = group(owner("Pod", "x-0", "leader0"), lws_labels);
     let triggered = cache.apply_volcano_groups(Applied(of_leader));
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
     let foreign = group(
@@ -508,10 +523,10 @@ fn volcano_member_deletion_triggers_the_lws_only_with_volcano() {
         let mut cache = one_group();
         cache.set_capabilities(capabilities);
         let named = || annotated(annotation::VOLCANO_GROUP_NAME, "g");
-        cache.apply_pods(Applied(worker("0", "named", "s0", &[named()])));
+        cache.apply_pods(Applied(worker("0", "named", "sts0", &[named()])));
         let group = key("g");
         assert!(cache.volcano_groups().is_referenced(&group));
-        let gone = Deleted(worker("0", "named", "s0", &[named()]));
+        let gone = Deleted(worker("0", "named", "sts0", &[named()]));
         let triggered = cache.apply_pods(gone);
         assert!(!cache.volcano_groups().is_referenced(&group));
         triggered.lws.len()

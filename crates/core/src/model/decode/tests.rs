@@ -9,6 +9,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use super::*;
 use crate::model::{Pod, wire};
 
+/// A time that Kubernetes stores, but that is beyond the range of `Timestamp`.
 const LATE: &str = "9999-12-31T00:00:00Z";
 
 fn nested(depth: usize) -> String {
@@ -40,6 +41,7 @@ fn no_value_fails_a_list_a_watch_or_a_response() {
         "[]",
         "null",
     ] {
+        // `@` marks where the value is inserted.
         for rest in [
             r#""managedFields": [{"time": @, "fieldsV1": @}]}, "spec": {}"#,
             r#""deletionTimestamp": @}, "data": @"#,
@@ -66,7 +68,7 @@ fn no_value_fails_a_list_a_watch_or_a_response() {
 }
 
 #[test]
-fn the_guard_of_kube_does_not_isolate_bad_metadata() {
+fn kube_deserialize_guard_does_not_isolate_bad_metadata() {
     let object = json!({"metadata": {"managedFields": [{"time": LATE}]}}).to_string();
     assert!(serde_json::from_str::<DeserializeGuard<PartialObjectMeta<Node>>>(&object).is_err());
 }

@@ -15,7 +15,7 @@ const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 
 /// Object metadata and the values that the cache derives from it.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(from = "Wire")]
+#[serde(from = "PartialMetadata")]
 pub struct Metadata {
     /// All metadata except `managedFields`.
     pub(in crate::model) object_meta: ObjectMeta,
@@ -25,13 +25,13 @@ pub struct Metadata {
     pub(crate) hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub(crate) needs_managed_fields_upgrade: bool,
-    /// Keys of the labels and annotations of deployment tools.
+    /// Keys of the labels and annotations by which tools such as Argo CD track the object.
     pub(crate) tool_keys: Box<[Box<str>]>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Wire {
+struct PartialMetadata {
     name: Option<String>,
     generate_name: Option<String>,
     namespace: Option<String>,
@@ -64,8 +64,8 @@ impl FieldManager {
     }
 }
 
-impl From<Wire> for Metadata {
-    fn from(wire: Wire) -> Self {
+impl From<PartialMetadata> for Metadata {
+    fn from(wire: PartialMetadata) -> Self {
         let object_meta = ObjectMeta {
             name: wire.name,
             generate_name: wire.generate_name,

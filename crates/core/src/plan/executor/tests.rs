@@ -1,3 +1,5 @@
+//! Requests and outcomes for each kind of step. [`Ownership`] defines foreign and leftover objects.
+
 use super::*;
 use crate::model::ObjectKey;
 use crate::plan::Reason;
@@ -5,28 +7,28 @@ use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::ExpectedController;
 
 fn target(name: &str) -> Target {
-    Target {
-        kind: Kind::StatefulSet,
-        key: ObjectKey::new("ns", name),
-    }
+    Target::new(Kind::StatefulSet, ObjectKey::new("ns", name))
 }
 
 fn new_event(note: &str) -> Event {
     let regarding = Reference {
         target: target("x"),
-        uid: "set".into(),
+        uid: "lws-uid".into(),
     };
     Event::normal(regarding, "GroupsProgressing", Action::Create, note)
 }
 
-fn create(name: &str, upgrade_managed_fields: bool) -> Step {
-    let controller = ExpectedController {
+fn controller() -> ExpectedController {
+    ExpectedController {
         kind: "LeaderWorkerSet",
         name: "x".into(),
-        uid: "set".into(),
-    };
+        uid: "lws-uid".into(),
+    }
+}
+
+fn create(name: &str, upgrade_managed_fields: bool) -> Step {
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {
-        controller,
+        controller: controller(),
         foreign: "it is foreign".into(),
     };
     Step::new(
@@ -64,7 +66,7 @@ fn delete() -> Step {
     Step::new(Reason::GroupFailed, intent).event_on_success(new_event("deleted"))
 }
 
-fn object(owner: &str) -> Value {
+fn owned_by(owner: &str) -> Value {
     json!({"metadata": {"name": "x", "namespace": "ns", "uid": "u", "resourceVersion": "7", "ownerReferences":
         [{"apiVersion": "v", "kind": "LeaderWorkerSet", "name": "other", "uid": owner, "controller": true}]}})
 }
@@ -86,7 +88,8 @@ fn fail_first(steps: Vec<Step>, kind: ErrorKind) -> Executor {
 }
 
 fn messages(outcome: &Outcome) -> Vec<String> {
-    outcome.events.iter().map(|n| n.note.clone()).collect()
+    let events = outcome.events.iter();
+    events.map(|event| event.note.clone()).collect()
 }
 
 #[test]
@@ -96,7 +99,7 @@ fn create_records_its_event_and_version() {
         executor.next_request(),
         Some(Request::Create { .. })
     ));
-    executor.handle_response(Ok(object("set")));
+    executor.handle_response(Ok(owned_by("lws-uid")));
     assert_eq!(executor.next_request(), None);
     let outcome = executor.finish();
     assert!(outcome.is_complete());
@@ -121,7 +124,7 @@ fn existing_owned_object_is_accepted_without_an_event() {
             target: target("x")
         })
     );
-    executor.handle_response(Ok(object("set")));
+    executor.handle_response(Ok(owned_by("lws-uid")));
     assert!(
         matches!(executor.next_request(), Some(Request::Create { target, .. }) if &*target.key.name == "y")
     );
@@ -136,7 +139,7 @@ fn existing_foreign_object_is_reported() {
     ];
     let mut executor = fail_first(steps, ErrorKind::AlreadyExists);
     executor.next_request();
-    executor.handle_response(Ok(object("foreign_owner")));
+    executor.handle_response(Ok(owned_by("foreign_owner")));
     assert_eq!(messages(executor.outcome()), ["failed: it is foreign"]);
     assert_eq!(
         executor.outcome().failure.as_ref().map(|f| f.kind),
@@ -156,17 +159,10 @@ fn equivalent_unowned_service_is_accepted() {
         else {
             panic!("expected a create")
         };
-        let OnAlreadyExists::AcceptIfControlled {
-            controller,
-            foreign,
-        } = on_already_exists.clone()
-        else {
-            panic!("controlled")
-        };
         *on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
-            controller,
+            controller: controller(),
             selector: selector.clone(),
-            foreign,
+            foreign: "it is foreign".into(),
         };
         let mut executor = fail_first(vec![step], ErrorKind::AlreadyExists);
         executor.next_request();
@@ -194,7 +190,7 @@ fn equivalent_unowned_service_is_accepted() {
 fn existing_terminating_object_is_a_conflict() {
     let mut executor = fail_first(vec![create("x", false)], ErrorKind::AlreadyExists);
     executor.next_request();
-    let mut leftover = object("foreign_owner");
+    let mut leftover = owned_by("foreign_owner");
     leftover["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     executor.handle_response(Ok(leftover));
     let outcome = executor.finish();
@@ -254,39 +250,35 @@ fn deleting_a_deleted_object_succeeds_without_an_event() {
 #[test]
 fn stale_patch_aborts_and_waits_for_the_cache() {
     for kind in [ErrorKind::Conflict, ErrorKind::NotFound] {
-        assert_patch_conflicts(kind);
+        let intent = Intent::Patch {
+            target: target("x"),
+            uid: "u".into(),
+            resource_version: Some("5".into()),
+            subresource: Subresource::None,
+            body: json!({"metadata": {"annotations": {"a": "b"}}}),
+        };
+        let mut executor = Executor::new(vec![Step::new(Reason::GroupFailed, intent), delete()]);
+        let Some(Request::Patch { body, .. }) = executor.next_request() else {
+            panic!("expected a patch")
+        };
+        assert_eq!(
+            body,
+            json!({"metadata": {"annotations": {"a": "b"}, "uid": "u", "resourceVersion": "5"}})
+        );
+        executor.handle_response(Err(failure(kind)));
+        assert_eq!(executor.next_request(), None, "the leader is not deleted");
+        let outcome = executor.finish();
+        assert!(outcome.conflict && outcome.failure.is_none());
+        assert_eq!(
+            outcome.written.first().map(|w| w.expectation.clone()),
+            Some(Expectation::NotVersion("5".into()))
+        );
     }
-}
-
-fn assert_patch_conflicts(kind: ErrorKind) {
-    let intent = Intent::Patch {
-        target: target("x"),
-        uid: "u".into(),
-        resource_version: Some("5".into()),
-        subresource: Subresource::None,
-        body: json!({"metadata": {"annotations": {"a": "b"}}}),
-    };
-    let mut executor = Executor::new(vec![Step::new(Reason::GroupFailed, intent), delete()]);
-    let Some(Request::Patch { body, .. }) = executor.next_request() else {
-        panic!("expected a patch")
-    };
-    assert_eq!(
-        body,
-        json!({"metadata": {"annotations": {"a": "b"}, "uid": "u", "resourceVersion": "5"}})
-    );
-    executor.handle_response(Err(failure(kind)));
-    assert_eq!(executor.next_request(), None, "the leader is not deleted");
-    let outcome = executor.finish();
-    assert!(outcome.conflict && outcome.failure.is_none());
-    assert_eq!(
-        outcome.written.first().map(|w| w.expectation.clone()),
-        Some(Expectation::NotVersion("5".into()))
-    );
 }
 
 #[test]
 fn create_upgrades_managed_fields_once() {
-    let mut created = object("set");
+    let mut created = owned_by("lws-uid");
     created["metadata"]["managedFields"] = json!([
         {"manager": "lws", "operation": "Update", "apiVersion": "apps/v1"},
         {"manager": "kube-controller-manager", "operation": "Update", "subresource": "status"}]);
@@ -314,16 +306,16 @@ fn apply_after_a_crash_upgrades_managed_fields_first() {
         executor.next_request(),
         Some(Request::Read { .. })
     ));
-    executor.handle_response(Ok(object("set")));
+    executor.handle_response(Ok(owned_by("lws-uid")));
     assert!(matches!(
         executor.next_request(),
         Some(Request::Patch { .. })
     ));
-    executor.handle_response(Ok(object("set")));
+    executor.handle_response(Ok(owned_by("lws-uid")));
     assert!(
         matches!(executor.next_request(), Some(Request::Apply { body, .. }) if body["metadata"]["uid"] == "u")
     );
-    executor.handle_response(Ok(object("set")));
+    executor.handle_response(Ok(owned_by("lws-uid")));
     assert!(executor.next_request().is_none());
     assert!(executor.finish().is_complete());
 }
@@ -336,7 +328,7 @@ fn managed_fields_upgrade_aborts_on_a_stale_version() {
             if let Request::Apply { body, .. } = request {
                 assert!(!is_stale && body["metadata"]["resourceVersion"].is_null());
             }
-            executor.handle_response(Ok(object("set")));
+            executor.handle_response(Ok(owned_by("lws-uid")));
         }
         assert_eq!(executor.finish().conflict, is_stale);
     }

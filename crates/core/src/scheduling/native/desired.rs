@@ -1,4 +1,5 @@
-//! Computes the desired PodGroups at each scheduling level.
+//! Computes the desired PodGroups at each scheduling [`Level`]. Their templates come from the
+//! LeaderWorkerSet's own Workload or from a *parent* Workload, which belongs to one of its owners.
 
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
@@ -47,10 +48,7 @@ fn from_parent_template(
     workload: &Workload,
     template: &StoredTemplate,
 ) -> ((String, String), PodGroupSettings) {
-    let names = (
-        workload.key().name.to_string(),
-        template.name.clone().into_string(),
-    );
+    let names = (workload.key().name.to_string(), template.name.to_string());
     (names, template.settings.clone())
 }
 
@@ -140,9 +138,6 @@ fn labels(lws: &Lws, level: Level) -> Vec<(&'static str, String)> {
 fn group_labels(lws: &Lws, level: Level, leader: &Pod) -> Vec<(&'static str, String)> {
     let leader_label = |key| (key, leader.meta.label(key).to_owned());
     let mut labels = labels(lws, level);
-    labels.extend([
-        leader_label(label::GROUP_INDEX),
-        leader_label(label::REVISION),
-    ]);
+    labels.extend([label::GROUP_INDEX, label::REVISION].map(leader_label));
     labels
 }

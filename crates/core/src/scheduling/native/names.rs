@@ -9,8 +9,8 @@ use crate::revision::fnv::fnv_1a;
 
 /// The maximum length of an object name.
 const MAX_NAME_LENGTH: usize = 253;
-/// The length of the random suffix that distinguishes a recreated group from its predecessor, so
-/// that each gets its own PodGroup.
+/// The length of the *incarnation*, a random suffix that distinguishes a recreated group from its
+/// predecessor, so that each gets its own PodGroup.
 pub(crate) const INCARNATION_LENGTH: usize = 5;
 
 /// The pods that a PodGroup covers.
@@ -75,10 +75,8 @@ pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a s
 impl PodGroupScope {
     /// Returns the name of this PodGroup for the group of `leader`.
     pub(crate) fn name_for(self, workload: &str, leader: &Pod) -> String {
-        let (group, revision) = (
-            leader.meta.label(label::GROUP_INDEX),
-            leader.meta.label(label::REVISION),
-        );
+        let group = leader.meta.label(label::GROUP_INDEX);
+        let revision = leader.meta.label(label::REVISION);
         pod_group_name(workload, self, group, revision)
     }
 }

@@ -79,10 +79,10 @@ impl<'a> TemplateSource<'a> {
 /// parent template.
 pub(crate) fn find(lws: &Lws, cache: &Cache) -> Option<Parent> {
     let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
-    (!name.is_empty()).then(|| walk(lws, cache))
+    (!name.is_empty()).then(|| search_ancestors(lws, cache))
 }
 
-fn walk(lws: &Lws, cache: &Cache) -> Parent {
+fn search_ancestors(lws: &Lws, cache: &Cache) -> Parent {
     let mut owner = lws.meta.controller_ref.clone();
     for _ in 0..MAX_OWNER_DEPTH {
         let Some(ancestor) = owner else { break };
@@ -107,14 +107,11 @@ fn walk(lws: &Lws, cache: &Cache) -> Parent {
 }
 
 fn has_controller_ref(workload: &Workload, owner: &ControllerRef) -> bool {
-    workload.controller_ref.as_ref().is_some_and(|item| {
-        *item.group == *api_group(owner) && *item.kind == *owner.kind && *item.name == *owner.name
+    workload.controller_ref.as_ref().is_some_and(|reference| {
+        *reference.group == *owner.api_group()
+            && *reference.kind == *owner.kind
+            && *reference.name == *owner.name
     })
-}
-
-fn api_group(owner: &ControllerRef) -> &str {
-    let group = owner.api_version.split_once('/');
-    group.map_or("", |(group, _)| group)
 }
 
 /// Returns the controller of `owner`.
@@ -124,7 +121,7 @@ fn owner_of(
     cache: &Cache,
 ) -> Result<Option<ControllerRef>, SchedulingError> {
     let key = lws.key().sibling(&owner.name);
-    let meta = match (api_group(owner), &*owner.kind) {
+    let meta = match (owner.api_group(), &*owner.kind) {
         (DS_GROUP, "DisaggregatedSet") => cache.disaggregated_set(&key).map(|object| &object.meta),
         (GROUP, "LeaderWorkerSet") => cache.lws(&key).map(|object| &object.meta),
         (_, kind) => {

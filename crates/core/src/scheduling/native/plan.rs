@@ -1,4 +1,4 @@
-//! Plans the objects of the native provider.
+//! Plans the Workloads and PodGroups of `scheduling.k8s.io` for each [`Level`].
 //!
 //! The reconcile of a LeaderWorkerSet writes the Workload and the PodGroup that spans all groups.
 //! The reconcile of a group writes the PodGroups of that group.
@@ -34,19 +34,19 @@ pub(crate) fn plan_lws(
     if let Some(leader) = ungrouped {
         return Err(SchedulingError::field_dropped(&leader.key().name));
     }
-    let membership = match input.gangs.parent {
+    let reference = match input.gangs.parent {
         Some(_) => use_parent_workload(input, scheduling, out)?,
         None => use_own_workload(input, scheduling, out)?,
     };
-    if let Some(membership) = membership {
+    if let Some(reference) = reference {
         let stored = input.gangs.pod_groups.values().map(|group| &group.meta);
         out.clean_up(
             input,
             Kind::PodGroup,
             stored,
-            &reserved_names(input, &membership),
+            &reserved_names(input, &reference),
         );
-        out.readiness = GangReadiness::Ready(Some(membership));
+        out.readiness = GangReadiness::Ready(Some(reference));
     }
     check_groups(input, scheduling)
 }
@@ -99,6 +99,7 @@ fn use_own_workload(
     Ok(Some(PodGroupRef { level, workload }))
 }
 
+/// Uses the Workload of one of the LeaderWorkerSet's owners.
 fn use_parent_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -132,9 +133,9 @@ fn ensure_lws_pod_group(
 }
 
 /// Returns the PodGroups to keep even if no pod references them yet.
-fn reserved_names(input: &LwsInput<'_>, membership: &PodGroupRef) -> BTreeSet<String> {
-    let workload = &membership.workload;
-    match membership.level {
+fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<String> {
+    let workload = &reference.workload;
+    match reference.level {
         Level::Set if input.lws.spec.replicas() > 0 => {
             BTreeSet::from([pod_group_name(workload, PodGroupScope::Lws, "", "")])
         }
@@ -229,8 +230,8 @@ pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     Some(PodGroupRef { level, workload })
 }
 
-/// Detects a worker StatefulSet that an earlier release created without the leader's incarnation
-/// suffix. Hash leaders have no suffix.
+/// Detects a worker StatefulSet that an earlier release created without the random suffix of the
+/// leader's PodGroup name. Hash leaders have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = workers
         .template_annotations

@@ -17,7 +17,7 @@ pub(crate) struct DesiredPodGroup<'a> {
     pub lws: &'a Lws,
     pub name: String,
     pub labels: Vec<(&'static str, String)>,
-    /// The Workload as an additional owner. `None` for a parent Workload.
+    /// The Workload as an additional owner. `None` if the LeaderWorkerSet does not own it.
     pub workload: Option<&'a Meta>,
     /// The Workload name and template name in `spec.workloadRef`.
     pub workload_ref: (String, String),
@@ -55,10 +55,7 @@ pub(crate) fn ensure(
 
 fn create(desired: &DesiredPodGroup<'_>) -> Step {
     let intent = Intent::Create {
-        target: Target {
-            kind: Kind::PodGroup,
-            key: desired.lws.key().sibling(&desired.name),
-        },
+        target: Target::new(Kind::PodGroup, desired.lws.key().sibling(&desired.name)),
         body: Arc::new(pod_group(desired)),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
             controller: controller(desired.lws),

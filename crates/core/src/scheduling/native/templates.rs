@@ -36,7 +36,7 @@ impl Sizes {
     }
 }
 
-/// Returns the scheduling level and its templates. The policy defaults to `gang` at the replica
+/// Returns the scheduling [`Level`] and its templates. The policy defaults to `gang` at the replica
 /// level and to `basic` at the others. Fails if several levels are configured.
 pub(crate) fn templates(
     spec: &LeaderWorkerSetSpec,
@@ -60,27 +60,27 @@ pub(crate) fn templates(
             priority_class: class.to_owned(),
         },
     };
-    let role = |name, item: Option<RoleScheduling>, count| {
-        let item = item.unwrap_or_default();
+    let role = |name, config: Option<RoleScheduling>, count| {
+        let config = config.unwrap_or_default();
         let mut template = template(
             name,
-            leaf(item.scheduling_policy.as_ref(), count),
-            &item.scheduling_constraints,
-            &item.disruption_mode,
+            role_policy(config.scheduling_policy.as_ref(), count),
+            &config.scheduling_constraints,
+            &config.disruption_mode,
         );
-        template.settings.claims = item.resource_claims.iter().flatten().map(claim).collect();
+        template.settings.claims = config.resource_claims.iter().flatten().map(claim).collect();
         template
     };
     let templates = match level {
         Level::Set => vec![template(
             "lws",
-            composite(scheduling.scheduling_policy.as_ref(), false, sizes.lws),
+            set_or_group_policy(scheduling.scheduling_policy.as_ref(), false, sizes.lws),
             &scheduling.scheduling_constraints,
             &scheduling.disruption_mode,
         )],
         Level::Replica => vec![template(
             "replica",
-            composite(replica.scheduling_policy.as_ref(), true, sizes.group),
+            set_or_group_policy(replica.scheduling_policy.as_ref(), true, sizes.group),
             &replica.scheduling_constraints,
             &replica.disruption_mode,
         )],
@@ -94,8 +94,8 @@ pub(crate) fn templates(
 
 /// Computes the gang sizes from the spec and the sizes of the `existing` groups.
 ///
-/// `exhausted` groups are not recreated. If the gang waited for their pods, no other group could be
-/// scheduled again.
+/// `exhausted` groups exceeded `maxGroupRestarts` and are not recreated. If the gang waited for
+/// their pods, no other group could be scheduled again.
 pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
     let replicas = u32::try_from(spec.replicas()).unwrap_or_default();
     let replicas = replicas.saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
@@ -116,18 +116,23 @@ fn gang(is_gang: bool, min_count: u32) -> Policy {
     }
 }
 
-fn composite(policy: Option<&CompositePolicy>, by_default: bool, count: u32) -> Policy {
-    gang(policy.map_or(by_default, |item| item.gang.is_some()), count)
+fn set_or_group_policy(
+    policy: Option<&CompositePolicy>,
+    is_gang_by_default: bool,
+    count: u32,
+) -> Policy {
+    let is_gang = policy.map_or(is_gang_by_default, |policy| policy.gang.is_some());
+    gang(is_gang, count)
 }
 
-/// Returns the policy of a role. An explicit `minCount` is ignored, because validation requires it
-/// to equal the role's pod count.
-fn leaf(policy: Option<&LeafPolicy>, count: u32) -> Policy {
-    gang(policy.is_some_and(|item| item.gang.is_some()), count)
+/// Returns the policy of a role, which is the leader or the workers. An explicit `minCount` is
+/// ignored, because validation requires it to equal the role's pod count.
+fn role_policy(policy: Option<&LeafPolicy>, count: u32) -> Policy {
+    gang(policy.is_some_and(|config| config.gang.is_some()), count)
 }
 
 fn topology(constraints: Option<&SchedulingConstraints>) -> Vec<String> {
-    let listed = constraints.and_then(|item| item.topology.as_ref());
+    let listed = constraints.and_then(|config| config.topology.as_ref());
     listed
         .into_iter()
         .flatten()

@@ -1,3 +1,6 @@
+//! Workloads and PodGroups at each [level](crate::model::Level). In names, `68d7549f75` is the hash
+//! of the UID, `x7k2p` is the random suffix of one leader, and `7c9d4f5b8` or `r` is a revision.
+
 use std::sync::Arc;
 
 use k8s_openapi::api::scheduling::v1beta1 as api;
@@ -18,7 +21,7 @@ use crate::resources::tests::demo_with;
 use crate::scheduling::native::resources as build;
 use crate::scheduling::*;
 
-fn vllm(spec: Value) -> Lws {
+fn lws_with(spec: Value) -> Lws {
     demo_with(json!({
         "metadata": {"name": "vllm", "namespace": "ns", "uid": "11111111-2222-3333-4444-555555555555"},
         "spec": spec,
@@ -32,7 +35,7 @@ fn scheduling(value: Value) -> Scheduling {
 /// Builds the templates for 2 groups of 3 pods.
 fn templates_for(value: Value) -> Vec<Template> {
     let sizes = Sizes { lws: 6, group: 3 };
-    templates(&vllm(json!({})).spec, &scheduling(value), sizes)
+    templates(&lws_with(json!({})).spec, &scheduling(value), sizes)
         .unwrap()
         .1
 }
@@ -55,7 +58,7 @@ fn stored_group(mut object: Value) -> PodGroup {
 }
 
 /// Builds the leader of group 0 as the webhook would mutate it.
-fn admitted(workload: &str, group: &str) -> Pod {
+fn mutated_leader(workload: &str, group: &str) -> Pod {
     let labels = json!({label::NAME: "vllm", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "7c9d4f5b8"});
     let mut pod = leader("vllm-0", labels, true);
     pod.meta.annotations = crate::model::CompactMap::all(Some(
@@ -67,7 +70,7 @@ fn admitted(workload: &str, group: &str) -> Pod {
 
 #[test]
 fn workload_name_includes_a_hash_of_the_uid() {
-    assert_eq!(workload_name(&vllm(json!({}))), "vllm-68d7549f75");
+    assert_eq!(workload_name(&lws_with(json!({}))), "vllm-68d7549f75");
     let long = demo_with(json!({"metadata": {"name": "x".repeat(253)}}));
     assert_eq!(workload_name(&long).len(), 253);
 }
@@ -104,7 +107,7 @@ fn workers_inherit_only_a_well_formed_workload_annotation() {
         ("", plain),
     ] {
         assert_eq!(
-            worker_annotation(&admitted(value, ""), plain),
+            worker_annotation(&mutated_leader(value, ""), plain),
             expected,
             "{value:?}"
         );
@@ -167,7 +170,7 @@ fn each_level_has_its_templates_and_default_policy() {
         assert_eq!(actual, expected, "{requested}");
     }
     let two = scheduling(json!({"schedulingPolicy": {"gang": {}}, "replica": {}}));
-    let rejected = templates(&vllm(json!({})).spec, &two, Sizes::for_group(3));
+    let rejected = templates(&lws_with(json!({})).spec, &two, Sizes::for_group(3));
     assert_eq!(rejected.unwrap_err().reason, SchedulingReason::Invalid);
 }
 
@@ -175,7 +178,7 @@ fn each_level_has_its_templates_and_default_policy() {
 fn builds_workload() {
     let high = json!({"spec": {"priorityClassName": "high"}});
     let lws =
-        vllm(json!({"leaderWorkerTemplate": {"leaderTemplate": high, "workerTemplate": high}}));
+        lws_with(json!({"leaderWorkerTemplate": {"leaderTemplate": high, "workerTemplate": high}}));
     let requested = json!({"replica": {
         "schedulingConstraints": {"topology": [{"key": "rack"}]}, "disruptionMode": {"all": {}},
     }});
@@ -214,7 +217,7 @@ fn groups<'a>(
     requested: &Value,
     size: u32,
 ) -> Vec<DesiredPodGroup<'a>> {
-    let pod = admitted("vllm-68d7549f75.x7k2p", "vllm-68d7549f75.x7k2p-0-7c9d4f5b8");
+    let pod = mutated_leader("vllm-68d7549f75.x7k2p", "vllm-68d7549f75.x7k2p-0-7c9d4f5b8");
     let source = TemplateSource::Own(workload);
     group_pod_groups(lws, &scheduling(requested.clone()), source, &pod, size).unwrap()
 }
@@ -240,7 +243,7 @@ fn created(desired: &DesiredPodGroup<'_>) -> Value {
 
 #[test]
 fn pod_group_uses_the_size_of_its_own_group() {
-    let (lws, requested) = (vllm(json!({})), json!({}));
+    let (lws, requested) = (lws_with(json!({})), json!({}));
     let workload = workload_for(&lws, &requested);
     let desired = groups(&lws, &workload, &requested, 2);
     assert_eq!(
@@ -266,7 +269,7 @@ fn pod_group_uses_the_size_of_its_own_group() {
 
 #[test]
 fn role_level_has_one_pod_group_per_role() {
-    let lws = vllm(json!({}));
+    let lws = lws_with(json!({}));
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let claim = json!([{"name": "net", "resourceClaimTemplateName": "t"}]);
     let mut requested = json!({"replica": {"leader": gang, "worker": gang}});
@@ -348,7 +351,7 @@ fn only_changes_to_immutable_fields_are_drift() {
 
 #[test]
 fn workload_is_found_by_owner_regardless_of_name() {
-    let (lws, requested) = (vllm(json!({})), json!({}));
+    let (lws, requested) = (lws_with(json!({})), json!({}));
     let mut workload = workload_for(&lws, &requested);
     workload.meta.key = lws.key().sibling("of-another-release");
     let one = [Arc::new(workload.clone())];
@@ -375,7 +378,7 @@ fn workload_is_found_by_owner_regardless_of_name() {
 
 #[test]
 fn only_workload_labels_and_counts_are_patched() {
-    let lws = vllm(json!({}));
+    let lws = lws_with(json!({}));
     let key = lws.key().sibling("w");
     let (_, size_two) = templates(&lws.spec, &scheduling(json!({})), Sizes::for_group(2)).unwrap();
     let mut object = build::workload(&lws, &key, &size_two);
@@ -402,7 +405,7 @@ fn only_workload_labels_and_counts_are_patched() {
 
 #[test]
 fn existing_pod_group_is_patched_or_rejected() {
-    let (lws, requested) = (vllm(json!({})), json!({}));
+    let (lws, requested) = (lws_with(json!({})), json!({}));
     let workload = workload_for(&lws, &requested);
     let [desired] = &*groups(&lws, &workload, &requested, 3) else {
         panic!("expected one PodGroup")
@@ -420,18 +423,10 @@ fn existing_pod_group_is_patched_or_rejected() {
         .map_err(|error| error.reason)
     };
     assert_eq!(ensured(json!({})), Ok(None));
-    assert_eq!(
-        ensured(json!({"spec": {"schedulingPolicy": {"gang": {"minCount": 2}}}})),
-        Ok(Some(
-            json!({"spec": {"schedulingPolicy": {"gang": {"minCount": 3}}}})
-        ))
-    );
-    assert_eq!(
-        ensured(json!({"metadata": {"labels": {label::GROUP_INDEX: "7"}}})),
-        Ok(Some(
-            json!({"metadata": {"labels": {label::GROUP_INDEX: "0"}}})
-        ))
-    );
+    let count = |count: u32| json!({"spec": {"schedulingPolicy": {"gang": {"minCount": count}}}});
+    assert_eq!(ensured(count(2)), Ok(Some(count(3))));
+    let index = |index: &str| json!({"metadata": {"labels": {label::GROUP_INDEX: index}}});
+    assert_eq!(ensured(index("7")), Ok(Some(index("0"))));
     let owners = created(desired)["metadata"]["ownerReferences"].clone();
     let mut stale_owners = owners.clone();
     stale_owners[1]["uid"] = json!("old");
@@ -456,7 +451,7 @@ fn existing_pod_group_is_patched_or_rejected() {
 
 #[test]
 fn create_accepts_an_existing_workload_by_owner_uid() {
-    let lws = vllm(json!({}));
+    let lws = lws_with(json!({}));
     let step = workload::ensure(
         &lws,
         &workload::find(&lws, &[]).unwrap(),

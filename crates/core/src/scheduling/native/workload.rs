@@ -89,10 +89,7 @@ fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
         lws.key().name
     );
     let intent = Intent::Create {
-        target: Target {
-            kind: Kind::Workload,
-            key: key.clone(),
-        },
+        target: Target::new(Kind::Workload, key.clone()),
         body: Arc::new(build::workload(lws, key, templates)),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
             controller: controller(lws),

@@ -22,7 +22,7 @@ use crate::scheduling::{GangSnapshot, SchedulingError, SchedulingReason};
 const LOOKAHEAD: usize = 16;
 
 /// A group index that needs a PodGroup.
-struct Slot<'a> {
+struct ExpectedGroup<'a> {
     index: u32,
     /// The revision that the leader has, or will be created from.
     revision: &'a str,
@@ -63,10 +63,10 @@ fn ensure_pod_groups(
     let (lws, owner) = (input.lws, Owner::Lws(input.lws));
     let (mut desired, mut errors) = (BTreeSet::new(), Vec::new());
     let mut batch = CreateBatch::default();
-    for slot in slots(input, ordinals) {
-        let group = &slot.index.to_string();
-        let name = name(&lws.key().name, group, slot.revision);
-        let regarding: Reference = slot.leader.map_or_else(|| lws.into(), Into::into);
+    for expected in expected_groups(input, ordinals) {
+        let group = &expected.index.to_string();
+        let name = name(&lws.key().name, group, expected.revision);
+        let regarding: Reference = expected.leader.map_or_else(|| lws.into(), Into::into);
         let stored = input.gangs.volcano_groups.get(name.as_str());
         match stored.map(|stored| check_existing(stored, owner)) {
             Some(Ok(())) => {}
@@ -78,14 +78,14 @@ fn ensure_pod_groups(
                 out.status.is_unfinished = true;
                 out.requeue(NEXT_BATCH_DELAY);
             }
-            None => match (ordinals.spec_at)(slot.revision) {
+            None => match (ordinals.spec_at)(expected.revision) {
                 Ok(spec) => {
                     let step = create(&DesiredPodGroup {
                         lws,
                         spec: spec.as_ref().unwrap_or(&lws.spec),
                         name: &name,
                         group,
-                        revision: slot.revision,
+                        revision: expected.revision,
                         owner,
                         regarding,
                     });
@@ -103,7 +103,7 @@ fn ensure_pod_groups(
 }
 
 /// Lists the desired indexes that have a leader or a PodGroup, or get a leader next.
-fn slots<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Slot<'a>> {
+fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<ExpectedGroup<'a>> {
     let leaders: BTreeMap<u32, &Pod> = input
         .leaders
         .iter()
@@ -117,20 +117,20 @@ fn slots<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Slot<'a>> {
         .chain(leaders.keys().copied())
         .chain(stored.filter_map(|group| group.meta.group_index()))
         .collect();
-    let slot = |&index: &u32| {
+    let expected = |&index: &u32| {
         let leader = leaders.get(&index).copied();
         let revision = match leader.map(|leader| leader.meta.label(label::REVISION)) {
             _ if index >= ordinals.partition => ordinals.revision,
             None | Some("") => ordinals.previous_revision,
             Some(own) => own,
         };
-        Slot {
+        ExpectedGroup {
             index,
             revision,
             leader,
         }
     };
-    indexes.range(..ordinals.replicas).map(slot).collect()
+    indexes.range(..ordinals.replicas).map(expected).collect()
 }
 
 /// Checks the PodGroup of one group, and creates it if the leader is to own it.

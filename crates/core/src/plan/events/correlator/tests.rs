@@ -1,16 +1,13 @@
 use super::*;
 use crate::model::{Kind, ObjectKey, Target};
 
-const fn s(seconds: u64) -> Duration {
+const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
 fn reference(name: &str) -> Reference {
     Reference {
-        target: Target {
-            kind: Kind::LeaderWorkerSet,
-            key: ObjectKey::new("ns", name),
-        },
+        target: Target::new(Kind::LeaderWorkerSet, ObjectKey::new("ns", name)),
         uid: name.into(),
     }
 }
@@ -33,7 +30,7 @@ fn different_events_are_posted_immediately_and_unchanged() {
     let first = new_event("x", "A", "one");
     let related = first.clone().related(reference("pod"));
     for (id, event) in (1..).zip([first, related, new_event("x", "A", "two")]) {
-        let post = correlator.record(event.clone(), s(0)).unwrap();
+        let post = correlator.record(event.clone(), secs(0)).unwrap();
         assert_eq!((post.id, post.count, post.event), (id, 1, event));
     }
 }
@@ -42,17 +39,17 @@ fn different_events_are_posted_immediately_and_unchanged() {
 fn repetitions_update_a_series_until_it_is_idle() {
     let mut correlator = EventCorrelator::default();
     let event = || new_event("x", "A", "text");
-    assert!(correlator.record(event(), s(0)).is_some());
+    assert!(correlator.record(event(), secs(0)).is_some());
     for (at, due, count) in [(0, 1, 2), (10, 301, 3)] {
-        assert_eq!(correlator.record(event(), s(at)), None);
-        assert_eq!(correlator.next_deadline(), Some(s(due)));
-        assert_eq!(correlator.due(s(due - 1)), []);
-        let post = correlator.due(s(due)).remove(0);
-        assert_eq!((post.id, post.count, post.age), (1, count, s(due - at)));
+        assert_eq!(correlator.record(event(), secs(at)), None);
+        assert_eq!(correlator.next_deadline(), Some(secs(due)));
+        assert_eq!(correlator.due(secs(due - 1)), []);
+        let post = correlator.due(secs(due)).remove(0);
+        assert_eq!((post.id, post.count, post.age), (1, count, secs(due - at)));
     }
-    assert_eq!(correlator.due(s(901)), []);
+    assert_eq!(correlator.due(secs(901)), []);
     assert!(correlator.series.is_empty() && correlator.buckets.is_empty());
-    assert_eq!(correlator.record(event(), s(902)).unwrap().id, 2);
+    assert_eq!(correlator.record(event(), secs(902)).unwrap().id, 2);
 }
 
 #[test]
@@ -66,7 +63,7 @@ fn rate_limit_is_per_object_and_reason() {
         ("x", "A", 30, 3),
     ] {
         assert_eq!(
-            flood(&mut correlator, &new_event(name, reason, ""), 99, s(at)),
+            flood(&mut correlator, &new_event(name, reason, ""), 99, secs(at)),
             posted
         );
     }
@@ -76,7 +73,7 @@ fn rate_limit_is_per_object_and_reason() {
 fn every_group_of_a_mass_failure_gets_an_event() {
     let recreated = Event::normal(reference("x"), "RecreateGroup", Action::Delete, "");
     assert_eq!(
-        flood(&mut EventCorrelator::default(), &recreated, 200, s(0)),
+        flood(&mut EventCorrelator::default(), &recreated, 200, secs(0)),
         200
     );
 }
@@ -87,7 +84,7 @@ fn memory_is_bounded() {
     for index in 0..=CAPACITY {
         assert!(
             correlator
-                .record(new_event(&index.to_string(), "A", ""), s(0))
+                .record(new_event(&index.to_string(), "A", ""), secs(0))
                 .is_some()
         );
     }
@@ -96,6 +93,6 @@ fn memory_is_bounded() {
 
 #[test]
 fn long_notes_are_cut_between_characters() {
-    let post = EventCorrelator::default().record(new_event("x", "A", &"é".repeat(600)), s(0));
+    let post = EventCorrelator::default().record(new_event("x", "A", &"é".repeat(600)), secs(0));
     assert_eq!(post.unwrap().event.note, "é".repeat(510) + "...");
 }

@@ -1,3 +1,5 @@
+//! Lookup and use of a *parent* Workload, which belongs to one of the LeaderWorkerSet's owners.
+
 use k8s_openapi::api::scheduling::v1beta1 as api;
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
@@ -26,7 +28,7 @@ fn ds_owner() -> Value {
     owner(
         "disaggregatedset.x-k8s.io/v1",
         "DisaggregatedSet",
-        "pd",
+        "demo-ds",
         "ds",
     )
 }
@@ -51,7 +53,7 @@ fn workload(name: &str, owner: &Value, patch: Value) -> Workload {
 }
 
 fn ds(owner: Value) -> Ds {
-    let object = json!({"metadata": {"name": "pd", "namespace": "ns", "uid": "ds", "ownerReferences": owner}, "spec": {"roles": []}});
+    let object = json!({"metadata": {"name": "demo-ds", "namespace": "ns", "uid": "ds", "ownerReferences": owner}, "spec": {"roles": []}});
     serde_json::from_value::<lws_api::disaggregatedset::DisaggregatedSet>(object)
         .unwrap()
         .into()
@@ -79,43 +81,36 @@ fn nearest_ancestor_with_a_workload_is_used() {
     let ds_workload = workload("w", &ds_owner(), json!({}));
     let job_workload = workload("j", &job, json!({}));
     let both = vec![ds_workload.clone(), job_workload.clone()];
-    let above = || vec![ds(job.clone())];
-    let here = |workloads, sets| name(&build_lws(ds_owner()), &cache(workloads, sets));
-    assert_eq!(here(both, above()), Ok("w".into()));
-    assert_eq!(here(vec![job_workload.clone()], above()), Ok("j".into()));
+    let owned_by_job = || vec![ds(job.clone())];
+    let lookup = |workloads, sets| name(&build_lws(ds_owner()), &cache(workloads, sets));
+    assert_eq!(lookup(both, owned_by_job()), Ok("w".into()));
+    assert_eq!(
+        lookup(vec![job_workload.clone()], owned_by_job()),
+        Ok("j".into())
+    );
+
     let two = vec![ds_workload.clone(), workload("w2", &ds_owner(), json!({}))];
-    assert_eq!(
-        here(two, above()),
-        Err("multiple parent Workloads of DisaggregatedSet pd".into())
-    );
     let other = json!({"spec": {"controllerRef": {"name": "other"}}});
-    assert_eq!(
-        here(vec![workload("w", &ds_owner(), other)], vec![ds(json!([]))]),
-        Err("no owner of the LeaderWorkerSet has a Workload".into())
-    );
-    assert_eq!(
-        here(vec![], vec![]),
-        Err("DisaggregatedSet pd does not exist".into())
-    );
-    let mut successor = ds(job.clone());
-    successor.meta.uid = "another".into();
-    assert_eq!(
-        here(vec![job_workload], vec![successor]),
-        Err("DisaggregatedSet pd does not exist".into())
-    );
-    assert_eq!(
-        here(vec![], above()),
-        Err("Job train has no Workload, and its owner cannot be looked up".into())
-    );
-    let cycle = vec![ds(ds_owner())];
-    assert_eq!(
-        here(vec![], cycle),
-        Err("no owner of the LeaderWorkerSet has a Workload".into())
-    );
-    assert_eq!(
-        name(&build_lws(json!([])), &cache(vec![ds_workload], vec![])),
-        Err("no owner of the LeaderWorkerSet has a Workload".into())
-    );
+    let mismatched = workload("w", &ds_owner(), other);
+    let mut recreated = ds(job.clone());
+    recreated.meta.uid = "another".into();
+    let owns_itself = ds(ds_owner());
+    let ambiguous = "multiple parent Workloads of DisaggregatedSet demo-ds";
+    let no_workload = "no owner of the LeaderWorkerSet has a Workload";
+    let no_owner = "DisaggregatedSet demo-ds does not exist";
+    let uncached = "Job train has no Workload, and its owner cannot be looked up";
+    for (workloads, sets, error) in [
+        (two, owned_by_job(), ambiguous),
+        (vec![mismatched], vec![ds(json!([]))], no_workload),
+        (vec![], vec![], no_owner),
+        (vec![job_workload], vec![recreated], no_owner),
+        (vec![], owned_by_job(), uncached),
+        (vec![], vec![owns_itself], no_workload),
+    ] {
+        assert_eq!(lookup(workloads, sets), Err(error.to_owned()));
+    }
+    let ownerless = name(&build_lws(json!([])), &cache(vec![ds_workload], vec![]));
+    assert_eq!(ownerless, Err(no_workload.to_owned()));
     assert_eq!(find(&demo_with(json!({})), &Cache::default()), None);
 }
 
