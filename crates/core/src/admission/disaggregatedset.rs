@@ -1,7 +1,7 @@
 //! Validation of DisaggregatedSets. All of their defaults come from the CRD schema.
 //!
-//! Rules that upstream does not have skip the roles that an update leaves unchanged, so that every
-//! stored object stays editable.
+//! Rules that the upstream Go controller does not have skip the roles that an update leaves
+//! unchanged, so that every stored object stays editable.
 
 mod names;
 mod placement;

@@ -131,7 +131,7 @@ fn protected<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     is_protected.then_some(lws)
 }
 
-/// Returns whether a protected Ordinal set names its pods like this.
+/// Returns whether a [`protected`] set with `groupIdentity: Ordinal` names its pods like this.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
         parse_ordinal(parent)

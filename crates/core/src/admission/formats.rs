@@ -28,25 +28,20 @@ pub(super) fn is_label_value(text: &str) -> bool {
 }
 
 fn is_dns_part(text: &str) -> bool {
-    is_framed(
-        text,
-        |c| c.is_ascii_lowercase() || c.is_ascii_digit(),
-        |c| c == '-',
-    )
+    is_alphanumeric_with(text, "-") && !text.contains(char::is_uppercase)
 }
 
 fn is_name_part(text: &str) -> bool {
-    text.len() <= 63
-        && is_framed(
-            text,
-            |c| c.is_ascii_alphanumeric(),
-            |c| matches!(c, '-' | '_' | '.'),
-        )
+    text.len() <= 63 && is_alphanumeric_with(text, "-_.")
 }
 
-/// Matches a non-empty string of `outer` and `inner` characters with `outer` ones at both ends.
-fn is_framed(text: &str, outer: impl Fn(char) -> bool, inner: impl Fn(char) -> bool) -> bool {
-    text.starts_with(&outer) && text.ends_with(&outer) && text.chars().all(|c| outer(c) || inner(c))
+/// Matches ASCII letters and digits, with `separators` allowed anywhere except at the ends.
+fn is_alphanumeric_with(text: &str, separators: &str) -> bool {
+    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+    let is_allowed = |c: char| is_alphanumeric(c) || separators.contains(c);
+    text.starts_with(is_alphanumeric)
+        && text.ends_with(is_alphanumeric)
+        && text.chars().all(is_allowed)
 }
 
 #[cfg(test)]

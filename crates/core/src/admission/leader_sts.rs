@@ -1,4 +1,4 @@
-//! Holds back edits of a leader StatefulSet's template until the controller can pace them.
+//! Holds back edits of a leader StatefulSet's template until the controller can roll them out.
 //!
 //! In steady state the partition is 0, so after `kubectl rollout restart` the StatefulSet
 //! controller would delete leaders immediately, ignoring their workers and `maxUnavailable: 0`.

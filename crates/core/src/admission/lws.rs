@@ -142,7 +142,8 @@ fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
 pub(super) struct RoleContext<'a> {
     /// The update changes only `spec.replicas`, so the existing LeaderWorkerSets are kept.
     pub is_only_scaled: bool,
-    /// The replicas come from `spec.replicas`, not from a scaler or from sub-roles.
+    /// The replicas come from `spec.replicas`, not from a DisaggregatedSetRoleScaler or from
+    /// sub-roles.
     pub is_static: bool,
     /// The role had `spec.scheduling` before this request.
     pub had_scheduling: bool,

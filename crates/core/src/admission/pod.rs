@@ -1,4 +1,5 @@
-//! Mutates a new pod of a LeaderWorkerSet, using only the pod itself.
+//! Mutates a new pod of a LeaderWorkerSet, using only the pod itself. Its group is identified by an
+//! index (Ordinal) or by a generated key (Hash); see [`crate::model::identity`].
 //!
 //! Admission edits a copy of the pod and returns the difference as a JSON patch.
 

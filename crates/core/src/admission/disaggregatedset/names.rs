@@ -1,4 +1,5 @@
-//! Validates the names that are generated from the names of a DisaggregatedSet and its roles.
+//! Validates the names that are generated from the names of a DisaggregatedSet and its roles: those
+//! of LeaderWorkerSets, pods and scalers (DisaggregatedSetRoleScalers).
 
 use std::collections::BTreeSet;
 

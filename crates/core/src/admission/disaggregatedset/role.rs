@@ -40,7 +40,8 @@ impl<'a> RoleView<'a> {
         sub_roles.map(|(index, sub_role)| (format!("{}.subRoles[{index}]", self.path), sub_role))
     }
 
-    /// Returns whether one scaler sets the replicas of the whole role.
+    /// Returns whether one scaler (a DisaggregatedSetRoleScaler) sets the replicas of the whole
+    /// role.
     pub fn is_external(&self) -> bool {
         !self.role.has_sub_roles() && self.role.scaling_mode() == ScalingMode::External
     }

@@ -9,11 +9,11 @@ use crate::admission::lws::rollout::{
 };
 use crate::model::ErrorList;
 
-/// Validates the budget of a role, and those of the sub-roles that override it.
+/// Validates `maxSurge` and `maxUnavailable` of a role and of the sub-roles that override them.
 pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {
     let (unavailable, surge) = (view.spec.max_unavailable(), view.spec.max_surge());
     let replicas = (!view.is_external()).then(|| view.replicas());
-    // Upstream resolves percentages first, so it stores invalid budgets for roles without replicas.
+    // Upstream resolves percentages first, so it stores invalid limits for roles without replicas.
     if is_changed || replicas.is_some_and(|replicas| replicas != 0) {
         let path = view.field_path(CONFIGURATION_PATH);
         check_limits(&path, &unavailable, &surge, replicas, errors);
@@ -64,7 +64,7 @@ pub(super) fn check_timings(
     }
 }
 
-/// Validates a pair of limits. `replicas` is `None` if a scaler sets it.
+/// Validates a pair of limits. `replicas` is `None` if a DisaggregatedSetRoleScaler sets it.
 fn check_limits(
     path: &str,
     unavailable: &IntOrString,

@@ -1,4 +1,5 @@
-//! Tests of DisaggregatedSet validation.
+//! Tests of DisaggregatedSet validation. A *budget* is a pair of `maxSurge` and `maxUnavailable`, a
+//! *scaler* is a DisaggregatedSetRoleScaler, and a *child* is the LeaderWorkerSet of a role.
 
 use lws_api::names::ds_label::SUBROLE;
 use serde_json::{Value, json};
@@ -48,10 +49,10 @@ fn with_roles(roles: &[Value]) -> Value {
 
 /// Validates a create and summarizes the errors.
 fn create(object: &Value) -> Vec<String> {
-    summaries(&created(object))
+    summaries(&error_list(object))
 }
 
-fn created(object: &Value) -> ErrorList {
+fn error_list(object: &Value) -> ErrorList {
     validate(object, None, &native())
 }
 
@@ -61,7 +62,7 @@ fn update(old: &Value, new: &Value) -> Vec<String> {
 
 /// Returns the message of the only error of a create.
 fn message(object: &Value) -> String {
-    let errors = created(object);
+    let errors = error_list(object);
     assert_eq!(errors.iter().count(), 1, "{errors}");
     errors.to_string()
 }
@@ -110,7 +111,7 @@ fn sub_role_budget_is_validated_together_with_inherited_values() {
         sub_role["name"] = json!("long");
         let mut patch = rollout(1, json!(surge), unavailable);
         patch["subRoles"] = json!([sub_role, {"name": "short", "replicas": 2}]);
-        let errors = created(&role(patch));
+        let errors = error_list(&role(patch));
         let paths: Vec<_> = errors.iter().map(|error| error.path.clone()).collect();
         let expected = denied.map(|field| format!("spec.roles[0].subRoles[0].{field}"));
         assert_eq!(paths, Vec::from_iter(expected), "{sub_role}");
@@ -394,10 +395,11 @@ fn denies_multiple_slices_with_external_scaling() {
     assert!(create(&ds_with(json!({"spec": {"slices": 2}}), json!({}))).is_empty());
 }
 
+/// `length` is that of the longest generated name. `allowed` is the limit that a denial states.
 #[test]
 fn limits_the_length_of_generated_names() {
     let hash = |size: i64| json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"size": size}});
-    for (ds_length, role, slices, patch, length, allowed) in [
+    for (ds_length, role_length, slices, spec, length, allowed) in [
         (31, 7, 1, json!({"replicas": 1}), 63, None),
         (31, 8, 1, json!({"replicas": 1}), 64, Some(38)),
         (31, 7, 11, json!({"replicas": 1}), 64, Some(37)),
@@ -414,35 +416,20 @@ fn limits_the_length_of_generated_names() {
         (35, 7, 1, hash(1), 63, None),
         (36, 7, 1, hash(1), 64, Some(42)),
     ] {
-        let object = named(ds_length, role, slices, &json!({"spec": patch}));
-        check_names(&object, length, allowed);
-    }
-}
-
-/// Builds a DisaggregatedSet whose name and role name have the given lengths.
-fn named(ds_length: usize, role: usize, slices: i64, patch: &Value) -> Value {
-    ds_with(
-        json!({
-            "metadata": {"name": "s".repeat(ds_length)},
-            "spec": {"slices": slices, "roles": [role_with(&"r".repeat(role), patch.clone())]},
-        }),
-        json!({}),
-    )
-}
-
-fn check_names(object: &Value, length: usize, allowed: Option<usize>) {
-    match allowed {
-        None => assert!(create(object).is_empty(), "{object}"),
-        Some(allowed) => {
-            let actual = message(object);
-            assert!(
-                actual.starts_with("spec.roles[0].name: Invalid value: \"rrr"),
-                "{actual}"
+        let role = role_with(&"r".repeat(role_length), json!({"spec": spec}));
+        let mut object = with_roles(&[role]);
+        object["metadata"]["name"] = "s".repeat(ds_length).into();
+        object["spec"]["slices"] = json!(slices);
+        if let Some(allowed) = allowed {
+            let expected = format!(
+                "spec.roles[0].name: Invalid value: {}: generated names would have {length} \
+                 characters, the maximum is 63: the names of the DisaggregatedSet and of the role \
+                 may have {allowed} characters together",
+                object["spec"]["roles"][0]["name"]
             );
-            let detail = format!(
-                "generated names would have {length} characters, the maximum is 63: the names of the DisaggregatedSet and of the role may have {allowed} characters together"
-            );
-            assert!(actual.ends_with(&detail), "{actual}");
+            assert_eq!(message(&object), expected);
+        } else {
+            assert!(create(&object).is_empty(), "{object}");
         }
     }
 }

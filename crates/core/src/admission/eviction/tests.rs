@@ -1,4 +1,5 @@
-//! Eviction decisions as the cache follows a group through its replacement.
+//! Eviction decisions as the cache follows a group through its replacement. The group has the
+//! leader `x-0` and the worker `x-0-1`, and is *protected* if its set has a `disruptionPolicy`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -17,19 +18,13 @@ fn policy() -> Edit<'static> {
     ("/spec/disruptionPolicy", json!({"maxUnavailable": 1}))
 }
 
+/// Creates or replaces the group. `uid` is that of its leader.
 fn add_group(cache: &mut Cache, uid: &str) {
-    let (created, sts) = (
-        [("/metadata/creationTimestamp", json!(START))],
-        format!("{uid}-sts"),
-    );
+    let created = [("/metadata/creationTimestamp", json!(START))];
+    let (sts, worker_uid) = (format!("{uid}-sts"), format!("{uid}-worker"));
     cache.apply_pods(Change::Applied(leader("0", uid, &created)));
     cache.apply_stateful_sets(Change::Applied(worker_sts("0", &sts, uid)));
-    cache.apply_pods(Change::Applied(worker(
-        "0",
-        &format!("{uid}-worker"),
-        &sts,
-        &created,
-    )));
+    cache.apply_pods(Change::Applied(worker("0", &worker_uid, &sts, &created)));
 }
 
 fn running(edits: &[Edit<'_>]) -> Cache {
@@ -39,19 +34,18 @@ fn running(edits: &[Edit<'_>]) -> Cache {
     cache
 }
 
+/// Decides an eviction with an optional UID precondition, `seconds` after the pods' creation.
 fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Decision {
     let preconditions = serde_json::from_value(json!({"uid": uid})).unwrap();
-    decide(
-        &Request {
-            pod: key(name),
-            preconditions,
-            is_node_draining: false,
-        },
-        cache,
-        at(seconds),
-    )
+    let request = Request {
+        pod: key(name),
+        preconditions,
+        is_node_draining: false,
+    };
+    decide(&request, cache, at(seconds))
 }
 
+/// Returns the decision to evict the leader with this UID instead.
 fn forwarded(uid: &str) -> Decision {
     Decision::EvictLeader(key("x-0"), uid.into())
 }

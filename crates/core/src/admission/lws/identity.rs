@@ -14,7 +14,7 @@ const TERMINATION_PATH: &str = "spec.podTerminationPolicy";
 pub(in crate::admission) const MAX_LABEL_LENGTH: usize = 63;
 /// A dash and the hash in the `controller-revision-hash` label of a StatefulSet's pods.
 pub(in crate::admission) const REVISION_SUFFIX_LENGTH: usize = 11;
-/// A dash and 8 characters of the group key.
+/// A dash and 8 characters of the group key, the generated identifier of a Hash group.
 const KEY_SUFFIX_LENGTH: usize = 9;
 
 /// Returns how many characters are appended to the name of a LeaderWorkerSet with Hash identity.

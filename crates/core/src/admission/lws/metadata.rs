@@ -14,6 +14,8 @@ use crate::admission::object::{Metadata, decode};
 use crate::model::ErrorList;
 
 const NAME_PATH: &str = "metadata.name";
+/// The characters by which a StatefulSet's revision hash is sometimes shorter than its maximum.
+const SHORT_HASH_MARGIN: usize = 2;
 /// The Kubernetes limit for the total size of annotation keys and values.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
@@ -125,12 +127,10 @@ fn check_owners(metadata: &Metadata, errors: &mut ErrorList) {
 }
 
 /// Denies a name with which not even group 0 can be created.
-///
-/// The hash in the StatefulSet's revision label is sometimes one or two characters shorter than
-/// its maximum. Names within that margin can work and only get a warning.
+/// Names within [`SHORT_HASH_MARGIN`] of the limit can work and only get a warning.
 pub(super) fn check_name_length(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let (name, max) = (&lws.metadata.name, max_name_length(lws, 0));
-    if !lws.is_hash() && name.len() > max + 2 && is_dns1035_label(name) {
+    if !lws.is_hash() && name.len() > max + SHORT_HASH_MARGIN && is_dns1035_label(name) {
         let detail = format!(
             "is too long for StatefulSets to create the pods; use at most {max} characters"
         );

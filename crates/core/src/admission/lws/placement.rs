@@ -1,4 +1,5 @@
-//! Validates exclusive placement, from `spec.placementPolicy` or from annotations.
+//! Validates exclusive placement, which gives each group or subgroup a topology domain to itself.
+//! It is set by `spec.placementPolicy` or by annotations.
 
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::placement::GroupPlacementType;
@@ -50,7 +51,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Checks the field and the annotation `key` of one level, and returns its effective topology key.
+/// Checks the field and the annotation `key` for groups or subgroups, and returns the effective
+/// topology key.
 fn check_level<'a>(
     lws: &LwsView<'a>,
     path: &str,

@@ -1,4 +1,4 @@
-//! Validates the restart budget and the restart backoff.
+//! Validates `maxGroupRestarts` and `restartBackoff`.
 
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, RestartBackoff};
 use lws_api::messages;

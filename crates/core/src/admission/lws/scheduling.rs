@@ -1,4 +1,5 @@
-//! Validates gang scheduling (`spec.scheduling`).
+//! Validates gang scheduling (`spec.scheduling`), which must configure exactly one [`Level`]: the
+//! whole LeaderWorkerSet, each group, or the leader and the workers separately.
 
 mod delegation;
 mod policy;
@@ -9,7 +10,7 @@ pub(super) use delegation::check_owner;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
 use lws_api::scheduling::Scheduling;
-use policy::{Block, Scope};
+use policy::{PodGroupConfig, Scope};
 
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
@@ -64,11 +65,11 @@ pub(super) fn check_spec(
     if let Some(old) = old {
         update::check(lws, old, scheduling, errors);
     }
-    let blocks = Block::active(scheduling, level);
-    policy::check(&blocks, errors);
-    check_counts(lws.spec.size(), level, &blocks, errors);
-    check_conflicts(lws, level, &blocks, errors);
-    templates::check(lws, &blocks, errors);
+    let configs = PodGroupConfig::active(scheduling, level);
+    policy::check(&configs, errors);
+    check_counts(lws.spec.size(), level, &configs, errors);
+    check_conflicts(lws, level, &configs, errors);
+    templates::check(lws, &configs, errors);
     if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
         check_volcano(scheduling, level, errors);
     }
@@ -99,16 +100,16 @@ fn check_provider(capabilities: &Capabilities, errors: &mut ErrorList) {
 }
 
 /// Requires each gang to cover all of its pods, because a partial group cannot serve.
-fn check_counts(size: i32, level: Level, blocks: &[Block], errors: &mut ErrorList) {
+fn check_counts(size: i32, level: Level, configs: &[PodGroupConfig], errors: &mut ErrorList) {
     if level == Level::Role && size < 2 {
         let detail = "must be at least 2 when the leader and workers are scheduled separately";
         errors.invalid(SIZE_PATH, size, detail);
     }
-    for block in blocks {
-        let Some((path, count)) = block.min_count() else {
+    for config in configs {
+        let Some((path, count)) = config.min_count() else {
             continue;
         };
-        let pods = match block.scope {
+        let pods = match config.scope {
             Scope::Leader => 1,
             Scope::Workers => size.saturating_sub(1),
             Scope::Lws | Scope::Group => {
@@ -124,8 +125,13 @@ fn check_counts(size: i32, level: Level, blocks: &[Block], errors: &mut ErrorLis
 }
 
 /// Denies settings that create the workers only after their leader is scheduled.
-fn check_conflicts(lws: &LwsView<'_>, level: Level, blocks: &[Block], errors: &mut ErrorList) {
-    let is_gang = blocks.iter().any(Block::is_gang);
+fn check_conflicts(
+    lws: &LwsView<'_>,
+    level: Level,
+    configs: &[PodGroupConfig],
+    errors: &mut ErrorList,
+) {
+    let is_gang = configs.iter().any(PodGroupConfig::is_gang);
     if level != Level::Role && is_gang && lws.spec.startup_policy() == StartupPolicy::LeaderReady {
         errors.forbidden(
             PATH,
@@ -136,7 +142,7 @@ fn check_conflicts(lws: &LwsView<'_>, level: Level, blocks: &[Block], errors: &m
     let annotation = lws.metadata.annotation(EXCLUSIVE_TOPOLOGY);
     let is_exclusive =
         annotation.is_some_and(|key| !key.is_empty()) || lws.spec.group_topology().is_some();
-    if is_exclusive && (is_gang || blocks.iter().any(|block| !block.topology().is_empty())) {
+    if is_exclusive && (is_gang || configs.iter().any(|config| !config.topology().is_empty())) {
         let detail = format!(
             "cannot be combined with exclusive placement by spec.placementPolicy or the \
              annotation {EXCLUSIVE_TOPOLOGY}"

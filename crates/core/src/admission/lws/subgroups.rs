@@ -1,4 +1,4 @@
-//! Validates the subgroup policy.
+//! Validates `subGroupPolicy`, which divides the pods of each group into parts of a fixed size.
 
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, SubGroupPolicy, SubGroupPolicyType};
 use lws_api::messages;

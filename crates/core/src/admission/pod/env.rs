@@ -45,14 +45,10 @@ pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), De
             extend(container, &common, &[]);
         }
     }
-    for Addition {
-        list,
-        index,
-        entries,
-    } in additions
-    {
-        if let Some(container) = pod.json.pointer_mut(&format!("{list}/{index}")) {
-            extend(container, &[], entries);
+    for addition in additions {
+        let pointer = format!("{}/{}", addition.list, addition.index);
+        if let Some(container) = pod.json.pointer_mut(&pointer) {
+            extend(container, &[], &addition.entries);
         }
     }
     Ok(())
@@ -107,8 +103,8 @@ fn group_variables(pod: &Pod<'_>) -> Result<Vec<Variable>, Denial> {
     Ok(variables)
 }
 
-/// Returns the leader's DNS name. The controller annotates workers with it. Leaders and Ordinal
-/// workers can derive it without the annotation, but Hash workers cannot.
+/// Returns the leader's DNS name. The controller annotates workers with it. Without the annotation
+/// it is derived, which is impossible for workers with `groupIdentity: Hash`.
 fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
     if let Some(address) = pod
         .annotation(annotation::LEADER_ADDRESS)

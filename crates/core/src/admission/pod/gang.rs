@@ -43,10 +43,11 @@ fn join_volcano(pod: &mut Pod<'_>) {
     pod.set_annotation(annotation::VOLCANO_GROUP_NAME, name);
 }
 
+/// Joins the `scheduling.k8s.io` PodGroup that covers the pod at this [`Level`].
 fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
-    let own_incarnation = pod.role == Role::Leader && !pod.is_hash() && level != Level::Set;
-    if own_incarnation {
-        start_incarnation(pod, random);
+    let needs_unique_name = pod.role == Role::Leader && !pod.is_hash() && level != Level::Set;
+    if needs_unique_name {
+        add_random_suffix(pod, random);
     }
     let scope = match (level, pod.role) {
         (Level::Set, _) => PodGroupScope::Lws,
@@ -54,17 +55,16 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
         (Level::Role, Role::Leader) => PodGroupScope::Leader,
         (Level::Role, Role::Worker) => PodGroupScope::Workers,
     };
-    let (group, revision) = (
-        pod.label_or_empty(label::GROUP_INDEX),
-        pod.label_or_empty(label::REVISION),
-    );
+    let group = pod.label_or_empty(label::GROUP_INDEX);
+    let revision = pod.label_or_empty(label::REVISION);
     let name = pod_group_name(workload(pod), scope, group, revision);
     pod.set(&["spec", "schedulingGroup"], json!({"podGroupName": name}));
 }
 
-/// Gives an Ordinal leader a new PodGroup name. The terminating pods of its predecessor still count
-/// toward the old PodGroup. The leader stays gated until the new one exists.
-fn start_incarnation(pod: &mut Pod<'_>, random: u128) {
+/// Gives an Ordinal leader a new PodGroup name by adding a random suffix, the *incarnation*. The
+/// terminating pods of its predecessor still count toward the old PodGroup. The leader keeps its
+/// scheduling gate until the new one exists.
+fn add_random_suffix(pod: &mut Pod<'_>, random: u128) {
     let name = workload(pod);
     let (base, random_part) = split_incarnation(name);
     if !is_safe_string(random_part, INCARNATION_LENGTH) {

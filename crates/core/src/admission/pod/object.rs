@@ -50,11 +50,8 @@ impl<'a> Pod<'a> {
     }
 
     pub(super) fn annotation(&self, key: &str) -> Option<&str> {
-        self.json
-            .get("metadata")?
-            .get("annotations")?
-            .get(key)?
-            .as_str()
+        let annotations = self.json.get("metadata")?.get("annotations")?;
+        annotations.get(key)?.as_str()
     }
 
     /// Returns a label, or an empty string.

@@ -1,4 +1,4 @@
-//! Affinity terms for exclusive placement.
+//! Affinity terms for exclusive placement: one topology domain for each group or subgroup.
 
 use lws_api::names::{annotation, label};
 use serde_json::json;

@@ -17,7 +17,8 @@ use crate::model::{Capabilities, SchedulerProvider};
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 
-/// A pod as a workload controller submits it, with a hostname, a subdomain and one container.
+/// A pod as a workload controller submits it, with a hostname, a subdomain and one container. Label
+/// and annotation keys without a prefix get [`PREFIX`].
 struct Pod {
     value: Value,
 }
@@ -148,31 +149,32 @@ impl Admitted {
         self.str_at(&pointer("annotations", key))
     }
 
-    /// Returns the string at a pointer, or `-` if there is none.
+    /// Returns the string at a pointer, or `<unset>` if there is none.
     fn str_at(&self, pointer: &str) -> &str {
         self.value
             .pointer(pointer)
             .and_then(Value::as_str)
-            .unwrap_or("-")
+            .unwrap_or("<unset>")
     }
 
     /// Returns the environment of a container as `NAME=value` strings.
     fn env(&self, container: &str) -> Vec<String> {
         let format = |entry: &Value| {
-            let [name, value] = ["name", "value"].map(|key| entry[key].as_str().unwrap_or("-"));
+            let [name, value] =
+                ["name", "value"].map(|key| entry[key].as_str().unwrap_or("<unset>"));
             format!("{name}={value}")
         };
         let entries = list_at(&self.value, &format!("/spec/{container}/env"));
         entries.iter().map(format).collect()
     }
 
-    /// Returns the value of a container's variable, or `-` if it is not set.
+    /// Returns the value of a container's variable, or `<unset>` if it is not set.
     fn variable(&self, container: &str, name: &str) -> String {
         let env = self.env(container);
         let own = env
             .iter()
             .find_map(|entry| entry.strip_prefix(&format!("{name}=")));
-        own.unwrap_or("-").to_owned()
+        own.unwrap_or("<unset>").to_owned()
     }
 
     fn gates(&self) -> Vec<&str> {

@@ -1,4 +1,5 @@
-//! Environment variables that let the TPU containers of a group find each other.
+//! Environment variables that let the TPU containers of a group find each other. A *slice* is
+//! Google's term for interconnected TPU hosts, and is unrelated to DisaggregatedSet slices.
 
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
 use serde_json::Value;
@@ -21,7 +22,7 @@ struct TpuContainer<'a> {
 }
 
 /// The hosts `first..=last` of a TPU slice whose host 0 is named `base`.
-struct Slice<'d> {
+struct TpuSlice<'d> {
     base: &'d str,
     domain: &'d str,
     first: i64,
@@ -36,11 +37,11 @@ pub(super) fn variables(pod: &Pod<'_>, size: i64) -> Result<Vec<Addition>, Denia
     let Some(first) = containers.first() else {
         return Ok(Vec::new());
     };
-    let named = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
+    let is_set_by_user = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
         .iter()
         .any(|name| variable(first.env, name).is_some());
-    // An excluded leader is in no subgroup, so it is a member of no TPU slice.
-    if named || (in_subgroup && pod.role == Role::Leader && pod.excludes_leader()) {
+    // With `LeaderExcluded`, the leader is in no subgroup, so it is a member of no TPU slice.
+    if is_set_by_user || (in_subgroup && pod.role == Role::Leader && pod.excludes_leader()) {
         Ok(Vec::new())
     } else if in_subgroup {
         Ok(vec![subgroup_variables(pod, first)?])
@@ -103,12 +104,9 @@ fn group_variables(
     } else {
         pod.label_number(label::WORKER_INDEX)?
     };
-    let position = if with_leader {
-        index
-    } else {
-        index.saturating_sub(1)
-    };
-    let slice = slice(pod, if with_leader { 0 } else { 1 }, size.saturating_sub(1))?;
+    let first_host = if with_leader { 0 } else { 1 };
+    let position = index.saturating_sub(first_host);
+    let slice = slice(pod, first_host, size.saturating_sub(1))?;
     let per_pod = i64::try_from(containers.len()).unwrap_or(i64::MAX);
     slice.check_size(pod, containers)?;
 
@@ -134,13 +132,9 @@ fn subgroup_variables(pod: &Pod<'_>, container: &TpuContainer<'_>) -> Result<Add
     let worker = pod.label_number(label::WORKER_INDEX)?;
     let with_leader =
         pod.role == Role::Leader || (leader_requests_tpus(pod) && !pod.excludes_leader());
-    let position = if with_leader {
-        worker
-    } else {
-        worker.saturating_sub(1)
-    };
-    let unusable = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
-    let id = position.checked_rem(size).ok_or_else(unusable)?;
+    let position = worker.saturating_sub(if with_leader { 0 } else { 1 });
+    let invalid_size = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
+    let id = position.checked_rem(size).ok_or_else(invalid_size)?;
     let first = match pod.role {
         Role::Leader => Some(0),
         Role::Worker if with_leader => size.checked_mul(subgroup),
@@ -148,11 +142,11 @@ fn subgroup_variables(pod: &Pod<'_>, container: &TpuContainer<'_>) -> Result<Add
             .checked_div(size)
             .and_then(|own| size.checked_mul(own)?.checked_add(1)),
     };
-    let first = first.ok_or_else(unusable)?;
+    let first = first.ok_or_else(invalid_size)?;
     let last = first
         .checked_add(size)
         .and_then(|end| end.checked_sub(1))
-        .ok_or_else(unusable)?;
+        .ok_or_else(invalid_size)?;
     let slice = slice(pod, first, last)?;
     slice.check_size(pod, std::slice::from_ref(container))?;
 
@@ -167,13 +161,13 @@ fn leader_requests_tpus(pod: &Pod<'_>) -> bool {
 }
 
 /// Derives the hostnames of a slice from the pod's name.
-fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<Slice<'d>, Denial> {
+fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<TpuSlice<'d>, Denial> {
     let base = match pod.role {
         Role::Leader if pod.is_hash() => pod.hostname(),
         Role::Leader => pod.name,
         Role::Worker => pod.parent_and_ordinal()?.0,
     };
-    Ok(Slice {
+    Ok(TpuSlice {
         base,
         domain: pod.subdomain(),
         first,
@@ -181,7 +175,7 @@ fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<Slice<'d>, Denia
     })
 }
 
-impl Slice<'_> {
+impl TpuSlice<'_> {
     /// Checks the size of the host and address lists before they are built.
     ///
     /// Both lists have an entry per host and container, and every container gets both lists.

@@ -1,4 +1,5 @@
-//! Validates the policy, constraints, disruption mode and resource claims of the active level.
+//! Validates the policy, constraints, disruption mode and resource claims of the one [`Level`] that
+//! `spec.scheduling` configures.
 
 use lws_api::scheduling::{
     CompositePolicy, DisruptionMode, LeafPolicy, RoleScheduling, Scheduling, SchedulingConstraints,
@@ -23,7 +24,9 @@ pub(super) enum Scope {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Policy {
+    /// The policy of the whole LeaderWorkerSet or of each group.
     Composite(CompositePolicy),
+    /// The policy of the leader or of the workers.
     Leaf(LeafPolicy),
 }
 
@@ -39,7 +42,7 @@ impl Policy {
 
 /// The part of `spec.scheduling` that configures one PodGroup template.
 #[derive(Debug)]
-pub(super) struct Block {
+pub(super) struct PodGroupConfig {
     pub scope: Scope,
     policy: Option<Policy>,
     constraints: Option<SchedulingConstraints>,
@@ -47,8 +50,8 @@ pub(super) struct Block {
     claims: Vec<SharedResourceClaim>,
 }
 
-impl Block {
-    /// Returns the blocks of a level: two for leader and workers, otherwise one.
+impl PodGroupConfig {
+    /// Returns the configurations of a level: two for leader and workers, otherwise one.
     pub fn active(scheduling: &Scheduling, level: Level) -> Vec<Self> {
         let scheduling = scheduling.clone();
         let replica = scheduling.replica.unwrap_or_default();
@@ -110,37 +113,37 @@ impl Block {
     }
 
     fn path(&self, field: &str) -> String {
-        let block = match self.scope {
+        let config = match self.scope {
             Scope::Lws => "",
             Scope::Group => ".replica",
             Scope::Leader => ".replica.leader",
             Scope::Workers => ".replica.worker",
         };
-        format!("{PATH}{block}.{field}")
+        format!("{PATH}{config}.{field}")
     }
 }
 
-pub(super) fn check(blocks: &[Block], errors: &mut ErrorList) {
-    for block in blocks {
-        check_unions(block, errors);
+pub(super) fn check(configs: &[PodGroupConfig], errors: &mut ErrorList) {
+    for config in configs {
+        check_unions(config, errors);
     }
-    for (path, count) in blocks.iter().filter_map(Block::min_count) {
+    for (path, count) in configs.iter().filter_map(PodGroupConfig::min_count) {
         if count < 1 {
             errors.invalid(path, count, "must be at least 1");
         }
     }
-    for block in blocks {
-        check_topology(block, errors);
+    for config in configs {
+        check_topology(config, errors);
     }
-    for (path, claim) in blocks.iter().flat_map(Block::claims) {
+    for (path, claim) in configs.iter().flat_map(PodGroupConfig::claims) {
         check_claim(&path, claim, errors);
     }
-    for block in blocks.iter().filter(|block| !block.is_gang()) {
-        if let Some(mode) = &block.disruption_mode
+    for config in configs.iter().filter(|config| !config.is_gang()) {
+        if let Some(mode) = &config.disruption_mode
             && mode.all.is_some()
         {
             errors.invalid(
-                block.path("disruptionMode"),
+                config.path("disruptionMode"),
                 mode,
                 "all requires the gang policy",
             );
@@ -148,24 +151,24 @@ pub(super) fn check(blocks: &[Block], errors: &mut ErrorList) {
     }
 }
 
-fn check_unions(block: &Block, errors: &mut ErrorList) {
+fn check_unions(config: &PodGroupConfig, errors: &mut ErrorList) {
     let one_of = |fields| format!("must specify exactly one of {fields}");
-    if let Some(policy) = &block.policy {
+    if let Some(policy) = &config.policy {
         let [basic, gang] = policy.variants();
         if basic == gang {
             errors.invalid(
-                block.path("schedulingPolicy"),
+                config.path("schedulingPolicy"),
                 policy,
                 one_of("basic, gang"),
             );
         }
     }
-    if let Some(mode) = &block.disruption_mode
+    if let Some(mode) = &config.disruption_mode
         && mode.single.is_some() == mode.all.is_some()
     {
-        errors.invalid(block.path("disruptionMode"), mode, one_of("single, all"));
+        errors.invalid(config.path("disruptionMode"), mode, one_of("single, all"));
     }
-    for (path, claim) in block.claims() {
+    for (path, claim) in config.claims() {
         if claim.resource_claim_name.is_some() == claim.resource_claim_template_name.is_some() {
             let detail = one_of("resourceClaimName, resourceClaimTemplateName");
             errors.invalid(path, claim, detail);
@@ -173,9 +176,9 @@ fn check_unions(block: &Block, errors: &mut ErrorList) {
     }
 }
 
-fn check_topology(block: &Block, errors: &mut ErrorList) {
-    let path = block.path("schedulingConstraints.topology");
-    let topology = block.topology();
+fn check_topology(config: &PodGroupConfig, errors: &mut ErrorList) {
+    let path = config.path("schedulingConstraints.topology");
+    let topology = config.topology();
     errors.limit_items(&path, topology.len(), 1);
     for (index, TopologyConstraint { key }) in topology.iter().enumerate() {
         let path = format!("{path}[{index}].key");

@@ -7,11 +7,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::PATH;
-use super::policy::{Block, Scope};
+use super::policy::{PodGroupConfig, Scope};
 use crate::admission::lws::view::LwsView;
 use crate::model::ErrorList;
 
-pub(super) fn check(lws: &LwsView<'_>, blocks: &[Block], errors: &mut ErrorList) {
+pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut ErrorList) {
     if common_priority_class(lws).is_none() {
         let detail = "leader and worker templates must have the same priorityClassName";
         errors.invalid(PATH, Value::Null, detail);
@@ -23,8 +23,8 @@ pub(super) fn check(lws: &LwsView<'_>, blocks: &[Block], errors: &mut ErrorList)
         }
     }
     // The PodGroup reserves claims for its pods, so the pods must reference the same claims.
-    for block in blocks {
-        let template = match block.scope {
+    for config in configs {
+        let template = match config.scope {
             Scope::Leader => leader,
             Scope::Workers => worker,
             Scope::Lws | Scope::Group => continue,
@@ -33,7 +33,7 @@ pub(super) fn check(lws: &LwsView<'_>, blocks: &[Block], errors: &mut ErrorList)
             .resource_claims()
             .flat_map(SharedResourceClaim::deserialize)
             .collect();
-        for (path, claim) in block.claims() {
+        for (path, claim) in config.claims() {
             if !pod_claims.contains(claim) {
                 errors.invalid(
                     path,

@@ -1,4 +1,4 @@
-//! Denies updates that would change immutable fields of the Workload.
+//! Denies updates that would change immutable fields of the Workload, such as its [`Level`].
 
 use lws_api::messages;
 use lws_api::scheduling::Scheduling;

@@ -1,11 +1,7 @@
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{create, lws, template, validate};
 use crate::model::Capabilities;
-
-fn with(metadata: Value) -> Value {
-    lws(json!({"metadata": metadata}))
-}
 
 #[test]
 fn validates_name_and_namespace() {
@@ -28,7 +24,8 @@ fn validates_name_and_namespace() {
             vec!["metadata.namespace: Required value"],
         ),
     ] {
-        assert_eq!(create(&with(metadata.clone())), expected, "{metadata}");
+        let object = lws(json!({"metadata": metadata}));
+        assert_eq!(create(&object), expected, "{metadata}");
     }
 }
 
@@ -65,12 +62,7 @@ fn validates_labels_annotations_finalizers_and_owners() {
             vec!["metadata.ownerReferences[0].uid: Required value"],
         ),
     ] {
-        assert_eq!(
-            create(&with(metadata.clone())),
-            expected,
-            "{}",
-            metadata.to_string().get(..60).unwrap_or_default()
-        );
+        assert_eq!(create(&lws(json!({"metadata": metadata}))), expected);
     }
 }
 

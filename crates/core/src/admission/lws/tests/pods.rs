@@ -1,4 +1,4 @@
-//! Exclusive placement, and templates that never yield a group.
+//! Exclusive placement (one topology domain per group), and templates whose group cannot start.
 
 use lws_api::names::annotation::{self, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};

@@ -1,3 +1,6 @@
+//! Validation of `spec.scheduling` at each [level](crate::model::Level). The *native* provider is
+//! `scheduling.k8s.io`, and *delegation* is the use of an owner's Workload.
+
 use serde_json::{Value, json};
 
 use super::{create_in, merged, native, spec, summaries, validate};
@@ -10,32 +13,33 @@ const PARENT: &str = "metadata.annotations[scheduling.k8s.io/parent-compositepod
 
 /// Builds a LeaderWorkerSet of size 3 with gang scheduling.
 fn gang(scheduling: Value) -> Value {
-    with(scheduling, json!({}))
+    gang_with(scheduling, json!({}))
 }
 
-fn with(scheduling: Value, rest: Value) -> Value {
+/// Builds the same object as [`gang`] and applies the merge patch `rest`.
+fn gang_with(scheduling: Value, rest: Value) -> Value {
     let object = spec(json!({"leaderWorkerTemplate": {"size": 3}, "scheduling": scheduling}));
     merged(&object, rest)
 }
 
-fn created(object: &Value) -> Vec<String> {
+fn create(object: &Value) -> Vec<String> {
     create_in(object, &native())
 }
 
-fn updated(old: &Value, new: &Value) -> Vec<String> {
+fn update(old: &Value, new: &Value) -> Vec<String> {
     summaries(&validate(new, Some(old), &native()))
 }
 
-fn at(path: &str, kind: &str) -> String {
+fn error_at(path: &str, kind: &str) -> String {
     format!("{SCHEDULING}{path}: {kind}")
 }
 
 fn forbidden(path: &str) -> String {
-    at(path, "Forbidden")
+    error_at(path, "Forbidden")
 }
 
 fn invalid(path: &str) -> String {
-    at(path, "Invalid value")
+    error_at(path, "Invalid value")
 }
 
 #[test]
@@ -62,7 +66,10 @@ fn requires_feature_gate_provider_and_served_kinds() {
         (serving(native(), true), vec!["Forbidden"]),
         (serving(volcano(), false), vec![]),
     ] {
-        let expected: Vec<_> = expected.into_iter().map(|kind| at("", kind)).collect();
+        let expected: Vec<_> = expected
+            .into_iter()
+            .map(|kind| error_at("", kind))
+            .collect();
         assert_eq!(
             create_in(&object, &capabilities),
             expected,
@@ -98,8 +105,8 @@ fn validates_delegation_annotations() {
         let annotations = json!({template: template_name, parent: parent_name});
         let owners = if is_owned { owner.clone() } else { json!([]) };
         let metadata = json!({"metadata": {"annotations": annotations, "ownerReferences": owners}});
-        let object = with(scheduling.clone(), metadata);
-        assert_eq!(created(&object), expected, "{annotations}");
+        let object = gang_with(scheduling.clone(), metadata);
+        assert_eq!(create(&object), expected, "{annotations}");
         assert!(
             create_in(&object, &volcano())
                 .iter()
@@ -113,9 +120,9 @@ fn validates_the_fields_of_each_level() {
     let many = json!({"topology": [{"key": "rack"}, {"key": ""}, {"key": "a b"}]});
     let keys = |path: &str| {
         vec![
-            at(path, "Too many"),
-            at(&format!("{path}[1].key"), "Required value"),
-            at(&format!("{path}[2].key"), "Invalid value"),
+            error_at(path, "Too many"),
+            error_at(&format!("{path}[1].key"), "Required value"),
+            error_at(&format!("{path}[2].key"), "Invalid value"),
         ]
     };
     for (scheduling, expected) in [
@@ -165,7 +172,7 @@ fn validates_the_fields_of_each_level() {
             vec![],
         ),
     ] {
-        assert_eq!(created(&gang(scheduling.clone())), expected, "{scheduling}");
+        assert_eq!(create(&gang(scheduling.clone())), expected, "{scheduling}");
     }
 }
 
@@ -182,7 +189,8 @@ fn validates_resource_claims() {
         {"name": "a", "resourceClaimName": "x"},
         {"name": "d", "resourceClaimName": "x"},
     ]}}}}});
-    let claim = |rest: &str, kind: &str| at(&format!(".replica.worker.resourceClaims{rest}"), kind);
+    let claim =
+        |rest: &str, kind: &str| error_at(&format!(".replica.worker.resourceClaims{rest}"), kind);
     let expected = [
         claim("[3]", "Invalid value"),
         claim("[1].name", "Required value"),
@@ -192,7 +200,7 @@ fn validates_resource_claims() {
         claim("[2]", "Invalid value"),
         claim("[3]", "Invalid value"),
     ];
-    assert_eq!(created(&with(scheduling, pods)), expected);
+    assert_eq!(create(&gang_with(scheduling, pods)), expected);
 }
 
 #[test]
@@ -263,7 +271,11 @@ fn denies_conflicting_settings() {
         ),
         ("schedulingGroup", json!({}), &group, vec![forbidden(""); 2]),
     ] {
-        assert_eq!(created(&with(scheduling, rest.clone())), expected, "{case}");
+        assert_eq!(
+            create(&gang_with(scheduling, rest.clone())),
+            expected,
+            "{case}"
+        );
     }
 }
 
@@ -271,7 +283,7 @@ fn denies_conflicting_settings() {
 fn reports_identical_errors_once() {
     let group = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"schedulingGroup": {}}}}}});
     let old = gang(json!({}));
-    let message = validate(&with(json!({}), group), Some(&old), &native()).to_string();
+    let message = validate(&gang_with(json!({}), group), Some(&old), &native()).to_string();
     assert!(
         message.starts_with("spec.scheduling: Forbidden: "),
         "one error, no brackets: {message}"
@@ -280,7 +292,7 @@ fn reports_identical_errors_once() {
 
 #[test]
 fn volcano_supports_only_one_gang_per_group() {
-    let field = |name: &str| at(&format!(".replica.{name}"), "Forbidden");
+    let field = |name: &str| error_at(&format!(".replica.{name}"), "Forbidden");
     for (scheduling, expected) in [
         (json!({}), vec![]),
         (
@@ -314,7 +326,7 @@ fn scheduling_is_immutable_except_for_min_count() {
     let priority = |name: &str| json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"priorityClassName": name}}}}});
     let count = |size: i64, count: i64| {
         let size = json!({"spec": {"leaderWorkerTemplate": {"size": size}}});
-        with(
+        gang_with(
             json!({"replica": {"worker": {"schedulingPolicy": {"gang": {"minCount": count}}}}}),
             size,
         )
@@ -340,8 +352,8 @@ fn scheduling_is_immutable_except_for_min_count() {
         ),
         (
             "priority class",
-            with(json!({}), priority("a")),
-            with(json!({}), priority("b")),
+            gang_with(json!({}), priority("a")),
+            gang_with(json!({}), priority("b")),
             vec!["spec.leaderWorkerTemplate: Forbidden".to_owned()],
         ),
         ("policy", gang(json!({})), gang(basic), vec![invalid("")]),
@@ -355,10 +367,10 @@ fn scheduling_is_immutable_except_for_min_count() {
         (
             "delegation",
             gang(json!({})),
-            with(json!({}), delegated),
+            gang_with(json!({}), delegated),
             vec![format!("{TEMPLATE_NAME}: Forbidden")],
         ),
     ] {
-        assert_eq!(updated(&old, &new), expected, "{case}");
+        assert_eq!(update(&old, &new), expected, "{case}");
     }
 }

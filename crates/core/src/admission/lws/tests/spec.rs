@@ -1,3 +1,6 @@
+//! Validation on create. The *rollout budget* is `maxSurge` and `maxUnavailable`, and the *restart
+//! budget* is `maxGroupRestarts`.
+
 use serde_json::{Value, json};
 
 use super::{create, lws, merged, rollout, spec, template, validate};
@@ -154,14 +157,10 @@ fn subgroup_topology_requires_a_subgroup_policy() {
 
 #[test]
 fn validates_restart_budget_and_backoff() {
-    let (base, cap) = (
-        format!("{TEMPLATE}.restartBackoff.baseSeconds: Invalid value"),
-        format!("{TEMPLATE}.restartBackoff.capSeconds: Invalid value"),
-    );
-    let (budget, backoff) = (
-        format!("{TEMPLATE}.maxGroupRestarts: Invalid value"),
-        format!("{TEMPLATE}.restartBackoff: Invalid value"),
-    );
+    let invalid = |field: &str| format!("{TEMPLATE}.{field}: Invalid value");
+    let (budget, backoff) = (invalid("maxGroupRestarts"), invalid("restartBackoff"));
+    let base = invalid("restartBackoff.baseSeconds");
+    let cap = invalid("restartBackoff.capSeconds");
     let with_backoff = |backoff: Value| json!({"restartBackoff": backoff});
     for (fields, expected) in [
         (

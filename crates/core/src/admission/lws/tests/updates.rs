@@ -1,3 +1,6 @@
+//! Validation on update. The *budget* is `maxSurge` and `maxUnavailable`. A *delegated* set uses
+//! the Workload of its owner for gang scheduling.
+
 use serde_json::{Value, json};
 
 use super::super::mutate;
@@ -81,9 +84,9 @@ fn subgroup_size_is_immutable() {
         ),
         ("added", none.clone(), subgroups(4, 2), vec![SUBGROUP]),
         ("removed", subgroups(4, 2), none, vec![SUBGROUP]),
-        ("legacy", without_size.clone(), subgroups(4, 2), vec![]),
+        ("size set", without_size.clone(), subgroups(4, 2), vec![]),
         (
-            "reverse",
+            "size removed",
             subgroups(4, 2),
             without_size,
             vec!["spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Required value"],
@@ -186,7 +189,7 @@ fn budget_scaled_to_zero_does_not_block_later_updates() {
 }
 
 #[test]
-fn stays_editable_after_the_scheduling_gate_is_disabled() {
+fn stays_editable_after_the_feature_gate_is_disabled() {
     let old = spec(json!({"replicas": 2, "leaderWorkerTemplate": {"size": 3}, "scheduling": {}}));
     assert!(update(&old, &with_image(old.clone(), "other")).is_empty());
     assert!(validate(&with_image(old.clone(), "other"), Some(&old), &native()).is_empty());

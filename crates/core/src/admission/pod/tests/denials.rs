@@ -1,3 +1,5 @@
+//! Denial messages. Pods are built from their name and group size; see [`Pod`].
+
 use serde_json::json;
 
 use super::Pod;

@@ -1,3 +1,5 @@
+//! Environment variables. Pods are built from their name and group size; see [`Pod`].
+
 use serde_json::{Value, json};
 
 use super::Pod;
@@ -102,18 +104,21 @@ fn mutation_is_idempotent() {
 
 #[test]
 fn hash_leader_address_uses_the_group_key() {
-    let key8 = |pod: &super::Admitted| pod.label("group-key")[..8].to_owned();
+    let short_key = |pod: &super::Admitted| pod.label("group-key")[..8].to_owned();
     let shared = Pod::hash_leader(2)
         .subdomain("my-lws")
         .label("name", "my-lws")
         .admit();
     let address = shared.variable("containers/0", "LWS_LEADER_ADDRESS");
-    assert_eq!(address, format!("my-lws-{}.my-lws.default", key8(&shared)));
+    assert_eq!(
+        address,
+        format!("my-lws-{}.my-lws.default", short_key(&shared))
+    );
     let unique = Pod::hash_leader(2)
         .label("name", "my-lws")
         .annotation("subdomainPolicy", "UniquePerReplica")
         .admit();
-    let host = format!("my-lws-{}", key8(&unique));
+    let host = format!("my-lws-{}", short_key(&unique));
     assert_eq!(
         unique.variable("containers/0", "LWS_LEADER_ADDRESS"),
         format!("{host}.{host}.default")

@@ -1,3 +1,7 @@
+//! PodGroup references at each [level](crate::model::Level), with the *native* provider
+//! (`scheduling.k8s.io`) and with Volcano. Pods are built from their name and group size; see
+//! [`Pod`].
+
 use serde_json::Value;
 
 use super::Pod;
@@ -14,15 +18,15 @@ fn native(pod: Pod, mode: &str, workload: &str) -> Pod {
 
 #[test]
 fn pod_group_name_depends_on_level_and_role() {
-    let incarnation = "vllm-68d7549f75.x7k2p";
+    let suffixed = "vllm-68d7549f75.x7k2p";
     let hash = || Pod::hash_leader(2);
     let (leader, worker) = (|| Pod::leader("vllm-0", 2), || Pod::worker("vllm-0-1", 2));
     for (pod, mode, workload, suffix) in [
-        (leader(), "replica", incarnation, "0-7c9d4f5b8"),
-        (leader(), "true", incarnation, "0-7c9d4f5b8"),
-        (worker(), "replica", incarnation, "0-7c9d4f5b8"),
-        (leader(), "role", incarnation, "0-leader-7c9d4f5b8"),
-        (worker(), "role", incarnation, "0-worker-7c9d4f5b8"),
+        (leader(), "replica", suffixed, "0-7c9d4f5b8"),
+        (leader(), "true", suffixed, "0-7c9d4f5b8"),
+        (worker(), "replica", suffixed, "0-7c9d4f5b8"),
+        (leader(), "role", suffixed, "0-leader-7c9d4f5b8"),
+        (worker(), "role", suffixed, "0-worker-7c9d4f5b8"),
         (leader(), "lws", WORKLOAD, "lws"),
         (worker(), "lws", WORKLOAD, "lws"),
         (hash(), "replica", WORKLOAD, "<key>-7c9d4f5b8"),

@@ -1,3 +1,6 @@
+//! Group and subgroup [indexes and keys](crate::model::identity). Pods are built from their name
+//! and group size; see [`Pod`].
+
 use lws_api::names::annotation::POD_DELETION_COST;
 use serde_json::json;
 
@@ -43,9 +46,9 @@ fn ordinal_leader_gets_index_and_key() {
         pod.label("group-key"),
         "85c75a5bcf357a993c958ca839ff3faf70ec6b0b"
     );
-    assert_eq!(pod.label("subgroup-index"), "-");
+    assert_eq!(pod.label("subgroup-index"), "<unset>");
     assert_eq!(pod.gates(), [lws_api::names::REPLACEMENT_GATE]);
-    assert_eq!(pod.annotation(POD_DELETION_COST), "-");
+    assert_eq!(pod.annotation(POD_DELETION_COST), "<unset>");
 }
 
 #[test]
@@ -115,14 +118,16 @@ fn worker_gets_its_index() {
 
 #[test]
 fn assigns_subgroup_indexes_and_keys() {
+    let (included, excluded) = ("LeaderWorker", "LeaderExcluded");
+    // `leader` and `workers` are the expected subgroup indexes.
     for (size, subgroup_size, kind, leader, workers) in [
-        (4, "2", "LeaderWorker", "0", vec!["0", "1", "1"]),
-        (5, "2", "LeaderWorker", "0", vec!["0", "0", "1", "1"]),
-        (4, "3", "LeaderWorker", "0", vec!["0", "0", "0"]),
-        (3, "3", "LeaderWorker", "0", vec!["0", "0"]),
-        (3, "1", "LeaderWorker", "0", vec!["1", "2"]),
-        (5, "2", "LeaderExcluded", "-", vec!["0", "0", "1", "1"]),
-        (5, "4", "LeaderExcluded", "-", vec!["0", "0", "0", "0"]),
+        (4, "2", included, "0", vec!["0", "1", "1"]),
+        (5, "2", included, "0", vec!["0", "0", "1", "1"]),
+        (4, "3", included, "0", vec!["0", "0", "0"]),
+        (3, "3", included, "0", vec!["0", "0"]),
+        (3, "1", included, "0", vec!["1", "2"]),
+        (5, "2", excluded, "<unset>", vec!["0", "0", "1", "1"]),
+        (5, "4", excluded, "<unset>", vec!["0", "0", "0", "0"]),
     ] {
         for (index, expected) in [leader].into_iter().chain(workers).enumerate() {
             let pod = match index {
@@ -134,7 +139,7 @@ fn assigns_subgroup_indexes_and_keys() {
                 .annotation("subgroup-policy-type", kind)
                 .admit();
             let key = match expected {
-                "-" => "-".to_owned(),
+                "<unset>" => "<unset>".to_owned(),
                 _ => subgroup_key("demo-0", expected),
             };
             let case = format!("{size}/{subgroup_size}/{kind} pod {index}");
@@ -152,7 +157,7 @@ fn existing_subgroup_index_is_kept() {
         .admit();
     assert_eq!(
         (leader.label("subgroup-index"), leader.label("subgroup-key")),
-        ("3", "-")
+        ("3", "<unset>")
     );
     let worker = Pod::worker("demo-0-1", 4)
         .label("subgroup-index", "")
@@ -212,7 +217,7 @@ fn metadata_matches_what_integrations_select() {
     let leader = Pod::leader("demo-1", 2).label("name", "demo").admit();
     let labels = json!({name("name"): "demo", name("worker-index"): "0", name("group-index"): "1", name("group-key"): key});
     assert_eq!(leader.labels(), labels);
-    assert_eq!(leader.annotation("leader-name"), "-");
+    assert_eq!(leader.annotation("leader-name"), "<unset>");
     for index in ["1", "2"] {
         let worker = Pod::worker(&format!("demo-1-{index}"), 3)
             .label("group-key", &key)

@@ -1,3 +1,5 @@
+//! The size limit of the patch. Pods are built from their name and group size; see [`Pod`].
+
 use serde_json::{Value, json};
 
 use super::{Denial, Pod};
@@ -24,6 +26,10 @@ fn denies_pods_whose_patch_would_be_too_large() {
         ),
         ("long subdomain", tpu(20_000, 1, "1").subdomain(&long)),
         ("many TPU containers", tpu(1, 5_000, "1")),
+        (
+            "huge size",
+            tpu(2, 1, "1").annotation("size", &i64::MAX.to_string()),
+        ),
         ("many containers", plain(5_000)),
         (
             "long address",
@@ -65,6 +71,6 @@ fn deduplicates_a_long_environment_in_order() {
     assert!(
         env.into_iter()
             .skip(3)
-            .eq((0..19_000).map(|i| format!("V{i}=-")))
+            .eq((0..19_000).map(|i| format!("V{i}=<unset>")))
     );
 }

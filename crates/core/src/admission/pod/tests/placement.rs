@@ -1,3 +1,5 @@
+//! Affinity terms. Pods are built from their name and group size; see [`Pod`].
+
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
@@ -5,7 +7,8 @@ use crate::model::identity::{group_key, subgroup_key};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-fn pair(topology: &str, key: &str, value: &str) -> (Value, Value) {
+/// Returns the expected affinity term and anti-affinity term.
+fn exclusive_terms(topology: &str, key: &str, value: &str) -> (Value, Value) {
     let key = format!("leaderworkerset.sigs.k8s.io/{key}");
     let term = |expressions: Value| json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}});
     let together = term(json!([{"key": key, "operator": "In", "values": [value]}]));
@@ -27,7 +30,7 @@ fn leader_gets_affinity_and_anti_affinity() {
     let pod = Pod::leader("demo-0", 2)
         .annotation("exclusive-topology", "rack")
         .admit();
-    let (together, apart) = pair("rack", "group-key", &group_key("default", "demo-0"));
+    let (together, apart) = exclusive_terms("rack", "group-key", &group_key("default", "demo-0"));
     let expected = json!({
         "podAffinity": {REQUIRED: [together]},
         "podAntiAffinity": {REQUIRED: [apart]},
@@ -39,6 +42,7 @@ fn leader_gets_affinity_and_anti_affinity() {
 #[test]
 fn user_terms_are_preserved() {
     let user = |topology: &str| json!({"topologyKey": topology, "labelSelector": {"matchLabels": {"a": "b"}}});
+    // `together` and `apart` are the expected numbers of affinity and anti-affinity terms.
     for (affinity, together, apart) in [
         (json!({}), 1, 1),
         (json!({"nodeAffinity": {"x": 1}}), 1, 1),
@@ -87,13 +91,13 @@ fn group_terms_come_first_and_only_on_leaders() {
         pod.annotation("subgroup-exclusive-topology", "host")
             .admit()
     };
-    let group = pair("rack", "group-key", &group_key("default", "demo-0"));
-    let first = pair("host", "subgroup-key", &subgroup_key("demo-0", "0"));
+    let group = exclusive_terms("rack", "group-key", &group_key("default", "demo-0"));
+    let first = exclusive_terms("host", "subgroup-key", &subgroup_key("demo-0", "0"));
     let leader = both(Pod::leader("demo-0", 4));
     assert_eq!(terms(&leader, "podAffinity"), [group.0, first.0]);
     assert_eq!(terms(&leader, "podAntiAffinity"), [group.1, first.1]);
 
-    let second = pair("host", "subgroup-key", &subgroup_key("demo-0", "1"));
+    let second = exclusive_terms("host", "subgroup-key", &subgroup_key("demo-0", "1"));
     let worker = both(Pod::worker("demo-0-3", 4));
     assert_eq!(terms(&worker, "podAffinity"), [second.0]);
     assert_eq!(terms(&worker, "podAntiAffinity"), [second.1]);
@@ -112,7 +116,8 @@ fn excluded_leader_has_no_subgroup_terms() {
     assert_eq!(leader.value.pointer("/spec/affinity"), None);
     for (worker, subgroup) in [("demo-0-1", "0"), ("demo-0-2", "0"), ("demo-0-3", "1")] {
         let worker = excluded(Pod::worker(worker, 5));
-        let (together, apart) = pair("host", "subgroup-key", &subgroup_key("demo-0", subgroup));
+        let (together, apart) =
+            exclusive_terms("host", "subgroup-key", &subgroup_key("demo-0", subgroup));
         assert_eq!(terms(&worker, "podAffinity"), [together]);
         assert_eq!(terms(&worker, "podAntiAffinity"), [apart]);
     }

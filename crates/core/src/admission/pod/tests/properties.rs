@@ -25,7 +25,7 @@ fn any_json() -> impl Strategy<Value = Value> {
     })
 }
 
-fn scalar_or_junk() -> impl Strategy<Value = Value> {
+fn field_value() -> impl Strategy<Value = Value> {
     prop_oneof![
         3 => prop_oneof!["-?[0-9]{1,19}", "demo-0(-[0-9]{1,10})?", Just("Hash".to_owned()), Just("role".to_owned())].prop_map(Value::from),
         1 => any_json(),
@@ -34,7 +34,7 @@ fn scalar_or_junk() -> impl Strategy<Value = Value> {
 
 /// Generates an object with any subset of these fields and arbitrary values.
 fn fields(names: &'static [&'static str], prefix: &'static str) -> impl Strategy<Value = Value> {
-    vec(proptest::option::of(scalar_or_junk()), names.len()).prop_map(move |values| {
+    vec(proptest::option::of(field_value()), names.len()).prop_map(move |values| {
         let present = names
             .iter()
             .zip(values)
@@ -79,7 +79,7 @@ fn any_pod() -> impl Strategy<Value = Value> {
     let parts = (
         fields(LABELS, PREFIX),
         fields(ANNOTATIONS, PREFIX),
-        scalar_or_junk(),
+        field_value(),
         containers,
         affinity,
         any_json(),

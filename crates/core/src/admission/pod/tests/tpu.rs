@@ -1,9 +1,12 @@
+//! Variables that describe a TPU *slice*, a set of interconnected hosts. 8476 is the default TPU
+//! port. Pods are built from their name and group size; see [`Pod`].
+
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
 use crate::admission::pod::Denial;
 
-const ALL: [&str; 5] = [
+const VARIABLES: [&str; 5] = [
     "TPU_WORKER_HOSTNAMES",
     "TPU_WORKER_ID",
     "TPU_NAME",
@@ -30,6 +33,12 @@ fn hosts(base: &str, domain: &str, members: impl Iterator<Item = u32>) -> Vec<St
     members.map(host).collect()
 }
 
+fn assert_no_variables(pod: &Admitted, container: &str) {
+    for name in VARIABLES {
+        assert_eq!(pod.variable(container, name), "<unset>", "{name}");
+    }
+}
+
 fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &str) {
     let addresses: Vec<_> = hosts.iter().map(|host| format!("{host}:{port}")).collect();
     let expected = [
@@ -39,7 +48,10 @@ fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &s
         addresses.join(","),
         port.to_owned(),
     ];
-    assert_eq!(ALL.map(|name| pod.variable("containers/0", name)), expected);
+    assert_eq!(
+        VARIABLES.map(|name| pod.variable("containers/0", name)),
+        expected
+    );
 }
 
 #[test]
@@ -122,7 +134,7 @@ fn init_containers_get_tpu_variables() {
         .subdomain("default")
         .with("/spec/initContainers", json!([tpu_container(json!([]))]));
     let pod = pod.admit();
-    let values = ALL.map(|name| pod.variable("initContainers/0", name));
+    let values = VARIABLES.map(|name| pod.variable("initContainers/0", name));
     assert_eq!(
         values,
         [
@@ -133,7 +145,7 @@ fn init_containers_get_tpu_variables() {
             "8476"
         ]
     );
-    assert_eq!(ALL.map(|name| pod.variable("containers/0", name)), ["-"; 5]);
+    assert_no_variables(&pod, "containers/0");
 }
 
 #[test]
@@ -155,7 +167,7 @@ fn only_non_zero_requests_or_limits_count() {
     ] {
         let containers = json!([{"name": "c", "resources": resources}]);
         let pod = Pod::leader("demo-0", 2).containers(containers).admit();
-        let is_named = pod.variable("containers/0", "TPU_NAME") != "-";
+        let is_named = pod.variable("containers/0", "TPU_NAME") != "<unset>";
         assert_eq!(is_named, expected, "{resources}");
     }
 }
@@ -219,7 +231,7 @@ fn subgroup_uses_only_the_first_tpu_container() {
         "test-sample-1",
         "8478",
     );
-    assert_eq!(ALL.map(|name| pod.variable("containers/1", name)), ["-"; 5]);
+    assert_no_variables(&pod, "containers/1");
 }
 
 #[test]
@@ -232,10 +244,7 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
             .admit()
     };
     let leader = admit(Pod::leader("demo-0", 3));
-    assert_eq!(
-        ALL.map(|name| leader.variable("containers/0", name)),
-        ["-"; 5]
-    );
+    assert_no_variables(&leader, "containers/0");
     for (name, id) in [("demo-0-1", "0"), ("demo-0-2", "1")] {
         assert_slice(
             &admit(Pod::worker(name, 3)),
@@ -248,7 +257,7 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
 }
 
 #[test]
-fn extra_leader_shares_an_id_with_a_worker() {
+fn leader_beyond_the_subgroup_size_shares_an_id_with_a_worker() {
     let expected = hosts("demo-0", "demo", 0..=1);
     for (pod, id) in [
         (Pod::leader("demo-0", 3), "0"),
@@ -319,7 +328,7 @@ fn pods_of_one_slice_agree_on_hosts() {
         assert_slice(&pod.admit(), &both, id, "demo-0", port);
     }
     let pod = Pod::leader("demo-0", 3).admit();
-    assert_eq!(ALL.map(|name| pod.variable("containers/0", name)), ["-"; 5]);
+    assert_no_variables(&pod, "containers/0");
 }
 
 #[test]
@@ -346,10 +355,4 @@ fn denies_invalid_subgroup_numbers() {
             "{size} {index}"
         );
     }
-}
-
-#[test]
-fn denies_a_huge_size_before_building_host_lists() {
-    let pod = tpu(Pod::leader("demo-0", 2)).annotation("size", "9223372036854775807");
-    assert!(matches!(pod.denial(), Denial::TooLarge { .. }));
 }
