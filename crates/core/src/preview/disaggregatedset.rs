@@ -1,7 +1,9 @@
-//! Predicts the effect of a DisaggregatedSet change on each slice.
+//! Predicts the effect of a DisaggregatedSet change on each slice (one copy of all roles).
 //!
 //! Uses the same planner as the controller, but reads readiness from each child's status instead of
-//! its pods.
+//! its pods. A *child* is the LeaderWorkerSet of one slice, revision and role. A *leaf* is a
+//! sub-role, or a role that has none. A *scaler* is a DisaggregatedSetRoleScaler. A *baseline* is
+//! the number of groups before the rollout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -86,9 +88,9 @@ pub fn preview(
     scaler: impl Fn(&LeafKey) -> Option<i32>,
 ) -> Result<Vec<SlicePreview>, PreviewError> {
     let revision = Target::resolve(ds, children).revision;
-    let seed =
+    let initial =
         |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
-    let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| seed(leaf)))?;
+    let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| initial(leaf)))?;
     let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
     // A new set is not simulated, so its replicas cost nothing.
     check_size(total_groups(
@@ -217,7 +219,8 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Chi
 fn summarize(child: &Child) -> Result<slice::Child, PreviewError> {
     let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
     let ready = ready.min(child.replicas().into());
-    // The status does not say which groups are unready. Assume the newest, as after a scale-up.
+    // The status does not say which groups are unready. Assume the newest, as after a scale-up,
+    // which a scale-down removes first (the `unready_tail`).
     let unready = u64::from(child.replicas()) - ready;
     let mut summary = child.summary(Some(Readiness {
         unready,
@@ -234,6 +237,7 @@ fn summarize(child: &Child) -> Result<slice::Child, PreviewError> {
     Ok(summary)
 }
 
+/// Describes groups that are all *committed*: ready, and not about to be removed by a scale-down.
 fn all_committed(groups: u64) -> Readiness {
     Readiness {
         ready: groups,
@@ -328,8 +332,8 @@ fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
     let (roles, rollout) = planner_input(slice);
     let outcome = rollout.map_or(SliceOutcome::Unchanged, |rollout| {
         let sum = |at: usize| -> u64 {
-            let shares = rollout.old.iter().filter_map(|old| old.get(at));
-            shares.map(|share| share.groups.replicas).sum()
+            let old_roles = rollout.old.iter().filter_map(|old| old.get(at));
+            old_roles.map(|role| role.groups.replicas).sum()
         };
         let from = (0..rollout.roles.len()).map(sum).collect();
         let simulation = simulate(rollout);
@@ -349,16 +353,13 @@ mod tests {
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{built_child, child, huge, nginx};
 
-    fn image() -> Value {
+    fn new_image() -> Value {
         json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "nginx", "image": "nginx:1.28"}]}}}})
     }
 
     fn outcomes(old: &Ds, new: &Ds) -> Vec<SliceOutcome> {
         let previews = preview_from_steady_state(old, new).unwrap();
-        previews
-            .into_iter()
-            .map(|slice_preview| slice_preview.outcome)
-            .collect()
+        previews.into_iter().map(|slice| slice.outcome).collect()
     }
 
     /// Returns an old revision with one ready `prefill` group and the given `decode` child.
@@ -388,7 +389,7 @@ mod tests {
         let scaled = outcomes(&old, &nginx(json!({"replicas": 3}), json!({})));
         let (from, to) = (vec![1, 2], vec![3, 2]);
         assert_eq!(scaled, [SliceOutcome::Scaled { from, to }]);
-        let rolled = outcomes(&old, &nginx(image(), json!({})));
+        let rolled = outcomes(&old, &nginx(new_image(), json!({})));
         let [SliceOutcome::Rolled { from, simulation }] = rolled.as_slice() else {
             panic!("{rolled:?}");
         };
@@ -470,7 +471,7 @@ mod tests {
         json!([{"name": "long", "replicas": 1}, {"name": "short", "replicas": 1}])
     }
 
-    fn split(patch: Value) -> Ds {
+    fn with_sub_roles(patch: Value) -> Ds {
         let mut ds = nginx(patch, json!({}));
         ds.spec.roles[1].sub_roles = serde_json::from_value(sub_roles()).unwrap();
         ds
@@ -478,8 +479,8 @@ mod tests {
 
     #[test]
     fn previews_each_sub_role() {
-        let old = split(json!({}));
-        let previews = preview_from_steady_state(&old, &split(image())).unwrap();
+        let old = with_sub_roles(json!({}));
+        let previews = preview_from_steady_state(&old, &with_sub_roles(new_image())).unwrap();
         let roles: Vec<String> = previews[0].roles.iter().map(LeafKey::to_string).collect();
         assert_eq!(roles, ["prefill", "decode/long", "decode/short"]);
         assert_rolled(&previews, &[1, 1, 1]);
@@ -491,7 +492,7 @@ mod tests {
 
     #[test]
     fn unready_child_with_sub_roles_is_an_error() {
-        let ds = split(json!({}));
+        let ds = with_sub_roles(json!({}));
         let running = |ready: i32| {
             let counts =
                 json!({"disaggregatedset.x-k8s.io/subrole-replicas": r#"{"long":1,"short":1}"#});

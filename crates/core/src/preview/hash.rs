@@ -1,4 +1,4 @@
-//! Predicts the effect of a spec change on a LeaderWorkerSet with Hash identity.
+//! Predicts the effect of a spec change on a LeaderWorkerSet with `groupIdentity: Hash`.
 //!
 //! The Deployment chooses the order of the groups, so only totals are predicted. It deletes unready
 //! groups first, and then as many ready ones as `maxUnavailable` allows.
@@ -34,7 +34,7 @@ pub struct HashPreview {
 }
 
 impl HashPreview {
-    /// Previews the creation of an LWS.
+    /// Previews the creation of a LeaderWorkerSet.
     pub fn for_new_lws(limits: RolloutLimits) -> Self {
         Self::new(limits, false, Groups::default(), None)
     }
@@ -55,10 +55,11 @@ impl HashPreview {
         Self::new(limits, template_changed, groups, Some(groups.all))
     }
 
-    /// Previews a change to a running LWS. `snapshot.lws` holds the proposed spec.
+    /// Previews a change to a running LeaderWorkerSet. `snapshot.lws` holds the proposed spec.
     ///
     /// # Errors
-    /// Fails if the Deployment is foreign or being deleted, or if the rollout limits are invalid.
+    /// Fails if the Deployment has another owner or is being deleted, or if the rollout limits are
+    /// invalid.
     pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
         let lws = &*snapshot.lws;
         let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
@@ -78,6 +79,7 @@ impl HashPreview {
         ))
     }
 
+    /// `baseline` is the number of groups before the rollout.
     fn new(
         limits: RolloutLimits,
         template_changed: bool,
@@ -88,7 +90,7 @@ impl HashPreview {
         let kept = groups.all.min(desired);
         let replaced = kept.saturating_sub(groups.updated);
         let is_rolled = replaced > 0;
-        let floor = if is_rolled {
+        let required_ready = if is_rolled {
             limits.floor(baseline)
         } else {
             desired
@@ -100,7 +102,7 @@ impl HashPreview {
             created: desired - kept,
             removed: groups.all - kept,
             ready: groups.ready,
-            min_ready: groups.ready.min(floor),
+            min_ready: groups.ready.min(required_ready),
             max_groups: groups.all.max(desired + surge),
         }
     }
@@ -146,21 +148,21 @@ mod tests {
         }}))
     }
 
-    fn numbers(preview: HashPreview) -> [u32; 5] {
-        let HashPreview {
-            replaced,
-            created,
-            removed,
-            min_ready,
-            max_groups,
-            ..
-        } = preview;
-        [replaced, created, removed, min_ready, max_groups]
+    /// Returns `[replaced, created, removed, min_ready, max_groups]`.
+    fn counts(preview: HashPreview) -> [u32; 5] {
+        [
+            preview.replaced,
+            preview.created,
+            preview.removed,
+            preview.min_ready,
+            preview.max_groups,
+        ]
     }
 
     #[test]
     fn previews_changes_from_steady_state() {
-        for (before, after, is_new, config, expected) in [
+        // `config` is `(maxSurge, maxUnavailable)`, and `expected` is the result of `counts`.
+        for (before, after, template_changed, config, expected) in [
             (4, 4, true, (json!(0), json!(1)), [4, 0, 0, 3, 4]),
             (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
             (4, 4, true, (json!("50%"), json!("50%")), [4, 0, 0, 2, 6]),
@@ -173,15 +175,11 @@ mod tests {
             (6, 4, false, (json!(0), json!(1)), [0, 0, 2, 4, 6]),
         ] {
             let old = lws(before, 2, config.clone());
-            let new = lws(after, if is_new { 3 } else { 2 }, config.clone());
+            let new = lws(after, if template_changed { 3 } else { 2 }, config.clone());
             let budget = RolloutLimits::from_spec(&new.spec).unwrap();
             let preview = HashPreview::from_steady_state(budget, &old.spec, &new.spec);
-            assert_eq!(preview.template_changed, is_new);
-            assert_eq!(
-                numbers(preview),
-                expected,
-                "{before} to {after}, {config:?}"
-            );
+            assert_eq!(preview.template_changed, template_changed);
+            assert_eq!(counts(preview), expected, "{before} to {after}, {config:?}");
         }
     }
 
@@ -189,7 +187,7 @@ mod tests {
     fn new_lws_only_creates_groups() {
         let set = lws(3, 2, (json!(1), json!(0)));
         let preview = HashPreview::from_snapshot(&without_children(set)).unwrap();
-        assert_eq!(numbers(preview), [0, 3, 0, 0, 3]);
+        assert_eq!(counts(preview), [0, 3, 0, 0, 3]);
     }
 
     #[test]
@@ -209,6 +207,6 @@ mod tests {
             groups,
             None,
         );
-        assert_eq!(numbers(preview), [1, 1, 0, 1, 3]);
+        assert_eq!(counts(preview), [1, 1, 0, 1, 3]);
     }
 }

@@ -1,8 +1,10 @@
-//! Simulates the rollout of a LeaderWorkerSet with Ordinal identity, using [`rollout`].
+//! Simulates the rollout of a LeaderWorkerSet (LWS) with `groupIdentity: Ordinal`, using
+//! [`rollout`].
 //!
 //! The simulation assumes that the spec does not change again, and that groups become ready one at
 //! a time, highest index first, with all controllers converging in between. In a cluster several
-//! groups can become ready together. That skips steps but does not lower availability.
+//! groups can become ready together. That skips steps but does not lower availability. The
+//! *baseline* is the number of groups before the rollout.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +44,8 @@ pub enum PreviewError {
     /// The LWS does not control the StatefulSet or Deployment with its name.
     #[error("a workload with the same name is not controlled by the LeaderWorkerSet")]
     Foreign,
-    /// The leader workload is terminating or awaits garbage collection.
+    /// The leader workload (that StatefulSet or Deployment) is terminating or awaits garbage
+    /// collection.
     #[error("the leader StatefulSet or Deployment is being deleted")]
     Leftover,
     /// The simulation takes time and memory for each requested group.
@@ -98,7 +101,8 @@ impl InitialState {
     /// Returns the state of a running LWS. `snapshot.lws` holds the proposed spec.
     ///
     /// # Errors
-    /// Fails if the StatefulSet is foreign or being deleted, or if the rollout limits are invalid.
+    /// Fails if the StatefulSet has another owner or is being deleted, or if the rollout limits are
+    /// invalid.
     pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
         let lws = &*snapshot.lws;
         let object = snapshot.leader_sts.as_deref();
@@ -238,8 +242,7 @@ impl Simulation {
             return self.mark_one_ready();
         }
         self.converge(next);
-        let is_new = self.steps.len() > steps;
-        if is_new {
+        if self.steps.len() > steps {
             self.record_waiting();
         }
         true
@@ -353,7 +356,8 @@ mod tests {
         serde_json::from_value(json!({"replicas": replicas, "rolloutStrategy": strategy})).unwrap()
     }
 
-    fn pairs(preview: &OrdinalPreview) -> Vec<(u32, u32)> {
+    /// Returns the StatefulSet's `(replicas, partition)` at each step.
+    fn writes(preview: &OrdinalPreview) -> Vec<(u32, u32)> {
         let steps = preview.steps.iter();
         steps
             .map(|step| (step.parameters.replicas, step.parameters.partition))
@@ -391,15 +395,9 @@ mod tests {
             (2, 0, 1, vec![(2, 2), (2, 1), (2, 0)], 1),
         ] {
             let preview = update(&spec(replicas, (surge, unavailable), 0));
-            assert_eq!(
-                pairs(&preview),
-                sequence,
-                "{replicas} +{surge} -{unavailable}"
-            );
-            assert_eq!(
-                preview.min_ready, min_ready,
-                "{replicas} +{surge} -{unavailable}"
-            );
+            let case = format!("replicas {replicas}, surge {surge}, unavailable {unavailable}");
+            assert_eq!(writes(&preview), sequence, "{case}");
+            assert_eq!(preview.min_ready, min_ready, "{case}");
             assert_eq!(
                 preview.replaced_groups(),
                 (0..replicas.unsigned_abs()).collect()
@@ -410,7 +408,7 @@ mod tests {
     #[test]
     fn rollout_stops_at_the_user_partition() {
         let preview = update(&spec(4, (0, 1), 2));
-        assert_eq!(pairs(&preview), [(4, 4), (4, 3), (4, 2)]);
+        assert_eq!(writes(&preview), [(4, 4), (4, 3), (4, 2)]);
         assert_eq!(preview.replaced_groups(), [2, 3].into());
     }
 
@@ -426,7 +424,7 @@ mod tests {
                 group.is_ready = false;
             }
             let preview = simulate(RolloutLimits::from_spec(&spec).unwrap(), start).unwrap();
-            assert_eq!(pairs(&preview), sequence, "{limits:?}");
+            assert_eq!(writes(&preview), sequence, "{limits:?}");
         }
     }
 
@@ -435,10 +433,10 @@ mod tests {
         let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
         let limits = RolloutLimits::from_spec(&three).unwrap();
         let grown = change(&two, &three);
-        assert_eq!(pairs(&grown), [(3, 0)]);
+        assert_eq!(writes(&grown), [(3, 0)]);
         assert_eq!((grown.replaced_groups().len(), grown.min_ready), (0, 2));
         let both = simulate(limits, InitialState::new_template(&two).unwrap()).unwrap();
-        assert_eq!(pairs(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
+        assert_eq!(writes(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
         assert_eq!(both.min_ready, 2);
         let waiting: Vec<_> = both
             .steps
@@ -447,7 +445,7 @@ mod tests {
             .collect();
         assert_eq!(waiting, [&[2][..], &[2, 3], &[1, 2], &[0, 1], &[]]);
         let added = simulate(limits, InitialState::for_new_lws()).unwrap();
-        assert_eq!(pairs(&added), [(3, 0)]);
+        assert_eq!(writes(&added), [(3, 0)]);
         assert_eq!(added.steps[0].created, [0, 1, 2]);
         let shrunk = change(&three, &two);
         assert_eq!(shrunk.steps[0].removed, [2]);
@@ -474,6 +472,7 @@ mod tests {
             InitialState::from_snapshot(&without_children(object.clone())),
             Ok(InitialState::for_new_lws())
         );
+        // Two updated groups at partition 0, of which only the first is ready.
         let mut snapshot = running(object, (2, 0), "Nn");
         let same = InitialState::from_snapshot(&snapshot).unwrap();
         assert!(!same.template_changed && same.groups[&0].is_updated);

@@ -1,11 +1,16 @@
 //! Simulates the rollout of one DisaggregatedSet slice with the controller's planner.
 //!
-//! Assumes that the spec does not change and that every new group is ready before the next step.
+//! Assumes that the spec does not change and that every new group is ready before the next step. A
+//! *slice* is one copy of all roles, and a *baseline* is a number of groups before the rollout.
+//! `docs/design/disaggregatedset.md` defines *target*, *active*, *committed* and the step kinds.
 
 use crate::controllers::disaggregatedset::planner::bounds::{Bounds, RoleBounds};
 use crate::controllers::disaggregatedset::planner::{
     Decision, Groups, OldRole, Role, Rollout, Step, StepKind, decide,
 };
+
+/// The steps that a simulation may take beyond one for each old and each new group.
+const STEP_MARGIN: u64 = 10;
 
 /// The predicted steps, availability and capacity of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,19 +55,15 @@ impl Rollout {
 
     /// Returns an upper bound for the number of steps, which the planner's property tests check.
     fn max_steps(&self) -> u64 {
-        let old = self
-            .old
-            .iter()
-            .flatten()
-            .map(|old_role| old_role.baseline());
+        let old = self.old.iter().flatten().map(|role| role.baseline());
         let new = self.roles.iter().map(|role| role.desired);
-        old.chain(new).sum::<u64>() + 10
+        old.chain(new).sum::<u64>() + STEP_MARGIN
     }
 
     fn apply(&mut self, step: &Step) {
         let active = step.active.and_then(|index| self.old.get_mut(index));
-        for (old_role, count) in active.into_iter().flatten().zip(&step.old) {
-            old_role.groups.resize(*count);
+        for (role, count) in active.into_iter().flatten().zip(&step.old) {
+            role.groups.resize(*count);
         }
         for (role, count) in self.roles.iter_mut().zip(&step.target) {
             role.target.resize(*count);
@@ -70,11 +71,7 @@ impl Rollout {
     }
 
     fn mark_all_ready(&mut self) {
-        let old = self
-            .old
-            .iter_mut()
-            .flatten()
-            .map(|old_role| &mut old_role.groups);
+        let old = self.old.iter_mut().flatten().map(|role| &mut role.groups);
         let new = self.roles.iter_mut().map(|role| &mut role.target);
         for groups in old.chain(new) {
             *groups = Groups::all_ready(groups.replicas);
@@ -95,8 +92,7 @@ impl Rollout {
     }
 
     fn old_size(&self) -> u64 {
-        let size =
-            |old_roles: &Vec<OldRole>| old_roles.iter().map(|old_role| old_role.baseline()).sum();
+        let size = |old_roles: &Vec<OldRole>| old_roles.iter().map(|role| role.baseline()).sum();
         self.old.iter().map(size).max().unwrap_or_default()
     }
 
@@ -122,15 +118,11 @@ impl Rollout {
     }
 
     fn slice_step(&self, kind: StepKind) -> SliceStep {
-        let specs = |old_roles: &Vec<OldRole>| {
-            old_roles
-                .iter()
-                .map(|old_role| old_role.groups.replicas)
-                .collect()
-        };
+        let replicas =
+            |old_roles: &Vec<OldRole>| old_roles.iter().map(|role| role.groups.replicas).collect();
         SliceStep {
             kind,
-            old: self.old.iter().map(specs).collect(),
+            old: self.old.iter().map(replicas).collect(),
             target: self.roles.iter().map(|role| role.target.replicas).collect(),
             serving: self.serving(),
         }
@@ -232,6 +224,7 @@ mod tests {
 
     #[test]
     fn predicts_step_count_and_minimum_availability() {
+        // Each list has one count per role. `budget` is `(maxSurge, maxUnavailable)`.
         for (before, after, budget, steps, min_serving) in [
             (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),
@@ -243,15 +236,9 @@ mod tests {
             (vec![6, 14], vec![6, 14], (0, 1), 28, vec![5, 13]),
         ] {
             let simulation = simulate_change(&before, &after, budget);
-            assert_eq!(
-                simulation.steps.len(),
-                steps,
-                "{before:?} to {after:?}, {budget:?}"
-            );
-            assert_eq!(
-                simulation.min_serving, min_serving,
-                "{before:?} to {after:?}, {budget:?}"
-            );
+            let case = format!("{before:?} to {after:?}, {budget:?}");
+            assert_eq!(simulation.steps.len(), steps, "{case}");
+            assert_eq!(simulation.min_serving, min_serving, "{case}");
             assert_eq!(simulation.steps.last().unwrap().target, after);
         }
     }
