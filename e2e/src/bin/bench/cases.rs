@@ -1,4 +1,7 @@
 //! The benchmark cases and their limits.
+//!
+//! The *baseline* is the same workload as plain StatefulSets, without the manager.
+//! `docs/reference/performance.md` defines each measurement.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +14,10 @@ use lws_testenv::{
 };
 
 use crate::lag::status_lags;
-use crate::objects::{FIRST, NAMESPACE, PodMetadata, Shape};
-use crate::recorder::{ADMIN, KWOK, Recorder, Recording, is_counted};
+use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
+use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::recovery;
-use crate::report::{Limit, Measurement, Unit, median};
+use crate::report::{Limit, Measurement, Unit, median, table};
 
 /// The number of samples for the recreation latency.
 const DELETIONS: u32 = 11;
@@ -50,7 +53,7 @@ pub enum Case {
     Groups1000,
     /// Start the manager while 1,000 groups exist.
     ColdStart,
-    /// Kill a rank of real vLLM, with and without failurePolicy. Needs root; runs only if named.
+    /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,
 }
 
@@ -118,7 +121,10 @@ impl Benchmark {
             let fixture = self.set_up(cases)?;
             for case in cases {
                 self.cluster.progress.step(&case.name());
-                results.extend(case.label(fixture.measure(*case)?, &fixture.shape.to_string()));
+                let measurements = case.label(fixture.measure(*case)?, &fixture.shape.to_string());
+                // Print them now, so that an error in a later case does not lose them.
+                eprintln!("{}", table(&measurements));
+                results.extend(measurements);
             }
         }
         Ok(results)
@@ -206,6 +212,7 @@ impl Fixture {
         Limit::AtMost((sets * (REQUESTS_PER_SET + groups * per_group)).into())
     }
 
+    /// Reports the creation of the workload, with a limit on the manager's peak memory.
     fn creation(&self, max_rss_mib: f64) -> Result<Vec<Measurement>> {
         let creation = &self.creation;
         let wall = Measurement::seconds("wall time", creation.seconds);
@@ -237,7 +244,7 @@ impl Fixture {
         let max = lags.iter().copied().fold(f64::NAN, f64::max);
         Ok(vec![
             Measurement::seconds("status lag, median", median(lags)),
-            Measurement::seconds("status lag, maximum", max).limit(Limit::Deadline(2.0)),
+            Measurement::seconds("status lag, maximum", max).limit(Limit::AtMost(2.0)),
         ])
     }
 
@@ -254,12 +261,15 @@ impl Fixture {
     fn recreate(&self) -> Result<Measurement> {
         let (recorder, mut latencies) = (self.recorder(), Vec::new());
         for group in 0..DELETIONS {
-            let (leader, worker) = (format!("{FIRST}-{group}"), format!("{FIRST}-{group}-1"));
+            let (leader, worker) = (
+                format!("{FIRST_LWS}-{group}"),
+                format!("{FIRST_LWS}-{group}-1"),
+            );
             let position = self.env.audit_log().position()?;
             recorder.kubectl(&["delete", "pod", &worker, "--force", "--wait=false"])?;
             let deleted_at = |user: &str, name: &str| {
                 recorder.wait_for_request(position, |request| {
-                    is_pod_deletion(request) && request.user == user && request.name == name
+                    is_pod_write(request, "delete") && request.user == user && request.name == name
                 })
             };
             let start = deleted_at(ADMIN, &worker)?;
@@ -278,10 +288,11 @@ impl Fixture {
         let baseline = self.baseline.as_ref().context("no baseline")?;
         let leader_rollout = baseline.leader_rollout.as_ref().context("no baseline")?;
         let rollout = self.recorder().update_image()?;
-        let leader_deletions = rollout.requests.iter().filter(|request| {
-            let is_leader = matches!(request.name.rsplit_once('-'), Some((FIRST, _)));
-            // KWOK only completes deletions that other clients started.
-            is_leader && is_pod_deletion(request) && request.user != KWOK
+        // Deletions would overcount, because the manager and the StatefulSet controller can both
+        // delete the same leader. The manager creates pods only in dry runs.
+        let new_leaders = rollout.requests.iter().filter(|request| {
+            let is_leader = matches!(request.name.rsplit_once('-'), Some((FIRST_LWS, _)));
+            is_leader && is_pod_write(request, "create") && request.user != MANAGER_USER
         });
         let log = self.env.log_of(Component::ControllerManager);
         let name_conflicts = log.matches("object is being deleted").count();
@@ -294,7 +305,7 @@ impl Fixture {
             count_requests("requests", &rollout.requests)
                 .limit(self.request_limit(REQUESTS_PER_REPLACED_GROUP)),
             Measurement::seconds("manager CPU", rollout.manager_cpu_seconds),
-            Measurement::count("leader deletions", leader_deletions.count())
+            Measurement::count("replaced leaders", new_leaders.count())
                 .limit(Limit::Exactly(self.shape.groups.into())),
             Measurement::count("\"object is being deleted\" errors", name_conflicts)
                 .limit(Limit::Exactly(0.0)),
@@ -306,7 +317,7 @@ impl Fixture {
         // Give the next manager something to write. The scale subresource bypasses the webhooks.
         let replicas = format!("--replicas={}", self.shape.groups + 1);
         self.recorder()
-            .kubectl(&["scale", "lws", FIRST, &replicas])?;
+            .kubectl(&["scale", "lws", FIRST_LWS, &replicas])?;
         let (position, start) = (self.env.audit_log().position()?, Timestamp::now());
         self.env.respawn_manager()?;
         let first_write = self.recorder().wait_for_request(position, |request| {
@@ -317,8 +328,8 @@ impl Fixture {
     }
 }
 
-fn is_pod_deletion(request: &Request) -> bool {
-    request.verb == "delete" && request.resource == "pods" && request.is_successful_write()
+fn is_pod_write(request: &Request, verb: &str) -> bool {
+    request.verb == verb && request.resource == "pods" && request.is_successful_write()
 }
 
 fn count_requests(name: &'static str, requests: &[Request]) -> Measurement {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use lws_testenv::Request;
 
-use crate::objects::{FIRST, Shape};
+use crate::objects::{FIRST_LWS, Shape};
 use crate::recorder::KWOK;
 
 /// Returns, for each n, the seconds from n groups being ready until a client saw at least n.
@@ -16,7 +16,7 @@ pub fn status_lags(
     requests: &[Request],
     ready_counts: &[(Timestamp, usize)],
 ) -> Option<Vec<f64>> {
-    // KWOK makes a pod without readiness gates ready with its first status write.
+    // KWOK, the fake kubelet, makes a pod without readiness gates ready in one status write.
     let mut pods = BTreeMap::new();
     for request in requests {
         if request.user == KWOK
@@ -28,7 +28,7 @@ pub fn status_lags(
     }
     let mut groups = Vec::new();
     for group in 0..shape.groups {
-        let leader = format!("{FIRST}-{group}");
+        let leader = format!("{FIRST_LWS}-{group}");
         let mut ready = *pods.get(&leader)?;
         for worker in 1..shape.size {
             ready = ready.max(*pods.get(&format!("{leader}-{worker}"))?);
@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn lag_runs_from_the_last_pod_of_a_group_to_the_first_status_that_counts_it() {
         let requests = [("0", 1), ("1-1", 2), ("1", 3), ("0-1", 7)].map(|(pod, second)| Request {
-            name: format!("{FIRST}-{pod}"),
+            name: format!("{FIRST_LWS}-{pod}"),
             ..request(KWOK, "patch", "pods/status", second)
         });
         let shape = Shape {

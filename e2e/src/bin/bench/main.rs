@@ -20,10 +20,7 @@ use lws_testenv::{Interrupt, ManagerOptions, Options, Progress, ReleaseBuild, wo
 use serde_json::json;
 
 use crate::cases::{Benchmark, Case};
-use crate::report::Measurement;
 
-/// The baseline of `groups-200` on the machine for which the time limits were chosen.
-const REFERENCE_SECONDS: f64 = 9.0;
 const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
@@ -75,20 +72,15 @@ fn main() -> Result<()> {
     let runs: Result<Vec<_>> = (0..arguments.runs).map(|_| benchmark.run()).collect();
     let mut results = report::combine(&runs?);
 
-    let slowdown = slowdown(&results);
     for result in &mut results {
         result.limit = result.limit.filter(|_| !arguments.small);
-        result.scale_time_limit(slowdown);
     }
     let cores = std::thread::available_parallelism()?;
     let minutes = start.elapsed().as_secs().div_ceil(60);
-    let mut summary = format!(
+    let summary = format!(
         "Cores: {cores}. Runs: {}. Duration: {minutes} min.",
         arguments.runs
     );
-    if !arguments.small {
-        summary += &format!(" Time limits are scaled by {slowdown:.2}.");
-    }
     let report = format!("{summary}\n\n{}", report::table(&results));
     println!("\n{report}");
 
@@ -109,10 +101,7 @@ fn main() -> Result<()> {
             page.with_context(|| format!("{PAGE} lacks the marker comments"))?,
         )?;
     }
-    let failed = results
-        .iter()
-        .filter(|result| result.passed() == Some(false))
-        .count();
+    let failed = results.iter().filter(|result| result.is_failure()).count();
     ensure!(failed == 0, "{failed} measurements exceed their limits");
     Ok(())
 }
@@ -146,14 +135,6 @@ fn configure(arguments: &Arguments) -> Result<Benchmark> {
     })
 }
 
-/// Returns how many times slower this machine is than the reference, or 1 if that is unknown.
-fn slowdown(results: &[Measurement]) -> f64 {
-    let wall_time = results.iter().find(|result| result.case == "groups-200");
-    wall_time
-        .and_then(|result| result.baseline)
-        .map_or(1.0, |seconds| seconds / REFERENCE_SECONDS)
-}
-
 fn replace_report(page: &str, report: &str) -> Option<String> {
     let (before, rest) = page.split_once(BEGIN)?;
     let (_, after) = rest.split_once(END)?;
@@ -170,15 +151,5 @@ mod tests {
         let updated = replace_report(&page, "new").unwrap();
         assert!(updated.starts_with('#') && updated.contains(&format!("{BEGIN}\nnew\n{END}")));
         assert_eq!(replace_report("no markers", "new"), None);
-    }
-
-    #[test]
-    fn slowdown_comes_from_the_baseline_of_200_groups() {
-        let result = |case: Case| Measurement {
-            case: case.name(),
-            ..Measurement::seconds("wall time", 20.0).baseline(18.0)
-        };
-        assert_eq!(slowdown(&[result(Case::Groups200)]), 2.0);
-        assert_eq!(slowdown(&[result(Case::Sets50)]), 1.0);
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 pub const NAMESPACE: &str = "bench";
 /// The name of the first LeaderWorkerSet and its leader StatefulSet.
-pub const FIRST: &str = "bench-0";
+pub const FIRST_LWS: &str = "bench-0";
 
 /// The size of a workload: `sets` LeaderWorkerSets with `groups` groups of `size` pods each.
 #[derive(Clone, Copy)]

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use lws_testenv::{Cluster, MANAGER_USER, Manager, Request, ResourceUsage, TestEnv};
 use serde_json::{Value, json};
 
-use crate::objects::{FIRST, NAMESPACE};
+use crate::objects::{FIRST_LWS, NAMESPACE};
 use crate::watch::{Watch, Workload};
 
 /// The user name of kubectl.
@@ -89,7 +89,7 @@ impl Recorder<'_> {
         let patch = json!([{"op": "replace", "path": path, "value": "nginx:1.28"}]).to_string();
         let resource = self.workload().resource();
         self.record(1, 2, || {
-            self.kubectl(&["patch", resource, FIRST, "--type=json", "-p", &patch])
+            self.kubectl(&["patch", resource, FIRST_LWS, "--type=json", "-p", &patch])
         })
     }
 

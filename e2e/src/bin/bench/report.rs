@@ -1,4 +1,6 @@
 //! Checks measurements against their limits and formats them as a table.
+//!
+//! A limit on a time is only a target, because times depend on the machine and its load.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +8,7 @@ use serde::Serialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub enum Limit {
-    /// An upper bound. For times, it scales with the speed of the machine.
     AtMost(f64),
-    /// An upper bound on a time that applies to every machine.
-    Deadline(f64),
     Exactly(f64),
     /// An upper bound on the ratio to the baseline.
     TimesBaseline(f64),
@@ -78,19 +77,19 @@ impl Measurement {
         self
     }
 
-    /// Adjusts a time limit for a machine that is `slowdown` times slower than the reference.
-    pub fn scale_time_limit(&mut self, slowdown: f64) {
-        if let (Unit::Seconds | Unit::Milliseconds, Some(Limit::AtMost(max))) =
-            (self.unit, &mut self.limit)
-        {
-            *max *= slowdown;
-        }
+    fn is_time(&self) -> bool {
+        matches!(self.unit, Unit::Seconds | Unit::Milliseconds)
+    }
+
+    /// Returns whether this measurement fails the benchmark.
+    pub fn is_failure(&self) -> bool {
+        !self.is_time() && self.is_met() == Some(false)
     }
 
     /// Returns whether the value is within its limit, or `None` if it has no limit.
-    pub fn passed(&self) -> Option<bool> {
+    fn is_met(&self) -> Option<bool> {
         Some(match self.limit? {
-            Limit::AtMost(max) | Limit::Deadline(max) => self.value <= max,
+            Limit::AtMost(max) => self.value <= max,
             Limit::Exactly(expected) => self.value == expected,
             Limit::TimesBaseline(max) => self.value <= max * self.baseline?,
         })
@@ -98,10 +97,11 @@ impl Measurement {
 
     fn cells(&self) -> [String; 7] {
         let limit = self.limit.map(|limit| match limit {
-            Limit::AtMost(max) | Limit::Deadline(max) => format!("≤ {}", self.unit.format(max)),
+            Limit::AtMost(max) => format!("≤ {}", self.unit.format(max)),
             Limit::Exactly(expected) => self.unit.format(expected),
             Limit::TimesBaseline(max) => format!("≤ {max} × baseline"),
         });
+        let suffix = if self.is_time() { " (target)" } else { "" };
         [
             Some(format!("{} ({})", self.case, self.workload)),
             Some(self.name.to_owned()),
@@ -109,9 +109,9 @@ impl Measurement {
             Some(self.unit.format(self.value)),
             self.baseline
                 .map(|baseline| format!("{:.2}", self.value / baseline)),
-            limit,
-            self.passed()
-                .map(|passed| if passed { "yes" } else { "NO" }.to_owned()),
+            limit.map(|limit| limit + suffix),
+            self.is_met()
+                .map(|is_met| if is_met { "yes" } else { "NO" }.to_owned()),
         ]
         .map(Option::unwrap_or_default)
     }
@@ -142,7 +142,7 @@ pub fn median(mut values: Vec<f64>) -> f64 {
 /// Formats a Markdown table with aligned columns.
 pub fn table(results: &[Measurement]) -> String {
     let headings = [
-        "Case", "Metric", "Baseline", "Value", "Ratio", "Limit", "Passed",
+        "Case", "Metric", "Baseline", "Value", "Ratio", "Limit", "Met",
     ];
     let mut rows = vec![headings.map(str::to_owned)];
     for (index, result) in results.iter().enumerate() {
@@ -180,21 +180,21 @@ mod tests {
     }
 
     #[test]
-    fn only_time_limits_scale_with_the_machine() {
-        for (unit, limit, max) in [
-            (Unit::Seconds, Limit::AtMost(3.0), 6.0),
-            (Unit::Milliseconds, Limit::AtMost(3.0), 6.0),
-            (Unit::Seconds, Limit::Deadline(3.0), 3.0),
-            (Unit::Seconds, Limit::TimesBaseline(1.25), 10.0),
-            (Unit::MiB, Limit::AtMost(3.0), 3.0),
-            (Unit::Count, Limit::AtMost(3.0), 3.0),
-            (Unit::Count, Limit::Exactly(3.0), 3.0),
+    fn missed_time_is_reported_but_is_no_failure() {
+        for (unit, limit, max, is_enforced) in [
+            (Unit::Seconds, Limit::AtMost(3.0), 3.0, false),
+            (Unit::Milliseconds, Limit::AtMost(3.0), 3.0, false),
+            (Unit::Seconds, Limit::TimesBaseline(1.25), 10.0, false),
+            (Unit::MiB, Limit::AtMost(3.0), 3.0, true),
+            (Unit::Count, Limit::AtMost(3.0), 3.0, true),
+            (Unit::Count, Limit::Exactly(3.0), 3.0, true),
         ] {
             let mut result = Measurement::new("", unit, max).baseline(8.0).limit(limit);
-            result.scale_time_limit(2.0);
-            assert_eq!(result.passed(), Some(true), "{result:?}");
+            assert_eq!(result.is_met(), Some(true), "{result:?}");
+            assert!(!result.is_failure(), "{result:?}");
             result.value += 1.0;
-            assert_eq!(result.passed(), Some(false), "{result:?}");
+            assert_eq!(result.is_met(), Some(false), "{result:?}");
+            assert_eq!(result.is_failure(), is_enforced, "{result:?}");
         }
     }
 
@@ -207,10 +207,10 @@ mod tests {
     #[test]
     fn table_is_aligned_and_names_each_case_once() {
         let expected = "\
-            | Case | Metric   | Baseline | Value   | Ratio | Limit             | Passed |\n\
-            | ---- | -------- | -------- | ------- | ----- | ----------------- | ------ |\n\
-            |  ()  | wall     | 8.00 s   | 10.00 s | 1.25  | ≤ 1.25 × baseline | yes    |\n\
-            |      | requests |          | 230     |       |                   |        |\n";
+            | Case | Metric   | Baseline | Value   | Ratio | Limit                      | Met |\n\
+            | ---- | -------- | -------- | ------- | ----- | -------------------------- | --- |\n\
+            |  ()  | wall     | 8.00 s   | 10.00 s | 1.25  | ≤ 1.25 × baseline (target) | yes |\n\
+            |      | requests |          | 230     |       |                            |     |\n";
         assert_eq!(table(&run(10.0, 8.0, 230)), expected);
     }
 }

@@ -156,6 +156,7 @@ mod tests {
 
     #[test]
     fn readiness_requires_a_current_and_complete_status() {
+        // name|generation|observedGeneration|desired|ready|updated|Available
         let lws = |line, generation| Workload::Lws.ready(line, generation);
         assert_eq!(lws("a|1|1|4|4|4|True", 1), Some("a"));
         for line in [
