@@ -15,6 +15,7 @@ pub const KINDS: [Kind; 6] = [
     Kind::Pod,
     Kind::Revision,
 ];
+const RESTART_COUNT: &str = "/status/containerStatuses/0/restartCount";
 const IMAGE: &str = "/spec/containers/0/image";
 
 /// Returns all objects except the ControllerRevisions of StatefulSets.
@@ -23,19 +24,20 @@ pub fn objects(state: &NamespaceState) -> impl Iterator<Item = (Kind, &Object)> 
         .into_iter()
         .flat_map(|kind| state.all(kind).map(move |object| (kind, object)))
         .filter(|(kind, object)| {
-            *kind != Kind::Revision
-                || object.at("/metadata/ownerReferences/0/kind") == "LeaderWorkerSet"
+            let owner = object.str_at("/metadata/ownerReferences/0/kind");
+            *kind != Kind::Revision || matches!(owner, "LeaderWorkerSet" | "DisaggregatedSet")
         })
 }
 
-/// Returns the name of a LeaderWorkerSet or DisaggregatedSet that is not fully available.
-pub fn first_unavailable(state: &NamespaceState) -> Option<&str> {
-    let names = |kind| state.all(kind).map(Object::name);
-    let lws = names(Kind::Lws).find(|name| !state.is_available(name));
-    lws.or_else(|| names(Kind::DisaggregatedSet).find(|name| !state.is_ds_available(name)))
+/// Returns a LeaderWorkerSet or DisaggregatedSet that is not fully available.
+pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
+    let (mut lws, mut ds) = (state.all(Kind::Lws), state.all(Kind::DisaggregatedSet));
+    lws.find(|lws| !state.is_available(lws.name()))
+        .or_else(|| ds.find(|ds| !state.is_ds_available(ds.name())))
 }
 
-/// Checks that exactly the desired objects exist, with the right owner and image.
+/// Checks that exactly the desired objects exist, with the right owner and image, and that no
+/// container restart went unhandled.
 pub fn differences(state: &NamespaceState) -> Vec<String> {
     let mut violations = Vec::new();
     let mut expected = BTreeSet::new();
@@ -54,6 +56,9 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
             {
                 violations.push(format!("Pod {name} has the wrong image"));
             }
+            if child.int_at(RESTART_COUNT) > 0 {
+                violations.push(format!("Pod {name} restarted but was not replaced"));
+            }
             Some(child)
         };
         expect(Kind::Service, name, Some(lws));
@@ -66,16 +71,25 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
                 expect(Kind::Pod, &format!("{name}-{worker}"), worker_sts);
             }
         }
-        let revisions = state.revisions_of(name);
-        let max = 1 + lws.int_at("/spec/revisionHistoryLimit") as usize;
+    }
+    for set in state
+        .all(Kind::Lws)
+        .chain(state.all(Kind::DisaggregatedSet))
+    {
+        let name = set.name();
+        let revisions: Vec<_> = state
+            .all(Kind::Revision)
+            .filter(|revision| revision.is_controlled_by(set))
+            .collect();
+        let max = 1 + set.int_at("/spec/revisionHistoryLimit") as usize;
         if !(1..=max).contains(&revisions.len()) {
             violations.push(format!("{name} has {} revisions", revisions.len()));
         }
-        expected.extend(revisions.into_iter().chain([lws]).map(Object::uid));
-    }
-    for ds in state.all(Kind::DisaggregatedSet) {
-        expected.insert(ds.uid());
-        violations.extend(wrong_children(state, ds));
+        expected.extend(revisions.into_iter().chain([set]).map(Object::uid));
+        if set.condition("DisruptionProtected") == Some("False") {
+            violations.push(format!("{name} lacks its PodDisruptionBudget"));
+        }
+        violations.extend(wrong_children(state, set));
     }
     for (kind, object) in objects(state).filter(|(_, object)| !expected.contains(object.uid())) {
         violations.push(format!("{kind:?} {} should not exist", object.name()));
@@ -83,7 +97,7 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
     violations
 }
 
-/// Checks that each role has one LeaderWorkerSet with the role's replicas.
+/// Checks that each role of a DisaggregatedSet has one LeaderWorkerSet with the role's replicas.
 fn wrong_children(state: &NamespaceState, ds: &Object) -> Option<String> {
     let (name, roles) = (ds.name(), ds.at("/spec/roles").as_array()?);
     let mut actual: Vec<_> = state
@@ -131,8 +145,14 @@ mod tests {
 
     use super::*;
 
+    const LWS: (Kind, &str) = (Kind::Lws, "a-0");
+    const WORKER: (Kind, &str) = (Kind::Pod, "a-0-0-1");
+    const WORKER_STS: (Kind, &str) = (Kind::StatefulSet, "a-0-0");
+    const STS_REVISION: (Kind, &str) = (Kind::Revision, "a-0-s");
+
     /// Returns a converged LeaderWorkerSet with one object modified. UIDs are indexes in the list.
-    fn state(modified: usize, pointer: &str, value: Value) -> NamespaceState {
+    fn state(modified: (Kind, &str), pointer: &str, value: Value) -> NamespaceState {
+        // The kind, the name and the UID of the owner.
         let objects = [
             (Kind::Lws, "a-0", ""),
             (Kind::Service, "a-0", "0"),
@@ -152,7 +172,8 @@ mod tests {
             let owners = json!([{"uid": owner, "controller": true}]);
             object["metadata"] =
                 json!({"name": name, "uid": uid.to_string(), "ownerReferences": owners});
-            if uid == modified {
+            object["status"] = json!({"containerStatuses": [{"restartCount": 0}]});
+            if (kind, name) == modified {
                 *object.pointer_mut(pointer).unwrap() = value.clone();
             }
             state.apply(kind, object.into());
@@ -162,21 +183,28 @@ mod tests {
 
     #[test]
     fn reports_each_kind_of_difference() {
-        let report = |uid, pointer, value| differences(&state(uid, pointer, value)).join("; ");
+        let report =
+            |object, pointer, value| differences(&state(object, pointer, value)).join("; ");
         let owner = "/metadata/ownerReferences/0/uid";
-        assert_eq!(report(0, "/spec/replicas", json!(1)), "");
+        assert_eq!(report(LWS, "/spec/replicas", json!(1)), "");
         assert_eq!(
-            report(6, "/metadata/name", json!("x")),
+            report(WORKER, "/metadata/name", json!("x")),
             "Pod a-0-0-1 is missing; Pod x should not exist"
         );
-        assert!(report(5, owner, json!("old")).ends_with("a-0-0 has the wrong owner"));
-        assert!(report(6, IMAGE, json!("old")).ends_with("a-0-0-1 has the wrong image"));
-        assert_eq!(report(7, owner, json!("0")), "a-0 has 2 revisions");
+        assert!(report(WORKER_STS, owner, json!("old")).ends_with("a-0-0 has the wrong owner"));
+        assert!(report(WORKER, IMAGE, json!("old")).ends_with("a-0-0-1 has the wrong image"));
+        assert!(report(WORKER, RESTART_COUNT, json!(1)).ends_with("was not replaced"));
+        let status = json!({"conditions": [{"type": "DisruptionProtected", "status": "False"}]});
+        assert!(report(LWS, "/status", status).ends_with("PodDisruptionBudget"));
+        assert_eq!(
+            report(STS_REVISION, owner, json!("0")),
+            "a-0 has 2 revisions"
+        );
     }
 
     #[test]
     fn reports_replaced_and_missing_pods() {
-        let [old, new] = ["old", "new"].map(|uid| state(6, "/metadata/uid", json!(uid)));
+        let [old, new] = ["old", "new"].map(|uid| state(WORKER, "/metadata/uid", json!(uid)));
         let states = [&old, &new, &NamespaceState::default()];
         let counts = states.map(|after| replaced_pods(&old, after).len());
         assert_eq!(counts, [0, 1, 2]);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 /// The number of occurrences of each fault per 1,000 requests.
-const RATE: u64 = 10;
+const FAULTS_PER_THOUSAND: u64 = 10;
 const MIN_WATCH_DURATION: Duration = Duration::from_secs(10);
 const MAX_WATCH_JITTER_SECONDS: u64 = 180;
 const WATCH_STALL: Duration = Duration::from_secs(20);
@@ -60,7 +60,7 @@ impl Faults {
             return None;
         }
         let delay = Duration::from_millis(self.rng.u64(..MAX_DELAY_MILLIS));
-        let (name, fault) = match self.rng.u64(..1000) / RATE {
+        let (name, fault) = match self.rng.u64(..1000) / FAULTS_PER_THOUSAND {
             0 => ("429", Fault::Throttled),
             1 => ("500", Fault::Failed),
             2 => ("response lost", Fault::ResponseLost),

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 use fastrand::Rng;
 use kube::Client;
@@ -46,6 +46,7 @@ const MIN_API_SERVER_DOWNTIME: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(20);
 /// The time allowed to converge, which may include a rollout of every LeaderWorkerSet.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(900);
+const LIST_ATTEMPTS: u32 = 60;
 const DELETION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs random user operations and injects faults on a local cluster.
@@ -79,6 +80,11 @@ fn main() -> Result<()> {
     soak.wait_for_convergence()?
         .context("the cluster did not converge even without faults")?;
     let before = soak.list(&checks::KINDS)?;
+    let differences = checks::differences(&before);
+    ensure!(
+        differences.is_empty(),
+        "the checks fail even without faults: {differences:#?}"
+    );
 
     progress("running user operations and injecting faults");
     soak.run_load(Rng::with_seed(arguments.seed), counts, duration)?;
@@ -88,8 +94,8 @@ fn main() -> Result<()> {
     let after = soak.list(&checks::KINDS)?;
     if converged_after.is_none() {
         let problem = checks::first_unavailable(&after)
-            .map_or("the manager is not idle".into(), |name| {
-                format!("{name} is unavailable")
+            .map_or("the manager is not idle".into(), |set| {
+                format!("{} is unavailable (status: {})", set.name(), set["status"])
             });
         soak.violations.push(format!(
             "{problem} {CONVERGENCE_TIMEOUT:?} after the last fault"
@@ -98,7 +104,9 @@ fn main() -> Result<()> {
     soak.check(&before, &after);
 
     progress("deleting objects");
-    soak.delete_all()?;
+    if let Err(error) = soak.delete_all() {
+        soak.violations.push(format!("{error:#}"));
+    }
     soak.check_logs();
 
     println!("\nseed {}, {} min", arguments.seed, arguments.minutes);
@@ -140,8 +148,8 @@ impl Soak {
         // reveal a leak.
         manager.config =
             json!({"leaderElection": {"leaseDuration": "40s", "renewDeadline": "35s"}});
-        // After an API server restart, KWOK can take 10 minutes to report its nodes as ready. With
-        // the default grace period, their pods would be evicted.
+        // After an API server restart, KWOK (the fake kubelet) can take 10 minutes to report its
+        // nodes as ready. With the default grace period, their pods would be evicted.
         let grace_period = vec!["--node-monitor-grace-period=1h".into()];
         let cluster = Options {
             flags: [(Component::ControllerManager, grace_period)].into(),
@@ -276,9 +284,19 @@ impl Soak {
         Ok(None)
     }
 
+    /// Lists objects with retries. A restarted API server returns 429 until its caches fill.
     fn list(&self, kinds: &[Kind]) -> Result<NamespaceState> {
-        self.runtime
-            .block_on(NamespaceState::list(&self.client, NAMESPACE, kinds))
+        let attempt = || {
+            self.runtime
+                .block_on(NamespaceState::list(&self.client, NAMESPACE, kinds))
+        };
+        for _ in 1..LIST_ATTEMPTS {
+            match attempt() {
+                Ok(state) => return Ok(state),
+                Err(_) => thread::sleep(TICK),
+            }
+        }
+        attempt()
     }
 
     fn check(&mut self, before: &NamespaceState, after: &NamespaceState) {
@@ -308,10 +326,7 @@ impl Soak {
                 return Ok(());
             }
         }
-        self.violations.push(format!(
-            "objects remain {DELETION_TIMEOUT:?} after deletion"
-        ));
-        Ok(())
+        bail!("objects remain {DELETION_TIMEOUT:?} after deletion")
     }
 
     fn check_logs(&mut self) {

@@ -36,10 +36,7 @@ impl MemorySamples {
         let third = warm.len() / 3;
         [0, 1, 2].map(|index| {
             let part = warm.iter().skip(index * third).take(third);
-            let (sum, count) = part.fold((0.0, 0.0), |(sum, count), (_, mib)| {
-                (sum + mib, count + 1.0)
-            });
-            sum / count
+            part.map(|(_, mib)| mib).sum::<f64>() / third as f64
         })
     }
 
@@ -50,15 +47,14 @@ impl MemorySamples {
             warm.iter()
                 .map(|(age, mib)| (age.as_secs_f64() / 3600.0, *mib))
         };
-        let count: f64 = points().map(|_| 1.0).sum();
-        let (x, y) = points().fold((0.0, 0.0), |(a, b), (x, y)| (a + x / count, b + y / count));
-        let (covariance, variance) =
-            points().fold((0.0, 0.0), |(covariance, variance), (at, mib)| {
-                (
-                    covariance + (at - x) * (mib - y),
-                    variance + (at - x) * (at - x),
-                )
-            });
+        let count = warm.len() as f64;
+        let mean_hours = points().map(|(hours, _)| hours).sum::<f64>() / count;
+        let covariance: f64 = points()
+            .map(|(hours, mib)| (hours - mean_hours) * mib)
+            .sum();
+        let variance: f64 = points()
+            .map(|(hours, _)| (hours - mean_hours).powi(2))
+            .sum();
         covariance / variance
     }
 

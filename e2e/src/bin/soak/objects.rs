@@ -8,6 +8,8 @@ pub const NAMESPACE: &str = "soak";
 pub const GROUPS: i64 = 5;
 /// The pods per group of a LeaderWorkerSet.
 pub const SIZE: i64 = 4;
+/// The grace period with which the manager deletes a group after a container restart.
+pub const CRASH_GRACE_SECONDS: i64 = 2;
 pub const ROLES: [&str; 2] = ["prefill", "decode"];
 
 /// The numbers of LeaderWorkerSets and DisaggregatedSets. Both are at least 2.
@@ -47,12 +49,13 @@ pub fn lws(index: i64) -> Value {
         0 => "LeaderReady",
         _ => "LeaderCreated",
     };
+    let (max_surge, max_unavailable) = (index / 2 % 2, 1 + index % 2);
     LwsBuilder::new(&lws_name(index), GROUPS, SIZE)
         .metadata(json!({"namespace": NAMESPACE}))
         .spec(json!({"startupPolicy": startup}))
         .spec(group_policies(index))
         .spec(rollout_policies(index))
-        .budget(json!(index / 2 % 2), json!(1 + index % 2))
+        .budget(json!(max_surge), json!(max_unavailable))
         .json()
 }
 
@@ -73,24 +76,25 @@ fn ds(index: i64) -> Value {
 fn group_policies(index: i64) -> Value {
     let policies = json!({
         "disruptionPolicy": {"maxUnavailable": 1},
+        "leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 1, "capSeconds": 8}},
         "failurePolicy": {
-            "terminationGracePeriodSeconds": 2,
+            "terminationGracePeriodSeconds": CRASH_GRACE_SECONDS,
             "startupDeadlineSeconds": 600,
             "unreadyDeadlineSeconds": 300,
             "nodeLost": {"afterSeconds": 300, "forceDeleteAfterSeconds": 30},
             "rules": [{"action": "FailGroup", "onExitCodes": {"operator": "In", "values": [42]}}],
         },
     });
-    unless_plain(index, policies)
+    policies_or_defaults(index, policies)
 }
 
 fn rollout_policies(index: i64) -> Value {
     let policies =
         json!({"minReadySeconds": 1, "progressDeadlineSeconds": 600, "revisionHistoryLimit": 2});
-    unless_plain(index, policies)
+    policies_or_defaults(index, policies)
 }
 
 /// Leaves every fourth object without policies, so that the defaults are covered too.
-fn unless_plain(index: i64, policies: Value) -> Value {
+fn policies_or_defaults(index: i64, policies: Value) -> Value {
     if index % 4 == 3 { json!({}) } else { policies }
 }

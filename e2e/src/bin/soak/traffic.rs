@@ -8,6 +8,8 @@ use axum::body::Bytes;
 use http::{Method, Request, StatusCode};
 use serde_json::Value;
 
+use crate::objects::CRASH_GRACE_SECONDS;
+
 #[derive(Default)]
 pub struct Traffic {
     /// The number of requests other than watches and Lease renewals.
@@ -34,7 +36,7 @@ impl Traffic {
             let options: Value = serde_json::from_slice(request.body()).unwrap_or_default();
             // These deletions are not recreations: the workers of a crashed group, and a leader
             // that a rollout replaces because its group is unready.
-            let is_crashed_worker = options["gracePeriodSeconds"] == 2;
+            let is_crashed_worker = options["gracePeriodSeconds"] == CRASH_GRACE_SECONDS;
             let is_rollout = options["preconditions"]["resourceVersion"].is_string();
             if options["propagationPolicy"] == "Background" && (is_crashed_worker || is_rollout) {
                 return;

@@ -41,6 +41,7 @@ impl Operation {
         let leader = format!("{lws}-{}", rng.i64(0..GROUPS));
         let worker = format!("{leader}-{}", rng.i64(1..SIZE));
         let ds = objects::ds_name(random_index(rng, counts.ds));
+        // The width of a range is the operation's probability in percent.
         match rng.u8(..100) {
             0..35 => Self::DeleteWorker(worker),
             35..45 => Self::RestartWorker(worker),
