@@ -117,7 +117,7 @@ impl AuditLog {
     ///
     /// An API server denies requests for a moment after it starts, so a denial is ignored if an
     /// equivalent request was allowed.
-    pub fn forbidden_since(&self, mut position: u64) -> Result<Vec<Request>> {
+    pub(crate) fn forbidden_since(&self, mut position: u64) -> Result<Vec<Request>> {
         let (mut forbidden, allowed): (Vec<_>, Vec<_>) = self
             .read_matching(&mut position, MANAGER_AGENT)?
             .into_iter()

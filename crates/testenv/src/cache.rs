@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn most_specific_variable_wins() {
+    fn most_specific_non_empty_variable_wins() {
         let all = [
             ("LWS_CACHE_DIR", "/a"),
             ("XDG_CACHE_HOME", "/b"),
@@ -74,13 +74,7 @@ mod tests {
         assert_eq!(root(&all[1..]), Some(PathBuf::from("/b/lws")));
         assert_eq!(root(&all[2..]), Some(PathBuf::from("/c/.cache/lws")));
         assert_eq!(root(&[]), None);
-    }
-
-    #[test]
-    fn empty_variable_counts_as_absent() {
-        assert_eq!(
-            root(&[("LWS_CACHE_DIR", ""), ("HOME", "/c")]),
-            Some(PathBuf::from("/c/.cache/lws"))
-        );
+        let empty_override = [("LWS_CACHE_DIR", ""), ("HOME", "/c")];
+        assert_eq!(root(&empty_override), Some(PathBuf::from("/c/.cache/lws")));
     }
 }

@@ -1,4 +1,6 @@
 //! Starts, finds and stops local clusters.
+//!
+//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 mod start;
 
@@ -263,7 +265,7 @@ impl Cluster {
     }
 
     /// Stops a component with SIGTERM, followed by SIGKILL after a grace period.
-    pub fn stop_component(&self, component: Component) -> Result<()> {
+    pub(crate) fn stop_component(&self, component: Component) -> Result<()> {
         self.running_state()?.process(component)?.stop()
     }
 

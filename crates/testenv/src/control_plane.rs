@@ -22,6 +22,7 @@ pub(crate) const SERVER_NAMES: [&str; 5] = [
     "kubernetes.default.svc",
     "10.96.0.1",
 ];
+const PUBLIC_PATHS: &str = "/healthz,/livez,/readyz,/metrics";
 /// The client rate limit. With the defaults, benchmarks would measure only throttling.
 const REQUESTS_PER_SECOND: u32 = 2_000;
 const REQUEST_BURST: u32 = 4_000;
@@ -42,7 +43,7 @@ pub enum Component {
     Kwok,
     /// The proxy through which the real node reaches the API server.
     NodeLink,
-    /// The real node, with everything that runs on it.
+    /// The node with a real kubelet, and everything that runs on it.
     Node,
 }
 
@@ -175,10 +176,7 @@ fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
         ),
         flag("bind-address", "127.0.0.1"),
         flag("secure-port", ports.controller_manager),
-        flag(
-            "authorization-always-allow-paths",
-            "/healthz,/livez,/readyz,/metrics",
-        ),
+        flag("authorization-always-allow-paths", PUBLIC_PATHS),
         flag("leader-elect", "false"),
         // The default is created in /usr/libexec.
         file("flex-volume-plugin-dir", &layout.config("volume-plugins")),
@@ -201,10 +199,7 @@ fn scheduler(layout: &Layout, ports: &Ports) -> Vec<String> {
         file("config", &layout.config("scheduler.json")),
         flag("bind-address", "127.0.0.1"),
         flag("secure-port", ports.scheduler),
-        flag(
-            "authorization-always-allow-paths",
-            "/healthz,/livez,/readyz,/metrics",
-        ),
+        flag("authorization-always-allow-paths", PUBLIC_PATHS),
     ]
 }
 
@@ -223,15 +218,11 @@ fn kwok(layout: &Layout) -> Vec<String> {
 /// Returns the additional environment variables of a component.
 pub(crate) fn environment(component: Component, layout: &Layout) -> Vec<(String, String)> {
     match component {
-        // KWOK adds the stages of `~/.kwok/kwok.yaml` to the given ones.
+        // KWOK adds the lifecycle rules of `~/.kwok/kwok.yaml` to the given ones.
         Component::Kwok => vec![("HOME".to_owned(), layout.dir.display().to_string())],
         // Trades memory for CPU time, most of which the API server uses during tests.
         Component::ApiServer => vec![("GOGC".to_owned(), "250".to_owned())],
-        Component::Etcd
-        | Component::ControllerManager
-        | Component::Scheduler
-        | Component::NodeLink
-        | Component::Node => Vec::new(),
+        _ => Vec::new(),
     }
 }
 
@@ -271,15 +262,8 @@ mod tests {
     use super::*;
 
     fn flags(component: Component, gang_scheduling: bool) -> Vec<String> {
-        let layout = Layout {
-            dir: PathBuf::from("/c"),
-        };
-        arguments(
-            component,
-            &layout,
-            &Ports::from([1, 2, 3, 4, 5]),
-            gang_scheduling,
-        )
+        let layout = Layout { dir: "/c".into() };
+        arguments(component, &layout, &Ports::default(), gang_scheduling)
     }
 
     #[test]
@@ -321,9 +305,7 @@ mod tests {
 
     #[test]
     fn kwok_ignores_the_home_directory() {
-        let layout = Layout {
-            dir: PathBuf::from("/c"),
-        };
+        let layout = Layout { dir: "/c".into() };
         let home = ("HOME".to_owned(), "/c".to_owned());
         assert_eq!(environment(Component::Kwok, &layout), vec![home]);
     }

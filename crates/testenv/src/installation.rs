@@ -225,7 +225,7 @@ fn field<'a>(object: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Fails if one of `objects` is listed in `foreign`, which has one `Kind/name` per line.
+/// Fails if one of `objects` is in `foreign`: what others installed, as one `Kind/name` per line.
 fn check_conflicts(foreign: &str, objects: &[Value]) -> Result<()> {
     for object in objects {
         let key = [field(object, "/kind"), field(object, "/metadata/name")].join("/");

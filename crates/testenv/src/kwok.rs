@@ -1,4 +1,7 @@
 //! The fake nodes that KWOK simulates, and the annotations through which tests control it.
+//!
+//! KWOK (Kubernetes WithOut Kubelet) updates nodes and pods as a kubelet would, but runs no
+//! containers. Each of its *stages* is a rule that patches or deletes the objects it selects.
 
 use serde_json::{Value, json};
 
@@ -135,27 +138,24 @@ mod tests {
 
     #[test]
     fn pod_patches_carry_the_uid() {
-        for name in ["pod-run", "pod-gates-open", "pod-gates-shut"] {
+        for name in ["pod-run", "pod-gates-open", "pod-gates-closed"] {
             let patch = &stage(name)["spec"]["steps"][0]["patch"];
-            assert!(
-                patch["template"]
-                    .as_str()
-                    .unwrap()
-                    .contains("uid: {{ .metadata.uid | Quote }}")
-            );
+            let template = patch["template"].as_str().unwrap();
+            assert!(template.contains("uid: {{ .metadata.uid | Quote }}"));
             assert_eq!(patch["subresource"], "status");
         }
     }
 
     #[test]
     fn stages_use_the_annotations() {
-        for name in ["node-ready", "pod-run", "pod-gates-open", "pod-gates-shut"] {
-            assert!(
-                stage(name)["spec"]["selector"]
-                    .to_string()
-                    .contains(MANUAL_STATUS),
-                "{name}"
-            );
+        for name in [
+            "node-ready",
+            "pod-run",
+            "pod-gates-open",
+            "pod-gates-closed",
+        ] {
+            let selector = stage(name)["spec"]["selector"].to_string();
+            assert!(selector.contains(MANUAL_STATUS), "{name}");
         }
         let delete = stage("pod-delete")["spec"].to_string();
         assert!(delete.contains(HOLD_DELETION));
@@ -165,16 +165,11 @@ mod tests {
     #[test]
     fn nodes_have_topology_and_accelerators() {
         let list = objects(3);
-        let zones: Vec<&str> = list
-            .iter()
-            .filter(|item| item["kind"] == "Node")
-            .map(|node| {
-                node["metadata"]["labels"]["topology.kubernetes.io/zone"]
-                    .as_str()
-                    .unwrap()
-            })
-            .collect();
-        assert_eq!(zones, ["zone-0", "zone-0", "zone-1"]);
+        for (node, zone) in list.iter().zip(["zone-0", "zone-0", "zone-1"]) {
+            let labels = &node["metadata"]["labels"];
+            assert_eq!(labels["topology.kubernetes.io/zone"], zone);
+        }
+        assert_eq!(list.iter().filter(|item| item["kind"] == "Node").count(), 3);
         let node = &list[2];
         assert_eq!(node["metadata"]["labels"]["type"], "kwok");
         assert_eq!(node["metadata"]["labels"]["rack"], "rack-2");

@@ -168,7 +168,7 @@ spec:
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
-  name: pod-gates-shut
+  name: pod-gates-closed
 spec:
   resourceRef: {apiGroup: v1, kind: Pod}
   selector:

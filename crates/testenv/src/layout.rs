@@ -116,7 +116,7 @@ impl Layout {
         self.dir.join("etcd")
     }
 
-    /// Returns the working directory of the real node.
+    /// Returns the working directory of the real node, the one that runs a kubelet.
     pub(crate) fn node(&self) -> PathBuf {
         self.dir.join("node")
     }

@@ -210,11 +210,7 @@ pub(crate) fn tail(log: &Path) -> String {
     let text = read_tail(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     let skipped = lines.len().saturating_sub(TAIL_LINES);
-    lines
-        .into_iter()
-        .skip(skipped)
-        .collect::<Vec<_>>()
-        .join("\n")
+    lines.get(skipped..).unwrap_or_default().join("\n")
 }
 
 fn read_tail(log: &Path) -> std::io::Result<String> {

@@ -31,9 +31,8 @@ impl Progress {
 
     /// Reports a step.
     pub fn step(self, message: &str) {
-        match self {
-            Self::Quiet => {}
-            Self::Lines | Self::Live => eprintln!("  {message}"),
+        if self != Self::Quiet {
+            eprintln!("  {message}");
         }
     }
 
@@ -81,11 +80,8 @@ impl Task {
 
     /// Prints the total time.
     pub(crate) fn done(self) {
-        let line = format!(
-            "{}: done in {} s",
-            self.message,
-            self.start.elapsed().as_secs()
-        );
+        let seconds = self.start.elapsed().as_secs();
+        let line = format!("{}: done in {seconds} s", self.message);
         match self.progress {
             Progress::Quiet => {}
             Progress::Lines => eprintln!("  {line}"),

@@ -37,7 +37,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Stops the process gracefully, except for the real node, which has no graceful shutdown.
+    /// Stops the process gracefully, except for the node that runs containers, which is killed.
     pub(crate) fn stop(&self) -> Result<()> {
         match self.component {
             Component::Node => self.kill(),

@@ -1,4 +1,7 @@
 //! Runs the manifests in `examples/vllm` with real vLLM on the CPUs of a real node.
+//!
+//! vLLM is an inference server. It splits a model across processes called *ranks*, here one per
+//! pod. The *real* node is the one that runs a kubelet and containers.
 
 mod install;
 mod overlay;
@@ -23,6 +26,8 @@ pub use stream::Stream;
 
 /// A group starts in under a minute on two idle cores, but takes several on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(900);
+/// The length of a response that nearly fills the context window of 2,048 tokens.
+const LONG_RESPONSE_TOKENS: u32 = 1900;
 /// Sends the signal named by the argument to the process that runs the pod's part of the model.
 const SIGNAL_RANK: &str = "import psutil, signal, sys
 [rank] = [p for p in psutil.process_iter() if p.name().startswith('VLLM::Worker')]
@@ -155,6 +160,7 @@ impl Vllm {
         self.chat(endpoint, "Tell a story.", tokens, true)
     }
 
+    /// Requests a completion. With `ignore_eos`, it continues past the end-of-sequence token.
     fn chat(&self, endpoint: &str, prompt: &str, tokens: u32, ignore_eos: bool) -> Result<Stream> {
         let request = json!({
             "messages": [{"role": "user", "content": prompt}],
@@ -169,7 +175,7 @@ impl Vllm {
     /// Sends `signal`, such as `SIGKILL`, to rank 1 of the only group while a stream is in flight.
     /// Waits until the group has recovered, and reports each stage to `progress`.
     pub fn fail_rank(&self, signal: &str, progress: Progress) -> Result<Recovery> {
-        let mut in_flight = self.generate(&self.wait_for_endpoint()?, 1900)?;
+        let mut in_flight = self.generate(&self.wait_for_endpoint()?, LONG_RESPONSE_TOKENS)?;
         in_flight.next_text()?;
         let old = self.pods()?;
         self.env.target().kubectl(&[

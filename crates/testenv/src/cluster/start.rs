@@ -1,4 +1,6 @@
 //! The startup sequence: write the configuration, start each component, then add the nodes.
+//!
+//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
@@ -80,9 +82,8 @@ impl Cluster {
         node: Option<&Node<'_>>,
         state: &mut State,
     ) -> Result<()> {
-        options
-            .progress
-            .step(&format!("cluster {}: starting", self.name));
+        let progress = options.progress;
+        progress.step(&format!("cluster {}: starting", self.name));
         self.prepare(state)?;
         let kubectl = self.layout.kubectl();
         symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(files::error("link", &kubectl))?;
@@ -117,16 +118,12 @@ impl Cluster {
             });
             self.save(state)?;
             self.wait_for_component(component, state)?;
-            options
-                .progress
-                .step(&format!("{} is running", component.name()));
+            progress.step(&format!("{} is running", component.name()));
         }
         self.add_nodes(options.nodes, state)?;
         state.complete = true;
         self.save(state)?;
-        options
-            .progress
-            .step(&format!("cluster {}: ready", self.name));
+        progress.step(&format!("cluster {}: ready", self.name));
         Ok(())
     }
 

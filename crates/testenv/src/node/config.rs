@@ -1,4 +1,4 @@
-//! The configuration files of a real node.
+//! The configuration files of a real node, which unlike a fake one runs containers.
 
 use std::path::Path;
 
@@ -133,12 +133,9 @@ pub(super) fn corefile(layout: &Layout, cluster: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
 
     fn layout() -> Layout {
-        Layout {
-            dir: PathBuf::from("/c"),
-        }
+        Layout { dir: "/c".into() }
     }
 
     #[test]
@@ -153,7 +150,7 @@ mod tests {
         let network = pod_network(&layout());
         let range = &network["plugins"][0]["ipam"]["ranges"][0][0]["subnet"];
         assert_eq!(range, POD_RANGE);
-        assert!(!POD_RANGE.starts_with("10.244."), "KWOK uses this range");
+        assert!(!POD_RANGE.starts_with("10.244."), "the range of fake nodes");
     }
 
     #[test]

@@ -70,9 +70,7 @@ impl Image {
         }
         if self.shell {
             let busybox = root.join("bin/busybox");
-            let mut install = Command::new(&busybox);
-            install.args(["--list"]);
-            for name in process::output(&mut install)?.lines() {
+            for name in process::output(Command::new(busybox).arg("--list"))?.lines() {
                 link_to_busybox(&root.join("bin").join(name))?;
             }
         }
@@ -135,19 +133,14 @@ fn link_to_busybox(path: &Path) -> Result<()> {
 
 /// Copies a file or the contents of a directory, preserving symlinks.
 fn copy(source: &Path, target: &Path) -> Result<()> {
-    let dir = if source.is_dir() {
-        Some(target)
+    let (dir, source) = if source.is_dir() {
+        (Some(target), source.join("."))
     } else {
-        target.parent()
+        (target.parent(), source.to_path_buf())
     };
     if let Some(dir) = dir {
         files::create_dir(dir)?;
     }
-    let source = if source.is_dir() {
-        source.join(".")
-    } else {
-        source.to_path_buf()
-    };
     process::output(Command::new("cp").arg("--archive").args([&source, target])).map(drop)
 }
 
@@ -167,11 +160,8 @@ fn tar(archive: &Path, dir: &Path, names: &[&str]) -> Result<()> {
 /// Hashes a layer with `sha256sum`, which is much faster than an unoptimized Rust build.
 fn digest(file: &Path) -> Result<String> {
     let text = process::output(Command::new("sha256sum").arg(file))?;
-    Ok(text
-        .split_whitespace()
-        .next()
-        .unwrap_or_default()
-        .to_owned())
+    let digest = text.split_whitespace().next().unwrap_or_default();
+    Ok(digest.to_owned())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Adapts a GPU example to CPUs and a small model.
 //!
-//! The rendezvous flags, probes, hooks, grace periods and policies stay as they are in the example.
+//! The example's probes, hooks, grace periods, policies and flags for peer discovery are unchanged.
 
 use std::path::Path;
 
