@@ -2,7 +2,7 @@
 //!
 //! It manages one *child* LeaderWorkerSet per slice, revision and role. [`observe`] takes a
 //! snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`] derives the status
-//! from their outcome. See `docs/design/disaggregatedset.md`.
+//! from their outcome. `docs/design/disaggregatedset.md` has the design and defines its terms.
 
 pub mod children;
 mod claims;

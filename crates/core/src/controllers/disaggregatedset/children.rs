@@ -1,6 +1,8 @@
 //! Finds the LeaderWorkerSets of a DisaggregatedSet and reads their labels and annotations.
 //!
 //! Ownership is decided by UID, because any object can carry the same labels.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //! A role's policy refers to the DisaggregatedSet. While a child exists, its controller makes the
 //! DisaggregatedSet the owner of its claims, and labels them so that they can be found here after
 //! a rollout or the removal of a slice has deleted the child.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Builds the Kubernetes events of a DisaggregatedSet.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};

@@ -3,6 +3,8 @@
 //! A rollout never reads this history, so a failure to write it cannot affect the groups. A
 //! revision that has children but no ControllerRevision, as after an upgrade in the middle of a
 //! rollout, is rebuilt from those children.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 mod undo;
 

@@ -1,4 +1,6 @@
 //! Records each role's `maxUnavailable` on the DisaggregatedSet, to drain it after its removal.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,8 @@
 //!
 //! The order is: adopt objects, delete removed slices, reconcile scalers, then plan each slice.
 //! Each child is patched at most once, because the patch requires the cached `resourceVersion`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 mod history;
 mod orphans;

@@ -9,6 +9,8 @@
 //! - A revision *serves* while each role that it requires has a ready group.
 //! - A role's *floor* is `replicas - maxUnavailable`, and its *ceiling* `replicas + maxSurge`.
 //! - The *window* limits how far one role may get ahead of the others.
+//! - A *rename* removes some roles and adds others, their *successors*.
+//! - A *baseline* is the full size of a role in a revision, before any drain.
 //!
 //! A drain never relies on groups that the same step creates, and growth never relies on capacity
 //! that the same step frees. The two can therefore be written separately, and a crash between them

@@ -3,6 +3,8 @@
 //! The child's status is not enough for a rollout, because it includes groups that a scale-down is
 //! about to remove. A ready group that will remain is *committed*, and only committed groups
 //! justify draining others.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 mod workload;
 

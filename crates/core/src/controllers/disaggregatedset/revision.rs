@@ -2,6 +2,8 @@
 //!
 //! A revision is normally named by a hash of the roles. Existing children with another name are
 //! adopted if they match the roles, so that an upgrade from upstream restarts no pod.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 mod adoption;
 
@@ -132,8 +134,12 @@ mod tests {
         annotated, built_child, ds, nginx, owned, patched, upstream_child, with_template,
     };
 
+    /// The name that upstream gave the revision of `default_ds`.
+    const UPSTREAM_HASH: &str = "69150551";
+    /// The name that this controller gives it.
     const HASH: &str = "907fa611";
 
+    /// Returns the name of the target revision, and whether it needs adoption.
     fn target(ds: &Ds, children: Vec<Child>) -> (String, bool) {
         let target = Target::resolve(ds, &owned(children));
         (target.revision, target.needs_adoption)
@@ -141,7 +147,7 @@ mod tests {
 
     /// Checks whether `ds` adopts the children that upstream created for `running`.
     fn adopts(ds: &Ds, running: &Ds) -> bool {
-        target(ds, upstream_children(running, "69150551")).1
+        target(ds, upstream_children(running, UPSTREAM_HASH)).1
     }
 
     fn default_ds() -> Ds {
@@ -158,8 +164,8 @@ mod tests {
     fn changed_role_prevents_adoption() {
         let ds = default_ds();
         let changed = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
-        let (revision, needs_adoption) = target(&changed, upstream_children(&ds, "69150551"));
-        assert!(!needs_adoption && revision != "69150551" && revision != HASH);
+        let (revision, needs_adoption) = target(&changed, upstream_children(&ds, UPSTREAM_HASH));
+        assert!(!needs_adoption && revision != UPSTREAM_HASH && revision != HASH);
     }
 
     #[test]
@@ -185,22 +191,22 @@ mod tests {
     #[test]
     fn adoption_requires_all_roles_in_each_populated_slice() {
         let ds = default_ds();
-        let mut children = upstream_children(&ds, "69150551");
-        children.push(upstream_child(&ds, 1, "69150551", "prefill"));
+        let mut children = upstream_children(&ds, UPSTREAM_HASH);
+        children.push(upstream_child(&ds, 1, UPSTREAM_HASH, "prefill"));
         assert_eq!(target(&ds, children.clone()), (HASH.to_owned(), false));
-        children.push(upstream_child(&ds, 1, "69150551", "decode"));
-        assert_eq!(target(&ds, children), ("69150551".to_owned(), true));
+        children.push(upstream_child(&ds, 1, UPSTREAM_HASH, "decode"));
+        assert_eq!(target(&ds, children), (UPSTREAM_HASH.to_owned(), true));
     }
 
     #[test]
     fn one_annotated_child_preserves_the_adopted_revision() {
         let ds = default_ds();
-        let mut child = upstream_child(&ds, 0, "69150551", "prefill");
-        mark(&mut child, HASH);
-        assert_eq!(target(&ds, vec![child]), ("69150551".to_owned(), false));
+        let mut child = upstream_child(&ds, 0, UPSTREAM_HASH, "prefill");
+        set_content_hash(&mut child, HASH);
+        assert_eq!(target(&ds, vec![child]), (UPSTREAM_HASH.to_owned(), false));
     }
 
-    fn mark(child: &mut Child, hash: &str) {
+    fn set_content_hash(child: &mut Child, hash: &str) {
         let patch = annotated(ds_annotation::CONTENT_HASH, hash);
         *child = patched(child, patch);
     }
@@ -211,7 +217,7 @@ mod tests {
         let owned = ["prefill", "decode"].map(|role| built_child(&ds, 0, "cccccccc", role));
         let mut other = owned.clone();
         for child in &mut other {
-            mark(child, "dddddddd");
+            set_content_hash(child, "dddddddd");
         }
         assert_eq!(target(&ds, other.to_vec()), ("cccccccc".to_owned(), true));
         let mut labeled = other.clone();
@@ -229,11 +235,11 @@ mod tests {
                 "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
             }}},
         });
-        let children: Vec<Child> = upstream_children(&set, "69150551")
+        let children: Vec<Child> = upstream_children(&set, UPSTREAM_HASH)
             .iter()
             .map(|child| patched(child, added.clone()))
             .collect();
-        assert_eq!(target(&set, children), ("69150551".to_owned(), true));
+        assert_eq!(target(&set, children), (UPSTREAM_HASH.to_owned(), true));
         let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&set)}));
         assert!(!adopts(&labeled, &set), "a label that the child lacks");
     }
@@ -331,8 +337,8 @@ mod tests {
         roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
         let set = ds("nginx-disagg", json!({"roles": roles}));
         assert_eq!(
-            target(&set, upstream_children(&set, "69150551")).0,
-            "69150551"
+            target(&set, upstream_children(&set, UPSTREAM_HASH)).0,
+            UPSTREAM_HASH
         );
     }
 
@@ -359,7 +365,7 @@ mod tests {
         ] {
             let children = ["prefill", "decode"].map(|role| {
                 let mut child = built_child(&with(&old), 0, "a", role);
-                mark(&mut child, "b");
+                set_content_hash(&mut child, "b");
                 child
             });
             let (revision, _) = target(&with(&new), children.to_vec());
@@ -380,7 +386,7 @@ mod tests {
             let label = json!({"app": format!("nginx-disagg-0-{role}")});
             let patch = json!({"metadata": {"labels": label},
                 "spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": label}}}}});
-            patched(&upstream_child(&ds, 0, "69150551", role), patch)
+            patched(&upstream_child(&ds, 0, UPSTREAM_HASH, role), patch)
         };
         assert!(Target::resolve(&ds, &owned(vec![app("prefill"), app("decode")])).needs_adoption);
     }
@@ -403,15 +409,18 @@ mod tests {
         assert!(!marked(&ds, vec![]), "already annotated");
         ds.meta.annotations = Default::default();
         assert!(marked(&ds, vec![]));
-        assert!(!marked(&ds, upstream_children(&ds, "69150551")), "adopted");
-        let mut adopted = upstream_children(&ds, "69150551");
+        assert!(
+            !marked(&ds, upstream_children(&ds, UPSTREAM_HASH)),
+            "adopted"
+        );
+        let mut adopted = upstream_children(&ds, UPSTREAM_HASH);
         for child in &mut adopted {
-            mark(child, HASH);
+            set_content_hash(child, HASH);
         }
         assert!(!marked(&ds, adopted), "was adopted before");
         let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
         assert!(
-            marked(&ds, upstream_children(&other, "69150551")),
+            marked(&ds, upstream_children(&other, UPSTREAM_HASH)),
             "rollout to a new hash"
         );
     }

@@ -2,6 +2,8 @@
 //!
 //! A scaler is identified by its owner and labels. Its name is ambiguous: `ds-a-b` could belong to
 //! role `a-b` or to sub-role `b` of role `a`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *scaler*, *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -164,7 +166,9 @@ pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
 }
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
-    numbers.fold(0, u32::saturating_add).min(2_147_483_647)
+    numbers
+        .fold(0, u32::saturating_add)
+        .min(i32::MAX.unsigned_abs())
 }
 
 #[cfg(test)]

@@ -1,7 +1,10 @@
 //! Decides which children of one slice to create, scale and delete.
 //!
 //! A *slice* is an independent copy of all roles. This module works on names and counts, so the
-//! preview can use it too. The controller's plan turns each [`SliceAction`] into an API write.
+//! kubectl plugin can use it to preview a rollout. The controller's plan turns each [`SliceAction`]
+//! into an API write.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 mod plan_roles;
 mod revisions;

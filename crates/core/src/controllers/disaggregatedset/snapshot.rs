@@ -1,4 +1,6 @@
 //! Reads a DisaggregatedSet and its related objects from the cache.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,8 @@
 //! Plans the status writes of a DisaggregatedSet and its scalers.
 //!
 //! A status is written only if it changed, and also after a failed write in a slice.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *scaler*, *target* and related terms.
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetStatus;

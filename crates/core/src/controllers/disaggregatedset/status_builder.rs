@@ -1,4 +1,6 @@
 //! Computes the replica counts and conditions of a DisaggregatedSet and its scalers.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 mod replicas;
 
@@ -45,7 +47,7 @@ pub(super) fn ds_status(
     let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
     let child_failure = child_condition(snapshot, REPLICA_FAILURE);
     let pending = pending(&entries, desired)
-        .or_else(|| soaking(snapshot, &entries))
+        .or_else(|| awaiting_min_ready(snapshot, &entries))
         .or_else(|| stalled.clone())
         .or_else(|| child_failure.clone());
     let failure = failure.or(child_failure);
@@ -63,7 +65,8 @@ pub(super) fn ds_status(
         )
     });
     let stalled = stalled.or_else(|| overdue.clone());
-    // kstatus stops at the first of Reconciling and Stalled that is True, so they are exclusive.
+    // kstatus, the health check of Flux and Helm, stops at the first of Reconciling and Stalled
+    // that is True, so they are exclusive.
     let reconciling = failure
         .clone()
         .or_else(|| pending.clone())
@@ -145,7 +148,7 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> 
 }
 
 /// Names the roles whose groups have not all been ready for `minReadySeconds`.
-fn soaking(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<Cause> {
+fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<Cause> {
     let spec = &snapshot.ds.spec;
     let roles = list(entries, |entry| {
         let role = snapshot.role(&entry.name)?;

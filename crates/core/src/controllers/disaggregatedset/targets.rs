@@ -2,6 +2,8 @@
 //!
 //! A *leaf* is the unit that has a replica count: a sub-role, or a role without sub-roles. A role
 //! is *unresolved* if a scaler is missing, a count is negative or the sum exceeds `int32`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *scaler* and related terms.
 
 use std::fmt;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! A ready group is *soaking* until it has been ready for `minReadySeconds`. All roles and slices
 //! share one progress clock, because a role that waits for another one is not stalled.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::time::Duration;
 

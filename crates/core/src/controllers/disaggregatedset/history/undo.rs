@@ -1,4 +1,6 @@
 //! Restores the roles of an earlier revision.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};

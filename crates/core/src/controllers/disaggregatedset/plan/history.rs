@@ -1,4 +1,6 @@
 //! Creates, adopts, renumbers and prunes the ControllerRevisions.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *child* and related terms.
 
 use std::collections::BTreeSet;
 

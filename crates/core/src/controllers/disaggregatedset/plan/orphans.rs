@@ -1,4 +1,6 @@
 //! Adopts the children and scalers that a restore or an orphaning deletion left without an owner.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::names::ds_label;

@@ -1,5 +1,7 @@
 //! Combines all changes to a child into one patch. A second patch would fail its `resourceVersion`
 //! precondition.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

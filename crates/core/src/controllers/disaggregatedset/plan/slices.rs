@@ -1,4 +1,6 @@
 //! Turns the actions of each slice into API writes and events.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Turns sub-role changes into annotations on the child and labels on its pods.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use jiff::Timestamp;
 use lws_api::names::{annotation, ds_annotation, ds_label};

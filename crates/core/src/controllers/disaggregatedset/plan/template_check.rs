@@ -2,6 +2,8 @@
 //!
 //! No old group is drained before every role has a child of the target revision, so it is enough
 //! to hold back the creation of those children.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;

@@ -1,4 +1,6 @@
 //! Derives the per-role sums, floors and ceilings that apply while one old revision drains.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *baseline* and related terms.
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 

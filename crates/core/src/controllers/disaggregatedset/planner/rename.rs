@@ -3,6 +3,8 @@
 //! The spec does not say which new role (a *successor*) takes over from which removed role, so
 //! they are coupled by fractions: removed roles drain as the successors become ready, and the
 //! successors grow as the removed roles drain.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *drain*, *target* and related terms.
 
 use super::bounds::{Revision, RoleBounds};
 use super::window::{Progress, Window};

@@ -1,4 +1,6 @@
 //! Shrinks the target while a rollout runs.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms.
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 

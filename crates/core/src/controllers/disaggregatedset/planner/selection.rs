@@ -1,4 +1,6 @@
 //! Selects the old revision to drain and the least disruptive kind of step.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms.
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 

@@ -1,4 +1,4 @@
-//! Keeps the roles of a revision in proportion while it grows or drains.
+//! Keeps the roles of a revision in proportion while it scales up or down (*drains*).
 //!
 //! Throughput is limited by the scarcest role. A role may therefore lead the slowest one only by
 //! the fraction that one group of the smallest role represents. A narrower window would never let

@@ -1,4 +1,6 @@
 //! Ready and committed group counts for both identities.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *committed*, *child* and related terms.
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
@@ -67,16 +69,16 @@ impl Fixture {
         self.cache.apply_pods(Change::Applied(pod.into()));
     }
 
-    /// Adds one leader per letter: `R` ready, `r` unready, `T` ready and terminating, `F` failed.
+    /// Adds one leader per word: `ready`, `unready`, `terminating` (but still ready) or `failed`.
     fn leaders_of(mut self, owner: &str, states: &str) -> Self {
         let prefix = if owner == "leaders" { "c" } else { owner };
-        for (index, state) in states.chars().enumerate() {
+        for (index, state) in states.split_whitespace().enumerate() {
             let patch = match state {
-                'T' => terminating(),
-                'F' => json!({"status": {"phase": "Failed"}}),
+                "terminating" => terminating(),
+                "failed" => json!({"status": {"phase": "Failed"}}),
                 _ => json!({}),
             };
-            let is_ready = matches!(state, 'R' | 'T');
+            let is_ready = matches!(state, "ready" | "terminating");
             self.add_pod(&format!("{prefix}-{index}"), owner, is_ready, patch);
         }
         self
@@ -91,7 +93,8 @@ impl Fixture {
         observe(&self.child, &self.cache).unwrap()
     }
 
-    fn counts(&self) -> (u32, u32) {
+    /// Returns the numbers of ready and of committed groups.
+    fn ready_and_committed(&self) -> (u32, u32) {
         let observation = self.observed();
         (observation.ready(), observation.committed())
     }
@@ -99,25 +102,40 @@ impl Fixture {
 
 #[test]
 fn groups_being_scaled_away_are_ready_but_not_committed() {
-    for (case, desired, sts_replicas, leaders, counts) in [
-        ("steady state", 4, 4, "RRRR", (4, 4)),
-        ("raised, not acknowledged", 5, 4, "RRRR", (4, 0)),
-        ("lowered, with a surge group", 3, 4, "RRRR", (4, 3)),
-        ("lowered, surge for a broken group", 3, 4, "rRRR", (3, 2)),
-        ("lowered, the last one terminates", 3, 3, "RRRT", (4, 3)),
-        ("lowered by two, one not Ready", 3, 3, "RRRRr", (4, 3)),
-        ("lowered, a lower one not Ready", 3, 3, "RrRRR", (4, 2)),
-        ("growing", 5, 5, "RRr", (2, 2)),
-        ("scaled to zero", 0, 0, "TT", (2, 0)),
+    for (desired, sts_replicas, leaders, counts) in [
+        (4, 4, "ready ready ready ready", (4, 4)),
+        // Scaled up, not observed.
+        (5, 4, "ready ready ready ready", (4, 0)),
+        // Scaled down, with a surge group.
+        (3, 4, "ready ready ready ready", (4, 3)),
+        // Scaled down, surge for a broken group.
+        (3, 4, "unready ready ready ready", (3, 2)),
+        // Scaled down, the last one terminates.
+        (3, 3, "ready ready ready terminating", (4, 3)),
+        // Scaled down by two, one not Ready.
+        (3, 3, "ready ready ready ready unready", (4, 3)),
+        // Scaled down, a lower one not Ready.
+        (3, 3, "ready unready ready ready ready", (4, 2)),
+        (5, 5, "ready ready unready", (2, 2)),
+        (0, 0, "terminating terminating", (2, 0)),
     ] {
         let fixture = Fixture::new(desired, sts_replicas).leaders(leaders);
-        assert_eq!(fixture.counts(), counts, "{case}");
+        assert_eq!(
+            fixture.ready_and_committed(),
+            counts,
+            "{desired}: {leaders}"
+        );
     }
 }
 
 #[test]
 fn unready_tail_follows_the_scale_down_order_of_the_identity() {
-    for (leaders, ordinal, hash) in [("RRR", 0, 0), ("RRr", 1, 1), ("rRR", 0, 1), ("rR", 1, 2)] {
+    for (leaders, ordinal, hash) in [
+        ("ready ready ready", 0, 0),
+        ("ready ready unready", 1, 1),
+        ("unready ready ready", 0, 1),
+        ("unready ready", 1, 2),
+    ] {
         let fixture = Fixture::new(3, 3).leaders(leaders);
         let observation = fixture.observed();
         let tails = [GroupIdentity::Ordinal, GroupIdentity::Hash]
@@ -161,7 +179,7 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
         (2, annotated(annotation::SIZE, "2"), false),
         (2, terminating(), false),
     ] {
-        let mut fixture = Fixture::new(replicas, replicas).leaders("r");
+        let mut fixture = Fixture::new(replicas, replicas).leaders("unready");
         fixture.add_pod("c-1", "leaders", false, last_pod.clone());
         let observation = fixture.observed();
         assert_eq!(
@@ -181,27 +199,36 @@ fn terminating_or_unobserved_workload_commits_no_groups() {
         (json!({}), terminating()),
         (json!({}), behind),
     ] {
-        let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("RR");
-        assert_eq!(fixture.counts(), (2, 0), "{child} {leader_sts}");
+        let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("ready ready");
+        assert_eq!(
+            fixture.ready_and_committed(),
+            (2, 0),
+            "{child} {leader_sts}"
+        );
     }
 }
 
 #[test]
 fn fewer_ready_groups_than_in_the_status_means_stale() {
-    for (case, desired, replicas, ready, leaders, is_stale) in [
-        ("matches the status", 3, 3, 3, "RRR", false),
-        ("no pod seen yet", 3, 3, 3, "", true),
-        ("one seen before it was Ready", 3, 3, 3, "RRr", true),
-        ("status lags", 3, 0, 0, "RRR", false),
-        ("lowered since", 2, 3, 3, "RR", false),
-        ("lowered to zero", 0, 3, 3, "", false),
-        ("raised since", 5, 3, 2, "R", true),
-        ("one too many that may be a Ready one", 3, 4, 3, "RR", false),
+    for (desired, replicas, ready, leaders, is_stale) in [
+        (3, 3, 3, "ready ready ready", false),
+        (3, 3, 3, "", true),
+        (3, 3, 3, "ready ready unready", true),
+        // Status lags.
+        (3, 0, 0, "ready ready ready", false),
+        // Scaled down since the status was written.
+        (2, 3, 3, "ready ready", false),
+        // Scaled down to zero.
+        (0, 3, 3, "", false),
+        // Scaled up since the status was written.
+        (5, 3, 2, "ready", true),
+        // One too many that may be a Ready one.
+        (3, 4, 3, "ready ready", false),
     ] {
         let status = json!({"status": {"replicas": replicas, "readyReplicas": ready}});
         let fixture = Fixture::with(desired, desired, status, json!({})).leaders(leaders);
         let observation = fixture.observed();
-        assert_eq!(observation.is_stale, is_stale, "{case}");
+        assert_eq!(observation.is_stale, is_stale, "{desired}: {leaders}");
     }
 }
 
@@ -219,11 +246,11 @@ fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
 #[test]
 fn foreign_objects_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    let fixture = Fixture::with(2, 2, json!({}), foreign.clone()).leaders("RR");
-    assert_eq!(fixture.counts(), (0, 0));
-    let mut fixture = Fixture::new(2, 2).leaders("R");
+    let fixture = Fixture::with(2, 2, json!({}), foreign.clone()).leaders("ready ready");
+    assert_eq!(fixture.ready_and_committed(), (0, 0));
+    let mut fixture = Fixture::new(2, 2).leaders("ready");
     fixture.add_pod("c-1", "leaders", true, foreign);
-    assert_eq!(fixture.counts(), (1, 1));
+    assert_eq!(fixture.ready_and_committed(), (1, 1));
 }
 
 #[test]
@@ -251,8 +278,14 @@ fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
 
 #[test]
 fn group_is_ready_only_with_all_workers() {
-    assert_eq!(group_of_three(json!({}), true).counts(), (1, 1));
-    assert_eq!(group_of_three(json!({}), false).counts(), (0, 0));
+    assert_eq!(
+        group_of_three(json!({}), true).ready_and_committed(),
+        (1, 1)
+    );
+    assert_eq!(
+        group_of_three(json!({}), false).ready_and_committed(),
+        (0, 0)
+    );
     for (patch, counts) in [
         (json!({"spec": {"replicas": 1}}), (0, 0)),
         // The status of the StatefulSet trails its pods.
@@ -265,7 +298,7 @@ fn group_is_ready_only_with_all_workers() {
         (json!({"status": {"observedGeneration": 2}}), (1, 0)),
     ] {
         assert_eq!(
-            group_of_three(patch.clone(), true).counts(),
+            group_of_three(patch.clone(), true).ready_and_committed(),
             counts,
             "{patch}"
         );
@@ -277,7 +310,7 @@ fn group_with_exhausted_restart_budget_is_not_committed() {
     let mut fixture = Fixture::new(1, 1);
     let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.add_pod("c-0", "leaders", true, exhausted);
-    assert_eq!(fixture.counts(), (1, 0));
+    assert_eq!(fixture.ready_and_committed(), (1, 0));
 }
 
 #[test]
@@ -350,35 +383,30 @@ impl Fixture {
 
 #[test]
 fn hash_surplus_is_counted_per_replica_set() {
-    for (case, replicas, replica_sets, counts) in [
-        ("steady state", 3, vec![("c-a", 3, "RRR")], (3, 3)),
-        ("one is not Ready", 3, vec![("c-a", 3, "RRr")], (2, 2)),
-        ("one too many", 2, vec![("c-a", 2, "RRR")], (3, 2)),
+    for (replicas, replica_sets, counts) in [
+        (3, vec![("c-a", 3, "ready ready ready")], (3, 3)),
+        (3, vec![("c-a", 3, "ready ready unready")], (2, 2)),
+        (2, vec![("c-a", 2, "ready ready ready")], (3, 2)),
+        (2, vec![("c-a", 2, "ready ready unready")], (2, 1)),
+        (2, vec![("c-a", 2, "ready ready terminating")], (3, 2)),
+        (2, vec![("c-a", 2, "ready ready failed")], (2, 2)),
         (
-            "too many, one not Ready",
-            2,
-            vec![("c-a", 2, "RRr")],
-            (2, 1),
-        ),
-        ("one is terminating", 2, vec![("c-a", 2, "RRT")], (3, 2)),
-        ("one has failed", 2, vec![("c-a", 2, "RRF")], (2, 2)),
-        (
-            "two templates",
             3,
-            vec![("c-a", 1, "RR"), ("c-b", 2, "Rr")],
+            vec![("c-a", 1, "ready ready"), ("c-b", 2, "ready unready")],
             (3, 2),
         ),
-        ("not acknowledged", 2, vec![("c-a", 3, "RRR")], (3, 0)),
+        // Not observed.
+        (2, vec![("c-a", 3, "ready ready ready")], (3, 0)),
     ] {
         let sizes: Vec<_> = replica_sets
             .iter()
             .map(|(replica_set, size, _)| (*replica_set, *size))
             .collect();
         let mut fixture = hash(replicas, json!({}), &sizes);
-        for (replica_set, _, states) in replica_sets {
+        for (replica_set, _, states) in &replica_sets {
             fixture = fixture.leaders_of(replica_set, states);
         }
-        assert_eq!(fixture.counts(), counts, "{case}");
+        assert_eq!(fixture.ready_and_committed(), counts, "{replica_sets:?}");
     }
 }
 
@@ -387,23 +415,30 @@ fn terminating_or_unobserved_deployment_commits_no_groups() {
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
     for deployment in [terminating(), behind.clone(), fewer] {
-        let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "RR");
-        assert_eq!(fixture.counts(), (2, 0), "{deployment}");
+        let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "ready ready");
+        assert_eq!(fixture.ready_and_committed(), (2, 0), "{deployment}");
     }
     let mut fixture = hash(2, json!({}), &[]);
     fixture.add_replica_set("c-a", 2, behind);
-    assert_eq!(fixture.leaders_of("c-a", "RR").counts(), (2, 0));
+    assert_eq!(
+        fixture
+            .leaders_of("c-a", "ready ready")
+            .ready_and_committed(),
+        (2, 0)
+    );
 }
 
 #[test]
 fn foreign_hash_workloads_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    let fixture = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "R");
-    assert_eq!(fixture.counts(), (0, 0));
+    let fixture = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "ready");
+    assert_eq!(fixture.ready_and_committed(), (0, 0));
     let mut fixture = hash(1, json!({}), &[("c-a", 1)]);
     fixture.add_replica_set("c-b", 1, foreign);
-    let fixture = fixture.leaders_of("c-a", "R").leaders_of("c-b", "R");
-    assert_eq!(fixture.counts(), (1, 1));
+    let fixture = fixture
+        .leaders_of("c-a", "ready")
+        .leaders_of("c-b", "ready");
+    assert_eq!(fixture.ready_and_committed(), (1, 1));
 }
 
 #[test]
@@ -411,5 +446,5 @@ fn huge_group_size_costs_only_the_existing_pods() {
     let mut fixture = Fixture::new(1, 1);
     let size = json!({"metadata": {"annotations": {annotation::SIZE: i32::MAX.to_string()}}});
     fixture.add_pod("c-0", "leaders", true, size);
-    assert_eq!(fixture.counts(), (0, 0));
+    assert_eq!(fixture.ready_and_committed(), (0, 0));
 }

@@ -1,4 +1,6 @@
 //! Inspects the StatefulSet or Deployment that runs the leaders of a child.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child* and related terms.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Compares a child with a role by content, regardless of its revision label.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -214,7 +216,7 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
-        // Going back to an annotation needs new children, because v1.0.0 would drop their field.
+        // Going back to an annotation needs new children, because upstream would drop the field.
         && has_metadata(role, child, true)
 }
 

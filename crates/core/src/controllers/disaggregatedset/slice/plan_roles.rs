@@ -1,4 +1,6 @@
 //! Converts roles, sub-roles and children into the planner's flat list of roles.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *child* and related terms.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Groups the children of a slice by revision.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

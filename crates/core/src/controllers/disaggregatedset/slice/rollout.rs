@@ -1,6 +1,8 @@
 //! Runs one rollout step of a slice: prepares the children, calls the planner and cleans up.
 //!
 //! A child's *baseline* is its full size, recorded in the `initial-replicas` annotation.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

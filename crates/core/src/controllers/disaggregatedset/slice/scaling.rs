@@ -1,5 +1,7 @@
 //! Scales a slice that has no old revision. Rollout limits do not apply, so each role moves
 //! directly to its desired replicas.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *slice*, *child* and related terms.
 
 use super::revisions::Revisions;
 use super::sub_roles::{SyncAction, sync_sub_roles};

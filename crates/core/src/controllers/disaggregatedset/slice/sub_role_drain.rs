@@ -3,6 +3,8 @@
 //! The planner treats sub-roles as independent, but with Ordinal identity they share a StatefulSet,
 //! which removes its highest ordinals. Draining a broken group at a low ordinal therefore removes
 //! a ready group instead.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *sub-role* and related terms.
 
 use super::Child;
 use super::plan_roles::PlanRole;

@@ -1,4 +1,6 @@
 //! Converts the result of a child's sub-role sync into a slice action.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use super::{Child, SliceAction, SliceError};
 use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, SyncStep, sync};

@@ -1,4 +1,6 @@
 //! The actions and events of one slice over successive reconciles.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *slice*, *child* and related terms.
 
 mod sub_roles;
 

@@ -1,4 +1,6 @@
 //! Counts the groups of each role and sub-role over all slices and revisions.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! Replica counts and conditions in the status.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
@@ -20,7 +22,7 @@ const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
     let (replicas, ready, updated) = numbers;
     let status = json!({"replicas": replicas, "readyReplicas": ready, "updatedReplicas": updated});
-    let hash = if revision == "new" { "H" } else { "other" };
+    let hash = if revision == "new" { "hash" } else { "other" };
     let mut patch = annotated(ds_annotation::CONTENT_HASH, hash);
     patch["status"] = status;
     child("pd", slice, revision, role, patch)
@@ -50,7 +52,8 @@ fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetS
     ds_status(&observed, &desired, None, None, NOW)
 }
 
-fn numbers(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
+/// Returns each role's desired (-1 if unknown), current, ready and updated replicas.
+fn replica_counts(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
     let entry = |entry: &ReplicaStatus| {
         let numbers = [
             entry.desired_replicas.unwrap_or(-1),
@@ -100,7 +103,7 @@ fn available_only_when_all_counts_match_the_spec() {
     ] {
         let spec = json!({"roles": [role("a", json!({"spec": {"replicas": replicas}}))]});
         let status = status(spec, json!({}), children);
-        assert_eq!(numbers(&status), [("a".to_owned(), entry)], "{case}");
+        assert_eq!(replica_counts(&status), [("a".to_owned(), entry)], "{case}");
         assert_eq!(condition_summaries(&status), [condition], "{case}");
         assert_eq!(status.observed_generation, 7);
     }
@@ -113,7 +116,7 @@ fn counts_are_summed_over_slices() {
         .map(|slice| sized(slice, "new", "a", (2, 2, 2)))
         .collect();
     let status = status(spec, json!({}), children);
-    assert_eq!(numbers(&status), [("a".to_owned(), [6, 6, 6, 6])]);
+    assert_eq!(replica_counts(&status), [("a".to_owned(), [6, 6, 6, 6])]);
     assert!(condition_summaries(&status)[0].starts_with("Available=True"));
 }
 
@@ -122,7 +125,7 @@ fn external_role_without_a_scaler_is_unresolved() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}})), role("b", json!({}))]});
     let children = vec![ready("new", "a", 3), ready("new", "b", 2)];
     let status = status(spec, json!({}), children);
-    assert_eq!(numbers(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
+    assert_eq!(replica_counts(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
     assert_eq!(
         condition_summaries(&status),
         ["Progressing=True ReplicaTargetsUnresolved"]
@@ -139,7 +142,7 @@ fn condition(kind: &str, status: &str, reason: &str, generation: i64) -> Value {
 }
 
 /// Returns the resulting conditions as `type status reason generation changed|kept`.
-fn after(before: Value, is_available: bool) -> Vec<String> {
+fn conditions_after(before: Value, is_available: bool) -> Vec<String> {
     let ready = if is_available { 2 } else { 1 };
     let spec = json!({"roles": [role("a", json!({}))]});
     let status = status(
@@ -170,15 +173,15 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
 fn transition_time_changes_only_with_the_condition_status() {
     let progressing = || json!([condition("Progressing", "True", "RolloutInProgress", 6)]);
     assert_eq!(
-        after(json!([]), false),
+        conditions_after(json!([]), false),
         ["Progressing True RolloutInProgress 7 changed"]
     );
     assert_eq!(
-        after(progressing(), false),
+        conditions_after(progressing(), false),
         ["Progressing True RolloutInProgress 7 kept"]
     );
     assert_eq!(
-        after(progressing(), true),
+        conditions_after(progressing(), true),
         [
             "Progressing False AllRolesReady 7 changed",
             "Available True AllRolesReady 7 changed"
@@ -189,21 +192,21 @@ fn transition_time_changes_only_with_the_condition_status() {
         condition("Progressing", "False", "Old", 6)
     ]);
     assert_eq!(
-        after(both, true),
+        conditions_after(both, true),
         [
             "Available True AllRolesReady 7 kept",
             "Progressing False AllRolesReady 7 kept"
         ]
     );
     let other = json!([condition("Foo", "True", "Bar", 3)]);
-    assert_eq!(after(other, false)[0], "Foo True Bar 3 kept");
+    assert_eq!(conditions_after(other, false)[0], "Foo True Bar 3 kept");
 }
 
 #[test]
 fn assignment_condition_is_removed_with_the_sub_roles() {
     let before = json!([condition("SubRolesAssigned", "True", "Assigned", 6)]);
     assert_eq!(
-        after(before, true),
+        conditions_after(before, true),
         ["Available True AllRolesReady 7 changed"]
     );
 }

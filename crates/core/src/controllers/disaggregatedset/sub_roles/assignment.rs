@@ -1,4 +1,6 @@
 //! Chooses the sub-role of each group.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *floor*, *sub-role* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Parses, formats and distributes group counts per sub-role.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *floor* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

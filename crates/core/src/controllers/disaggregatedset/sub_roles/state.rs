@@ -1,4 +1,6 @@
 //! Reads the sub-role state of a child from its annotations and pod labels.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *child* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -154,13 +156,13 @@ impl SubRoleState {
         })
     }
 
-    /// Counts the groups of a sub-role that will remain and are no longer soaking.
+    /// Counts the groups of a sub-role that will remain and have passed `minReadySeconds`.
     pub fn available(&self, sub_role: &str) -> u64 {
-        let soaked = self
+        let available = self
             .groups
             .iter()
             .filter(|(key, _)| !self.soaking.contains(key));
-        soaked
+        available
             .map(|(_, group)| u64::from(group.serves(sub_role) && group.will_remain))
             .sum()
     }
@@ -192,6 +194,7 @@ impl LabeledGroup {
         self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
+    /// Checks whether the group is ready and not about to be removed.
     pub(super) fn is_healthy(&self) -> bool {
         self.is_ready && self.will_remain
     }
@@ -214,7 +217,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        acknowledged, child, labeled_group,
+        child, current_observation, labeled_group,
     };
 
     fn with_sub_roles(annotations: Value) -> Child {
@@ -234,7 +237,8 @@ mod tests {
             ds_annotation::INITIAL_SUBROLE_REPLICAS: r#"{"x":2,"y":3}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1,"y":1}"#,
         }));
-        let state = SubRoleState::new(&child, &acknowledged(3, vec![])).expect("valid annotations");
+        let state =
+            SubRoleState::new(&child, &current_observation(3, vec![])).expect("valid annotations");
         let expected = SubRoleState {
             replicas: 3,
             initial: Some(5),
@@ -249,7 +253,8 @@ mod tests {
             ds_annotation::SUBROLE_PLAN: r#"{"x":0}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1}"#,
         }));
-        let state = SubRoleState::new(&both, &acknowledged(3, vec![])).expect("valid annotations");
+        let state =
+            SubRoleState::new(&both, &current_observation(3, vec![])).expect("valid annotations");
         assert_eq!(state.plan, counts(r#"{"x":0}"#), "the newer key wins");
     }
 
@@ -261,8 +266,10 @@ mod tests {
             ds_annotation::SUBROLE_PLAN,
             ds_annotation::SUBROLE_SCALE_PLAN,
         ] {
-            let state =
-                SubRoleState::new(&with_sub_roles(json!({key: "x"})), &acknowledged(3, vec![]));
+            let state = SubRoleState::new(
+                &with_sub_roles(json!({key: "x"})),
+                &current_observation(3, vec![]),
+            );
             assert_eq!(state, Err(CountsError::Malformed), "{key}");
         }
     }
@@ -287,14 +294,13 @@ mod tests {
         let state = |observation: &Observation| {
             SubRoleState::new(&with_sub_roles(json!({})), observation).expect("counts")
         };
-        let mut observation = acknowledged(3, groups);
-        let acknowledged = state(&observation);
-        assert_eq!(acknowledged.ready("x"), (2, 1));
-        assert_eq!(acknowledged.ready("y"), (0, 0), "the leader's label counts");
-        assert_eq!(acknowledged.groups[&4].sub_role, None);
+        let mut observation = current_observation(3, groups);
+        let current = state(&observation);
+        assert_eq!(current.ready("x"), (2, 1));
+        assert_eq!(current.ready("y"), (0, 0), "the leader's label counts");
+        assert_eq!(current.groups[&4].sub_role, None);
         assert!(
-            acknowledged.groups[&4].has_consistent_labels
-                && !acknowledged.groups[&1].has_consistent_labels
+            current.groups[&4].has_consistent_labels && !current.groups[&1].has_consistent_labels
         );
         observation.is_observed = false;
         let lowered = state(&observation);

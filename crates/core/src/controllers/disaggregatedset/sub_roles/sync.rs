@@ -3,6 +3,8 @@
 //! A scale-down cannot name the groups to remove. It is therefore recorded as a *plan* first. Then
 //! the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low deletion
 //! cost (Hash), and only then `spec.replicas` drops. The plan survives a controller restart.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *floor*, *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,3 +1,7 @@
+//! Desired replicas and rollout limits. A pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *scaler* and related terms.
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -13,7 +17,7 @@ fn pair(limits: RolloutLimits) -> (u64, u64) {
 }
 
 /// Resolves the desired replicas of a role and its leaves with these scaler values.
-fn first(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
+fn resolve(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
     let scalers: BTreeMap<&str, i32> = scalers.iter().copied().collect();
     let spec = spec(json!([role]));
     let mut desired = desired_roles(&spec, |leaf| scalers.get(&*leaf.to_string()).copied());
@@ -40,7 +44,7 @@ fn replicas_come_from_the_spec_or_the_scaler() {
         (json!({"name": "r", "spec": {"replicas": -1}}), vec![], None),
     ] {
         assert_eq!(
-            first(role.clone(), &scalers),
+            resolve(role.clone(), &scalers),
             (expected, vec![("r".to_owned(), expected)]),
             "{role}"
         );
@@ -60,12 +64,15 @@ fn role_replicas_are_the_sum_of_its_sub_roles() {
         ]
     };
     assert_eq!(
-        first(role.clone(), &[("m/r", 7)]),
+        resolve(role.clone(), &[("m/r", 7)]),
         (Some(8), leaves(Some(7)))
     );
-    assert_eq!(first(role.clone(), &[("m", 7)]), (None, leaves(None)));
+    assert_eq!(resolve(role.clone(), &[("m", 7)]), (None, leaves(None)));
     let max = u64::from(i32::MAX.unsigned_abs());
-    assert_eq!(first(role, &[("m/r", i32::MAX)]), (None, leaves(Some(max))));
+    assert_eq!(
+        resolve(role, &[("m/r", i32::MAX)]),
+        (None, leaves(Some(max)))
+    );
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Builders for DisaggregatedSets, children and scalers. All objects are in namespace `ns` and have
 //! the UID `<name>-uid`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use std::sync::Arc;
 
@@ -181,7 +183,7 @@ fn owner(ds: &str) -> Value {
 }
 
 /// Adds the annotation that the first reconcile writes.
-fn with_recorded_budgets(mut ds: Ds, children: &Children) -> Ds {
+fn with_recorded_max_unavailable(mut ds: Ds, children: &Children) -> Ds {
     let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| Some(1))).unwrap_or_default();
     if let Some(value) = MaxUnavailable::update(&ds, &roles, children) {
         let mut annotations = json!({ds_annotation::REVISION_HASH_VERSION: null});
@@ -213,7 +215,7 @@ pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
 pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
     let children = owned(children);
     let target = Target::resolve(&ds, &children);
-    let ds = with_recorded_budgets(ds, &children);
+    let ds = with_recorded_max_unavailable(ds, &children);
     let entries = history::list(&ds, &children, &[]);
     Snapshot {
         revisions: entries
@@ -235,7 +237,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
 }
 
 /// Builds the observation of a child whose workload has observed `replicas`.
-pub(crate) fn acknowledged(replicas: u32, groups: Vec<Group>) -> Observation {
+pub(crate) fn current_observation(replicas: u32, groups: Vec<Group>) -> Observation {
     Observation {
         groups,
         replicas,

@@ -1,4 +1,6 @@
 //! The revision history and undo.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::sync::Arc;
 
@@ -17,6 +19,7 @@ use crate::model::{Ds, Kind};
 use crate::plan::{Reason, Step};
 use crate::revision::ds_hash::hash;
 
+/// Builds one version of a DisaggregatedSet. Versions differ in their group size.
 fn version(size: i32) -> Ds {
     with_template(json!({"size": size}))
 }

@@ -1,4 +1,6 @@
 //! The size of a plan depends on the existing objects, not on requested numbers.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeMap;
 

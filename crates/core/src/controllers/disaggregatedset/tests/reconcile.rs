@@ -1,4 +1,6 @@
 //! The writes and events of one reconcile.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use std::sync::Arc;
 
@@ -7,8 +9,8 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    acknowledged, annotated, built_child, child, ds, ds_with, labeled_group, lws, nginx, patched,
-    patched_scaler, scaler, snapshot, terminating, upstream_child, with_template,
+    annotated, built_child, child, current_observation, ds, ds_with, labeled_group, lws, nginx,
+    patched, patched_scaler, scaler, snapshot, terminating, upstream_child, with_template,
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::disaggregatedset::children::Child;
@@ -20,6 +22,7 @@ use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+/// The revision of the unmodified `nginx` fixture. `69150551` stands for its name under upstream.
 pub(super) const HASH: &str = "907fa611";
 
 pub(super) fn planned(observed: &Snapshot) -> DsPlan {
@@ -323,7 +326,7 @@ pub(super) fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
         let groups = (0..child.replicas())
             .map(|ordinal| labeled_group("x", ordinal, &[""]))
             .collect();
-        let observation = acknowledged(child.replicas(), groups);
+        let observation = current_observation(child.replicas(), groups);
         observed
             .observations
             .insert(child.name().clone(), Ok(observation));

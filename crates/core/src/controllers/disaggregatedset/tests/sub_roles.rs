@@ -1,4 +1,6 @@
 //! The annotations and pod labels that one reconcile writes for sub-roles.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use std::sync::Arc;
 
@@ -6,7 +8,7 @@ use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{acknowledged, child, ds, labeled_group, patched, snapshot};
+use super::fixture::{child, current_observation, ds, labeled_group, patched, snapshot};
 use super::reconcile::{body, planned, reasons, status_steps, verbs};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
@@ -48,7 +50,7 @@ fn with_groups(ds: Ds, child: Child, groups: &[&str]) -> Snapshot {
         let labels = labels.split(' ').map(|label| label.trim_matches('-'));
         labeled_group("c", ordinal, &labels.collect::<Vec<_>>())
     });
-    let observation = acknowledged(child.replicas(), groups.collect());
+    let observation = current_observation(child.replicas(), groups.collect());
     let name = child.name().clone();
     let mut observed = snapshot(ds, vec![child]);
     observed.observations.insert(name, Ok(observation));
@@ -248,7 +250,7 @@ fn rolling(mut old: Value) -> Snapshot {
     annotations[ds_annotation::INITIAL_REPLICAS] = json!("2");
     let new = current(&ds, 0, annotations);
     let mut observed = with_groups(ds, old, &["x", "y"]);
-    let empty = acknowledged(0, Vec::new());
+    let empty = current_observation(0, Vec::new());
     observed.observations.insert(new.name().clone(), Ok(empty));
     observed.children.list.push(new.clone());
     observed.target.revision = new.revision().to_owned();

@@ -1,4 +1,6 @@
 //! `minReadySeconds` and `progressDeadlineSeconds`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *soaking* and related terms.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! A model of a slice that compares the planner's steps with a table.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *slice* and related terms.
 
 use super::super::*;
 
@@ -16,6 +18,7 @@ pub struct Old {
 pub struct Slice {
     pub policy: ScaleDownPolicy,
     pub desired: Vec<u64>,
+    /// The `(maxSurge, maxUnavailable)` of each role.
     pub limits: Vec<(u64, u64)>,
     /// Positions of roles whose replicas come from a scaler.
     pub external: Vec<usize>,

@@ -1,4 +1,6 @@
 //! Safety and termination of rollouts with random sizes, limits and interruptions.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms.
 
 use std::iter::zip;
 
@@ -69,6 +71,7 @@ impl Revision {
 struct Model {
     policy: ScaleDownPolicy,
     desired: Vec<u64>,
+    /// The `(maxSurge, maxUnavailable)` of each role.
     limits: Vec<(u64, u64)>,
     target: Revision,
     /// Newest first.

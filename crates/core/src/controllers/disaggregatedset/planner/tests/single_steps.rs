@@ -1,4 +1,7 @@
-//! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles.
+//! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles,
+//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *baseline* and related terms.
 
 use super::super::StepKind::{Bootstrap, Fallback, Ordinary, Release};
 use super::super::*;
@@ -11,7 +14,9 @@ type GroupCounts = (&'static str, &'static str, &'static str);
 #[derive(Clone)]
 struct State {
     policy: ScaleDownPolicy,
+    /// The desired replicas.
     sizes: &'static str,
+    /// The replicas of the old revision before the rollout.
     baseline: &'static str,
     limits: Vec<(u64, u64)>,
     unschedulable: &'static [usize],

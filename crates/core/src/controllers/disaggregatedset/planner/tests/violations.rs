@@ -1,4 +1,6 @@
 //! Hand-written steps that each break one invariant.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *target* and related terms.
 
 use super::super::StepKind::{GrowOnly, Ordinary};
 use super::super::Violation::*;

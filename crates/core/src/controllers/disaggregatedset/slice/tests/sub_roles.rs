@@ -1,4 +1,6 @@
 //! Rollouts of sub-roles with broken groups, and with edits of the sub-roles.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *slice*, *child* and related terms.
 
 use super::*;
 
@@ -52,6 +54,7 @@ fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
 fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
     for (x, y) in [(1, 1), (2, 2), (1, 3), (3, 1), (3, 3), (2, 4)] {
         for (surge, unavailable) in [(0, 1), (1, 0), (1, 1), (2, 0), (0, 2)] {
+            // Bit n of `broken` is set if the group with ordinal n is unready.
             for broken in 0..1_u64 << (x + y) {
                 let mut slice = slice("1", &[("a", x + y)], Vec::new());
                 slice.roles[0].leaves[0].limits = RolloutLimits {

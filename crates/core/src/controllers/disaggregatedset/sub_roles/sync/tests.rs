@@ -1,3 +1,8 @@
+//! The steps that change the sub-role counts of one child LeaderWorkerSet. In a list of labels such
+//! as `a A -`, each word is one group: ready in sub-role `a`, unready in it, and unlabeled.
+//!
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *baseline* and related terms.
+
 use super::*;
 
 fn counts(value: &str) -> Counts {
