@@ -59,7 +59,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
             .map(|target| ReleaseBuild::for_target(target))
             .collect::<Result<_, _>>()?
     };
-    let notes = notes::write(&root, version)?;
+    let notes = notes::render(&repository::read("CHANGELOG.md")?, version)?;
     version::set_everywhere(&root, version)?;
     manifests::write()?;
     // Build first, so that a compiler error leaves the directory empty for the next attempt.

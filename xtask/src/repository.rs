@@ -18,6 +18,11 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+/// Reads a file, given its path relative to the repository root.
+pub fn read(file: &str) -> Result<String> {
+    std::fs::read_to_string(root().join(file)).with_context(|| format!("failed to read {file}"))
+}
+
 /// Returns a cargo command that fails instead of changing `Cargo.lock`. The first argument is the
 /// subcommand.
 pub fn cargo<S: AsRef<OsStr>>(arguments: &[S]) -> Command {

@@ -1,12 +1,8 @@
-//! Generates release notes from the commits since the previous release.
+//! Generates release notes from the changelog.
 
-use std::path::Path;
-use std::process::Command;
-
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::version::Version;
-use crate::repository;
 
 /// The section that is appended to the notes of every release.
 const UPGRADE_NOTES: &str = "\
@@ -17,27 +13,22 @@ A downgrade to upstream v1.0.0 keeps the groups of every LeaderWorkerSet; a Disa
 controller is rolled out once, within its rollout limits. See docs/getting-started/install.md.
 ";
 
-/// Returns the release notes as Markdown.
-pub fn write(root: &Path, version: &Version) -> Result<String> {
-    let git = |arguments: &[&str]| {
-        repository::output(Command::new("git").args(arguments).current_dir(root))
+/// Returns the release notes as Markdown: the changelog's section for `version`, or else its
+/// `Unreleased` section.
+pub fn render(changelog: &str, version: &Version) -> Result<String> {
+    let section = |title: &str| {
+        let mut sections = changelog
+            .split("\n## ")
+            .filter_map(|text| text.split_once('\n'));
+        sections.find(|(heading, _)| heading.split(' ').next() == Some(title))
     };
-    // This release may already be tagged. Before the first release there is no other tag.
-    let exclude = format!("--exclude=v{version}");
-    let last = git(&["describe", "--tags", "--abbrev=0", "--match=v*", &exclude]).ok();
-    let range = last
-        .as_deref()
-        .map_or("HEAD".to_owned(), |tag| format!("{}..HEAD", tag.trim()));
-    let log = git(&["log", "--no-merges", "--reverse", "--format=%s", &range])?;
-    Ok(text(version, &log))
-}
-
-fn text(version: &Version, log: &str) -> String {
-    let changes: String = log
-        .lines()
-        .map(|subject| format!("- {subject}\n"))
-        .collect();
-    format!("# v{version}\n\n## Changes\n\n{changes}\n{UPGRADE_NOTES}")
+    let (_, changes) = section(&version.to_string())
+        .or_else(|| section("Unreleased"))
+        .with_context(|| format!("CHANGELOG.md has no section `{version}` or `Unreleased`"))?;
+    let changes = changes.trim();
+    Ok(format!(
+        "# v{version}\n\n## Changes\n\n{changes}\n\n{UPGRADE_NOTES}"
+    ))
 }
 
 #[cfg(test)]
@@ -45,38 +36,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notes_list_changes_and_downgrade_effects() {
-        let notes = text(&"1.2.3".parse().unwrap(), "Make a thing\nFix another\n");
-        assert!(
-            notes.starts_with(
-                "# v1.2.3\n\n## Changes\n\n- Make a thing\n- Fix another\n\n## Upgrade"
-            ),
-            "{notes}"
-        );
-        assert!(notes.contains("rolled out once"));
-    }
-
-    #[test]
-    fn changes_start_after_the_previous_tag() {
-        let dir = tempfile::tempdir().unwrap();
-        let git = |arguments: &[&str]| {
-            let mut command = Command::new("git");
-            command
-                .args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
-                .args(arguments)
-                // Ignore the user's configuration, and the repository of a surrounding Git hook.
-                .env_clear()
-                .env("PATH", std::env::var_os("PATH").unwrap());
-            repository::output(command.current_dir(dir.path())).unwrap();
-        };
-        git(&["init"]);
-        for (version, subject) in [("1.0.0", "first"), ("1.1.0", "second")] {
-            let notes = || write(dir.path(), &version.parse().unwrap()).unwrap();
-            git(&["commit", "--allow-empty", "--message", subject]);
-            let untagged = notes();
-            assert!(untagged.contains(&format!("Changes\n\n- {subject}\n\n")));
-            git(&["tag", &format!("v{version}")]);
-            assert_eq!(notes(), untagged);
+    fn notes_have_one_changelog_section_and_the_downgrade_effects() {
+        let changelog = "# Changelog\n\n## Unreleased\n\n- new\n\n## 1.0.0 - 2030-01-01\n\n- old\n";
+        for (version, change) in [("1.0.0", "old"), ("1.1.0", "new")] {
+            let version: Version = version.parse().unwrap();
+            let notes = render(changelog, &version).unwrap();
+            let start = format!("# v{version}\n\n## Changes\n\n- {change}\n\n## Upgrade");
+            assert!(notes.starts_with(&start), "{notes}");
+            assert!(notes.contains("rolled out once"), "{notes}");
+            assert!(render("# Changelog\n", &version).is_err());
         }
     }
 }
