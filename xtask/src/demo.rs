@@ -22,7 +22,7 @@ mod vllm;
 const EXAMPLES: &str = "Examples:
   cargo xtask demo                      on a local cluster; stays up until Ctrl-C
   cargo xtask demo --exit               exits after the last step
-  cargo xtask demo --vllm               real vLLM recovers from a killed rank
+  cargo xtask demo --vllm               real vLLM recovers from a killed process
   cargo xtask demo --context my-kind    on an existing cluster
 
 Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
@@ -34,7 +34,7 @@ it: see --webhook-host.";
 const CLUSTER: &str = "demo";
 const EXAMPLE: &str = "examples/nginx/lws.yaml";
 const SET: &str = "leaderworkerset-sample";
-const VICTIM: &str = "leaderworkerset-sample-0-1";
+const DELETED_WORKER: &str = "leaderworkerset-sample-0-1";
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Fake pods are ready within seconds; real ones pull an image first.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
@@ -153,14 +153,18 @@ fn run_steps(
     heading("3. A LeaderWorkerSet of two groups of three pods");
     let example = repository::root().join(EXAMPLE).display().to_string();
     print!("{}", target.kubectl(&["apply", "-f", &example])?);
-    wait_until_ready(target, &manager, interrupt)?;
+    wait_until(&manager, interrupt, &format!("{SET} is ready"), || {
+        is_ready(target)
+    })?;
     show(target, "lws,sts,pods,svc")?;
 
     heading("4. One worker is deleted: its group is recreated, and the other group keeps running");
     let before = Uids::read(target, SET)?;
-    println!("$ kubectl delete pod {VICTIM}");
-    print!("{}", target.kubectl(&["delete", "pod", VICTIM])?);
-    wait_until_replaced(target, &manager, interrupt, &before)?;
+    println!("$ kubectl delete pod {DELETED_WORKER}");
+    print!("{}", target.kubectl(&["delete", "pod", DELETED_WORKER])?);
+    wait_until(&manager, interrupt, "group 0 is recreated", || {
+        Ok(before.is_replaced_by(&Uids::read(target, SET)?) && is_ready(target)?)
+    })?;
     let after = Uids::read(target, SET)?;
     print!("\n{}", before.compare(&after));
     before.check_recreated(&after)?;
@@ -172,7 +176,7 @@ fn run_steps(
 
     if !arguments.exit {
         let scale = format!("kubectl scale lws {SET} --replicas=4");
-        let delete = format!("kubectl delete pod {VICTIM} --force --grace-period=0");
+        let delete = format!("kubectl delete pod {DELETED_WORKER} --force --grace-period=0");
         wait_for_interrupt(target, &manager, interrupt, &[&scale, &delete])?;
     }
     if arguments.uses_existing_cluster() {
@@ -188,11 +192,17 @@ fn run_steps(
     Ok(())
 }
 
-fn wait_until_ready(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
-    let description = format!("{SET} is ready (manager log: {})", manager.log().display());
+/// Waits for a condition, and fails early if the manager exits.
+fn wait_until(
+    manager: &Manager,
+    interrupt: &Interrupt,
+    description: &str,
+    mut condition: impl FnMut() -> Result<bool>,
+) -> Result<()> {
+    let description = format!("{description} (manager log: {})", manager.log().display());
     interrupt.wait_until(&description, READY_TIMEOUT, || {
         manager.check_running()?;
-        is_ready(target)
+        condition()
     })?;
     Ok(())
 }
@@ -203,24 +213,6 @@ fn is_ready(target: &Target) -> Result<bool> {
     let mut counts = counts.split_whitespace();
     let ready = counts.next();
     Ok(counts.next() == ready && counts.next() == ready && ready.is_some())
-}
-
-/// Waits until all pods of the victim's group are new and the set is ready again.
-fn wait_until_replaced(
-    target: &Target,
-    manager: &Manager,
-    interrupt: &Interrupt,
-    before: &Uids,
-) -> Result<()> {
-    let description = format!(
-        "group 0 is recreated (manager log: {})",
-        manager.log().display()
-    );
-    interrupt.wait_until(&description, READY_TIMEOUT, || {
-        manager.check_running()?;
-        Ok(before.is_replaced_by(&Uids::read(target, SET)?) && is_ready(target)?)
-    })?;
-    Ok(())
 }
 
 /// Prints the output of `kubectl get`.

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::repository;
+use crate::generated::{self, Files};
+use crate::repository::{self, read};
 
 mod api;
 mod commands;
@@ -26,16 +27,6 @@ pub struct Arguments {
     check: bool,
 }
 
-/// The path of a generated file and its generator.
-type GeneratedFile = (&'static str, fn() -> Result<String>);
-
-const GENERATED_FILES: [GeneratedFile; 4] = [
-    ("docs/reference/api.md", api::page),
-    ("docs/images/objects.svg", objects::diagram),
-    ("docs/images/rollout.svg", rollouts::rollout),
-    ("docs/images/disaggregatedset-rollout.svg", rollouts::roles),
-];
-
 /// Directories with documentation, relative to the repository root.
 const DOC_DIRS: [&str; 2] = ["docs", "examples"];
 /// Prefixes that docs/reference/names.md abbreviates.
@@ -52,35 +43,28 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     if arguments.check {
         return check_committed();
     }
-    for (file, generate) in GENERATED_FILES {
-        let path = repository::root().join(file);
-        fs::write(&path, generate()?).with_context(|| format!("failed to write {file}"))?;
-    }
-    Ok(())
+    generated::write(generate()?)
 }
 
 /// Fails if a generated file is out of date.
 pub fn check_committed() -> Result<()> {
-    let mut stale = Vec::new();
-    for (file, generate) in GENERATED_FILES {
-        let committed = fs::read_to_string(repository::root().join(file)).unwrap_or_default();
-        if committed != generate()? {
-            stale.push(file);
-        }
-    }
-    if !stale.is_empty() {
-        bail!(
-            "not up to date: {}; run `cargo xtask docs` and commit the result",
-            stale.join(", ")
-        );
-    }
-    Ok(())
+    generated::check(generate()?, "docs")
+}
+
+fn generate() -> Result<Files> {
+    let image = |name: &str| format!("docs/images/{name}.svg");
+    Ok(vec![
+        ("docs/reference/api.md".to_owned(), api::page()?),
+        (image("objects"), objects::diagram()?),
+        (image("rollout"), rollouts::rollout()?),
+        (image("disaggregatedset-rollout"), rollouts::roles()?),
+    ])
 }
 
 /// Checks the handwritten pages.
 pub fn check() -> Result<()> {
     let root = repository::root();
-    let names = read(&root, "docs/reference/names.md")?;
+    let names = read("docs/reference/names.md")?;
     let pages = pages(&root)?;
     let mut errors = Vec::new();
     for file in &pages {
@@ -90,9 +74,9 @@ pub fn check() -> Result<()> {
             errors.push(format!("{}: unknown name {name}", file.display()));
         }
     }
-    let source = read(&root, "crates/api/src/names.rs")?;
-    let events = read(&root, "docs/reference/events.md")?;
-    let index = read(&root, "docs/SUMMARY.md")?;
+    let source = read("crates/api/src/names.rs")?;
+    let events = read("docs/reference/events.md")?;
+    let index = read("docs/SUMMARY.md")?;
     for (list, missing) in [
         ("docs/reference/names.md", missing_names(&source, &names)),
         (
@@ -111,10 +95,6 @@ pub fn check() -> Result<()> {
         return Ok(());
     }
     bail!("{}", errors.join("\n"))
-}
-
-fn read(root: &Path, file: &str) -> Result<String> {
-    fs::read_to_string(root.join(file)).with_context(|| format!("failed to read {file}"))
 }
 
 /// Concatenates the sources of `lws-core`, without inline test modules.

@@ -12,6 +12,7 @@ mod demo;
 mod deploy;
 mod docs;
 mod fuzz;
+mod generated;
 mod manifests;
 mod release;
 mod repository;

@@ -1,14 +1,13 @@
 //! `cargo xtask manifests`: renders `config/default` into `manifests.yaml`, or checks that the
 //! committed file is up to date.
 
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 use lws_testenv::{Progress, Tool, Tools};
 use serde_json::Value;
 
+use crate::generated::{self, Files};
 use crate::repository;
 
 /// The rendered file, relative to the repository root.
@@ -36,24 +35,22 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 
 /// Regenerates the file.
 pub fn write() -> Result<()> {
-    let rendered = render(&repository::root().join(SOURCE))?;
-    fs::write(path(), rendered).with_context(|| format!("failed to write {FILE}"))
+    generated::write(render()?)
 }
 
 /// Fails if the file is out of date or has a CRD that is too large for client-side apply.
 pub fn check_committed() -> Result<()> {
-    let committed = fs::read_to_string(path()).unwrap_or_default();
-    if committed != render(&repository::root().join(SOURCE))? {
-        bail!("{FILE} is not up to date; run `cargo xtask manifests` and commit the result");
-    }
-    check_sizes(&committed)
+    generated::check(render()?, "manifests")?;
+    check_sizes(&repository::read(FILE)?)
 }
 
-fn render(dir: &Path) -> Result<String> {
+fn render() -> Result<Files> {
     let kubectl = Tools::ensure_one(Tool::Kubectl, Progress::stderr())?;
     let mut command = Command::new(kubectl);
-    command.arg("kustomize").arg(dir);
-    repository::output(&mut command)
+    command
+        .arg("kustomize")
+        .arg(repository::root().join(SOURCE));
+    Ok(vec![(FILE.to_owned(), repository::output(&mut command)?)])
 }
 
 fn check_sizes(manifests: &str) -> Result<()> {
@@ -77,10 +74,6 @@ fn definitions(manifests: &str) -> impl Iterator<Item = &str> {
     documents.filter(|document| document.contains("\nkind: CustomResourceDefinition\n"))
 }
 
-fn path() -> PathBuf {
-    repository::root().join(FILE)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,7 +95,7 @@ mod tests {
 
     #[test]
     fn committed_crds_fit_client_side_apply() {
-        let committed = fs::read_to_string(path()).unwrap();
+        let committed = repository::read(FILE).unwrap();
         assert_eq!(definitions(&committed).count(), 3);
         check_sizes(&committed).unwrap();
     }

@@ -1,4 +1,5 @@
-//! Derives self-contained pod and claim template schemas from the Kubernetes OpenAPI v3 document.
+//! Derives self-contained schemas ("fragments") of pod and PersistentVolumeClaim templates from the
+//! Kubernetes OpenAPI v3 document.
 //!
 //! References are inlined, and keywords that a CRD does not support or need are dropped. The output
 //! is committed, and is regenerated only when the pinned Kubernetes minor version changes.
@@ -9,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 
-use super::Output;
+use crate::generated::Files;
 
 const PREFIX: &str = "#/components/schemas/";
 const POD_TEMPLATE: &str = "#/components/schemas/io.k8s.api.core.v1.PodTemplateSpec";
@@ -37,7 +38,7 @@ const DROPPED: [&str; 5] = [
 ];
 
 /// Generates the files in `crates/api/schema`.
-pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
+pub fn derive(source: &Path) -> Result<Files> {
     let text = fs::read_to_string(source)
         .with_context(|| format!("failed to read {}", source.display()))?;
     let document: Value =
@@ -46,21 +47,14 @@ pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
         .pointer("/components/schemas")
         .and_then(Value::as_object)
         .context("the OpenAPI document has no components.schemas")?;
-    let dir = root.join("crates/api/schema");
-    [
-        ("pod-template.json", POD_TEMPLATE),
-        ("claim-template.json", CLAIM),
-    ]
-    .into_iter()
-    .map(|(file, reference)| {
+    let mut files = Files::new();
+    for (name, reference) in [("pod-template", POD_TEMPLATE), ("claim-template", CLAIM)] {
         let mut fragment = resolve(schemas, reference)?;
         fragment.sort_all_objects();
-        Ok(Output {
-            path: dir.join(file),
-            content: format!("{}\n", serde_json::to_string_pretty(&fragment)?),
-        })
-    })
-    .collect()
+        let path = format!("crates/api/schema/{name}.json");
+        files.push((path, format!("{fragment:#}\n")));
+    }
+    Ok(files)
 }
 
 /// Converts the schema that `reference` names.

@@ -1,12 +1,11 @@
 //! The DisaggregatedSet part of the demo.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
 use lws_testenv::{Interrupt, Manager, Target};
 
-use super::{READY_TIMEOUT, show_status};
+use super::{show_status, wait_until};
 use crate::repository;
 
 const EXAMPLE: &str = "examples/disaggregated/two-roles.yaml";
@@ -23,15 +22,14 @@ pub fn show(
     manager: &Manager,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    let example = fs::read_to_string(repository::root().join(EXAMPLE))?;
+    let example = repository::read(EXAMPLE)?;
     for image in [OLD_IMAGE, NEW_IMAGE] {
         println!("$ kubectl apply -f {EXAMPLE}   # with image {image}");
         let manifest = example.replace(OLD_IMAGE, image);
         print!("{}", target.kubectl_with(&["apply", "-f", "-"], &manifest)?);
         let complete = format!("decode {image} 2/2   prefill {image} 1/1");
         let mut previous = String::new();
-        interrupt.wait_until("the rollout is complete", READY_TIMEOUT, || {
-            manager.check_running()?;
+        wait_until(manager, interrupt, "the rollout is complete", || {
             let current = ready_groups(target)?;
             if current != previous {
                 println!("  ready groups: {current}");

@@ -94,44 +94,30 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn uids(rows: &[(&str, &str, &str)]) -> Uids {
-        let pod = |(group, name, uid): &(&str, &str, &str)| json!({"metadata": {"name": name, "uid": uid, "labels": {GROUP_LABEL: group}}});
-        let items: Vec<Value> = rows.iter().map(pod).collect();
+    /// Returns the pods with these UIDs: the leader and worker of group 0, and the leader of
+    /// group 1. An empty UID omits the pod.
+    fn uids(leader: &str, worker: &str, other_leader: &str) -> Uids {
+        let pod = |name: &str, group: &str, uid: &str| json!({"metadata": {"name": name, "uid": uid, "labels": {GROUP_LABEL: group}}});
+        let mut items = vec![
+            pod("llm-0", "0", leader),
+            pod("llm-0-1", "0", worker),
+            pod("llm-1", "1", other_leader),
+        ];
+        items.retain(|pod| pod["metadata"]["uid"] != "");
         Uids::from_list(&json!({"items": items}))
     }
 
-    fn before() -> Uids {
-        uids(&[("0", "s-0", "a"), ("0", "s-0-1", "b"), ("1", "s-1", "c")])
-    }
-
     #[test]
-    fn accepts_recreation_of_only_the_first_group() {
-        let after = uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y"), ("1", "s-1", "c")]);
-        assert!(before().check_recreated(&after).is_ok());
-    }
-
-    #[test]
-    fn rejects_partial_or_additional_replacements() {
-        let cases = [
-            (
-                "leader kept",
-                uids(&[("0", "s-0", "a"), ("0", "s-0-1", "y"), ("1", "s-1", "c")]),
-            ),
-            (
-                "worker absent",
-                uids(&[("0", "s-0", "x"), ("1", "s-1", "c")]),
-            ),
-            (
-                "other replaced",
-                uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y"), ("1", "s-1", "z")]),
-            ),
-            (
-                "other absent",
-                uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y")]),
-            ),
-        ];
-        for (case, after) in cases {
-            assert!(before().check_recreated(&after).is_err(), "{case}");
+    fn accepts_only_the_recreation_of_exactly_the_first_group() {
+        let before = uids("old", "old", "old");
+        assert!(before.check_recreated(&uids("new", "new", "old")).is_ok());
+        for (case, after) in [
+            ("leader kept", uids("old", "new", "old")),
+            ("worker absent", uids("new", "", "old")),
+            ("other group replaced", uids("new", "new", "new")),
+            ("other group absent", uids("new", "new", "")),
+        ] {
+            assert!(before.check_recreated(&after).is_err(), "{case}");
         }
     }
 
@@ -140,13 +126,12 @@ mod tests {
         let list = json!({"items": [{"metadata": {
             "name": "s-0", "uid": "a", "labels": {GROUP_LABEL: "0"}, "deletionTimestamp": "now",
         }}]});
-        assert_eq!(Uids::from_list(&list), uids(&[]));
+        assert!(Uids::from_list(&list).0.is_empty());
     }
 
     #[test]
     fn table_marks_replaced_pods() {
-        let after = uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y"), ("1", "s-1", "c")]);
-        let table = before().compare(&after);
+        let table = uids("old", "old", "old").compare(&uids("new", "new", "old"));
         let ends: Vec<&str> = table
             .lines()
             .filter_map(|line| line.split_whitespace().last())

@@ -1,4 +1,5 @@
-//! `cargo xtask demo --vllm`: serves a model with real vLLM, kills a rank and shows the recovery.
+//! `cargo xtask demo --vllm`: serves a model with real vLLM, kills a rank (one process of the
+//! distributed model server) and shows the recovery.
 
 use std::io::{self, Write};
 

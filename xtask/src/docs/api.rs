@@ -20,13 +20,11 @@ const OPAQUE_FIELDS: [(&str, &str); 4] = [
     ),
     ("spec.roles[].spec", "spec of a LeaderWorkerSet"),
 ];
-/// Standard Kubernetes fields, which are not expanded.
-const STANDARD_FIELDS: [&str; 4] = ["apiVersion", "kind", "metadata", "status.conditions[]"];
 
 /// Renders the API reference as Markdown.
 pub fn page() -> Result<String> {
     let mut page = INTRODUCTION.to_owned();
-    for crd in lws_api::crd::all().context("a fragment in crates/api/schema is not JSON")? {
+    for crd in lws_api::crd::all().context("a file in crates/api/schema is not JSON")? {
         let spec = at(&crd.definition, "/spec");
         let kind = text(at(spec, "/names/kind"));
         page.push_str(&format!("\n## {kind}\n\n"));
@@ -88,9 +86,9 @@ fn write_fields(path: &str, schema: &Value, page: &mut String) {
             continue;
         }
         write_fields(&path, field, page);
-        let entries = format!("{path}[]");
-        if !STANDARD_FIELDS.contains(&entries.as_str()) {
-            write_fields(&entries, &field["items"], page);
+        // Conditions have the standard Kubernetes fields.
+        if path != "status.conditions" {
+            write_fields(&format!("{path}[]"), &field["items"], page);
         }
     }
 }

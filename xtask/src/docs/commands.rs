@@ -64,7 +64,8 @@ mod tests {
 
     #[test]
     fn extracts_shell_blocks_and_checks_their_syntax() {
-        let page = "text\n```sh walk\ncargo xtask demo --exit   # shown\n```\n```yaml\na: b\n```\n";
+        let page =
+            "text\n```sh title\ncargo xtask demo --exit   # shown\n```\n```yaml\na: b\n```\n";
         let found = blocks(page);
         assert_eq!(found, ["cargo xtask demo --exit   # shown"]);
         assert_eq!(syntax_error(&found[0]).unwrap(), None);

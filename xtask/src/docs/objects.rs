@@ -7,13 +7,15 @@ use super::svg::Svg;
 use crate::repository;
 use crate::simulate;
 
+/// The size of an object's box. All lengths in this file are in pixels.
 const WIDTH: u32 = 150;
 const HEIGHT: u32 = 38;
-/// The column and row pitch, in pixels.
-const STEP: (u32, u32) = (WIDTH + 40, HEIGHT + 18);
+/// The distances between the origins of neighboring boxes.
+const COLUMN_STEP: u32 = WIDTH + 40;
+const ROW_STEP: u32 = HEIGHT + 18;
 const MARGIN: u32 = 20;
-/// The object's name in the simulator and in the diagram.
-const NAMES: (&str, &str) = ("demo", "llm");
+const NAME_IN_SIMULATOR: &str = "demo";
+const NAME_IN_DIAGRAM: &str = "llm";
 
 /// Renders the diagram as SVG.
 pub fn diagram() -> Result<String> {
@@ -24,8 +26,8 @@ pub fn diagram() -> Result<String> {
         .context("the simulator printed no LeaderWorkerSet")?;
     let tree = Node::new(root, &objects);
     let title = "The objects of a LeaderWorkerSet with two groups of three pods";
-    let width = tree.depth() * STEP.0 - (STEP.0 - WIDTH) + 2 * MARGIN;
-    let mut svg = Svg::new(title, width, tree.rows() * STEP.1 + 2 * MARGIN);
+    let width = tree.depth() * COLUMN_STEP - (COLUMN_STEP - WIDTH) + 2 * MARGIN;
+    let mut svg = Svg::new(title, width, tree.rows() * ROW_STEP + 2 * MARGIN);
     tree.draw(MARGIN, MARGIN + 8, &mut svg);
     Ok(svg.finish())
 }
@@ -50,7 +52,7 @@ impl Node {
         };
         Self {
             kind: text("kind"),
-            name: text("name").replace(NAMES.0, NAMES.1),
+            name: text("name").replace(NAME_IN_SIMULATOR, NAME_IN_DIAGRAM),
             children: all
                 .iter()
                 .filter(is_child)
@@ -79,16 +81,19 @@ impl Node {
 
     fn draw(&self, x: u32, y: u32, svg: &mut Svg) {
         if self.is_leader() {
-            let width = self.depth() * STEP.0 - (STEP.0 - WIDTH) + 16;
-            svg.frame(x - 8, y - 8, width, self.rows() * STEP.1 - 6);
+            let width = self.depth() * COLUMN_STEP - (COLUMN_STEP - WIDTH) + 16;
+            svg.frame(x - 8, y - 8, width, self.rows() * ROW_STEP - 6);
             let group = self.name.rsplit('-').next().unwrap_or_default();
             svg.text(x, y + HEIGHT + 22, &format!("group {group}"), "small");
         }
         let mut row = y;
         for node in &self.children {
-            svg.link((x + WIDTH, y + HEIGHT / 2), (x + STEP.0, row + HEIGHT / 2));
-            node.draw(x + STEP.0, row, svg);
-            row += node.rows() * STEP.1;
+            svg.link(
+                (x + WIDTH, y + HEIGHT / 2),
+                (x + COLUMN_STEP, row + HEIGHT / 2),
+            );
+            node.draw(x + COLUMN_STEP, row, svg);
+            row += node.rows() * ROW_STEP;
         }
         svg.card(x, y, (WIDTH, HEIGHT), &self.kind, &self.name);
     }

@@ -10,7 +10,10 @@ use serde_json::Value;
 use super::svg::{CellState, Svg};
 use crate::repository;
 
+/// The width of a group's cell in a timeline. All lengths in this file are in pixels.
 const CELL: u32 = 34;
+const ROW_HEIGHT: u32 = CELL - 8;
+const COLUMN_WIDTH: u32 = CELL + 24;
 /// The left edge of the bar chart, in pixels.
 const LEFT: u32 = 96;
 /// The left edge of a timeline, whose row labels are longer.
@@ -18,10 +21,9 @@ const LABELS: u32 = 140;
 
 /// Renders a LeaderWorkerSet rollout for three settings of `maxSurge` and `maxUnavailable`.
 pub fn rollout() -> Result<String> {
-    let budgets = [(1, 0), (0, 1), (1, 1)];
     let plugin = repository::build_plugin()?;
     let mut panels = Vec::new();
-    for (surge, unavailable) in budgets {
+    for (surge, unavailable) in [(1, 0), (0, 1), (1, 1)] {
         let limits = format!("{{maxSurge: {surge}, maxUnavailable: {unavailable}}}");
         let report = preview(&plugin, &|image| lws_manifest(&limits, image))?;
         panels.push((surge, unavailable, Timeline::from_preview(&report)?));
@@ -33,14 +35,11 @@ pub fn rollout() -> Result<String> {
         width.unwrap_or_default().max(560),
         height + 40,
     );
-    svg.legend(
-        16,
-        &[
-            (CellState::Old, "old, ready"),
-            (CellState::New, "new, ready"),
-            (CellState::Unready, "new, not ready yet"),
-        ],
-    );
+    svg.legend(&[
+        (CellState::Old, "old, ready"),
+        (CellState::New, "new, ready"),
+        (CellState::Unready, "new, not ready yet"),
+    ]);
     let mut top = 40;
     for (surge, unavailable, timeline) in &panels {
         let title = format!("maxSurge {surge}, maxUnavailable {unavailable}");
@@ -57,13 +56,10 @@ pub fn roles() -> Result<String> {
     let title =
         "A rollout of prefill 3 and decode 7: in every step both roles advance by the same share";
     let mut svg = Svg::new(title, bars.right() + 16, bars.height());
-    svg.legend(
-        16,
-        &[
-            (CellState::Old, "old groups"),
-            (CellState::New, "new groups"),
-        ],
-    );
+    svg.legend(&[
+        (CellState::Old, "old groups"),
+        (CellState::New, "new groups"),
+    ]);
     bars.draw(&mut svg);
     Ok(svg.finish())
 }
@@ -75,7 +71,7 @@ struct Bars {
 }
 
 impl Bars {
-    const UNIT: u32 = 13;
+    const GROUP_HEIGHT: u32 = 13;
     const WIDTH: u32 = 22;
     const GAP: u32 = 10;
 
@@ -111,14 +107,14 @@ impl Bars {
     }
 
     fn height(&self) -> u32 {
-        let rows = (0..self.roles.len()).map(|role| self.peak(role) * Self::UNIT + 40);
+        let rows = (0..self.roles.len()).map(|role| self.peak(role) * Self::GROUP_HEIGHT + 40);
         rows.sum::<u32>() + 66
     }
 
     fn draw(&self, svg: &mut Svg) {
         let mut base = 40;
         for (role, name) in self.roles.iter().enumerate() {
-            base += self.peak(role) * Self::UNIT + 20;
+            base += self.peak(role) * Self::GROUP_HEIGHT + 20;
             svg.text(16, base - 6, name, "head");
             svg.line(LEFT - 6, base, self.right());
             for (at, column) in (0..).zip(&self.columns) {
@@ -129,8 +125,8 @@ impl Bars {
                     } else {
                         CellState::New
                     };
-                    let y = base - (level + 1) * Self::UNIT;
-                    svg.cell(Self::x(at), y, Self::WIDTH, Self::UNIT - 2, state);
+                    let y = base - (level + 1) * Self::GROUP_HEIGHT;
+                    svg.cell(Self::x(at), y, Self::WIDTH, Self::GROUP_HEIGHT - 2, state);
                 }
             }
             base += 20;
@@ -147,8 +143,7 @@ impl Bars {
 
 fn numbers(list: &Value) -> Vec<u32> {
     let list = list.as_array().into_iter().flatten();
-    list.filter_map(|number| u32::try_from(number.as_u64()?).ok())
-        .collect()
+    list.map(number).collect()
 }
 
 /// Returns the plugin's JSON preview of an image update.
@@ -216,7 +211,7 @@ impl Timeline {
         let peak = steps.iter().map(|step| number(&step["replicas"])).max();
         let peak = peak.unwrap_or_default().max(number(&groups["desired"]));
         let start = number(&groups["ready"]);
-        let mut is_new = vec![false; usize::try_from(peak)?];
+        let mut updated: Vec<u32> = Vec::new();
         let whole = (0..peak).map(|group| (group < start).then_some(CellState::Old));
         let mut columns = vec![Column {
             label: "start".to_owned(),
@@ -224,17 +219,11 @@ impl Timeline {
             cells: whole.collect(),
         }];
         for step in steps {
-            for group in numbers(&step["replaced"])
-                .into_iter()
-                .chain(numbers(&step["created"]))
-            {
-                if let Some(is_new) = is_new.get_mut(usize::try_from(group)?) {
-                    *is_new = true;
-                }
-            }
+            updated.extend(numbers(&step["replaced"]));
+            updated.extend(numbers(&step["created"]));
             let waiting = numbers(&step["notReady"]);
-            let cell = |(group, is_new): (u32, &bool)| {
-                let state = match (is_new, waiting.contains(&group)) {
+            let cell = |group: u32| {
+                let state = match (updated.contains(&group), waiting.contains(&group)) {
                     (true, true) => CellState::Unready,
                     (true, false) => CellState::New,
                     (false, _) => CellState::Old,
@@ -244,7 +233,7 @@ impl Timeline {
             columns.push(Column {
                 label: format!("{}, {}", step["replicas"], step["partition"]),
                 ready: number(&step["lowestReady"]),
-                cells: (0..).zip(&is_new).map(cell).collect(),
+                cells: (0..peak).map(cell).collect(),
             });
         }
         let desired = number(&groups["desired"]);
@@ -262,11 +251,11 @@ impl Timeline {
 
     fn width(&self) -> u32 {
         let columns = u32::try_from(self.columns.len()).unwrap_or_default();
-        LABELS + columns * (CELL + 24) + 16
+        LABELS + columns * COLUMN_WIDTH + 16
     }
 
     fn height(&self) -> u32 {
-        self.groups * (CELL - 8) + 92
+        self.groups * ROW_HEIGHT + 92
     }
 
     fn draw(&self, title: &str, top: u32, svg: &mut Svg) {
@@ -274,17 +263,17 @@ impl Timeline {
         let rows = top + 44;
         for group in 0..self.groups {
             let label = format!("group {group}");
-            svg.text(16, rows + group * (CELL - 8) + 17, &label, "small");
+            svg.text(16, rows + group * ROW_HEIGHT + 17, &label, "small");
         }
-        let below = rows + self.groups * (CELL - 8);
+        let below = rows + self.groups * ROW_HEIGHT;
         svg.text(16, below + 18, "minimum ready", "small");
         svg.text(16, rows - 8, "replicas, partition", "small");
         for (at, column) in (0..).zip(&self.columns) {
-            let x = LABELS + at * (CELL + 24);
+            let x = LABELS + at * COLUMN_WIDTH;
             svg.centered(x + CELL / 2, rows - 8, &column.label);
             for (group, state) in (0..).zip(&column.cells) {
                 if let Some(state) = state {
-                    svg.cell(x, rows + group * (CELL - 8) + 2, CELL, CELL - 12, *state);
+                    svg.cell(x, rows + group * ROW_HEIGHT + 2, CELL, CELL - 12, *state);
                 }
             }
             svg.centered(x + CELL / 2, below + 18, &column.ready.to_string());

@@ -112,9 +112,9 @@ impl Svg {
         ));
     }
 
-    /// Draws a horizontal legend.
-    pub fn legend(&mut self, y: u32, states: &[(CellState, &str)]) {
-        let mut x = 16;
+    /// Draws a horizontal legend at the top left.
+    pub fn legend(&mut self, states: &[(CellState, &str)]) {
+        let (mut x, y) = (16, 16);
         for (state, label) in states {
             self.cell(x, y - 8, 18, 12, *state);
             self.text(x + 24, y + 3, label, "small");

@@ -1,5 +1,6 @@
 //! The files of a release: chart archive, binaries, checksums.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -60,20 +61,16 @@ pub fn copy_binaries(build: &ReleaseBuild, directory: &Path) -> Result<()> {
 
 /// Writes the SHA-256 of every file, as `sha256sum --check` reads it.
 pub fn write_checksums(dir: &Path) -> Result<()> {
-    let mut lines = Vec::new();
+    let mut lines = BTreeMap::new();
     for entry in fs::read_dir(dir).context("failed to list the artifacts")? {
-        let path = entry.context("failed to list the artifacts")?.path();
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let content = fs::read(&path).with_context(|| format!("failed to read {name}"))?;
+        let entry = entry.context("failed to list the artifacts")?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let content = fs::read(entry.path()).with_context(|| format!("failed to read {name}"))?;
         let digest = hex::encode(Sha256::digest(&content));
-        lines.push(format!("{digest}  {name}\n"));
+        lines.insert(entry.file_name(), format!("{digest}  {name}\n"));
     }
-    lines.sort_by(|one, other| one.get(64..).cmp(&other.get(64..)));
-    fs::write(dir.join(CHECKSUMS), lines.concat()).context("failed to write the checksums")
+    let text: String = lines.into_values().collect();
+    fs::write(dir.join(CHECKSUMS), text).context("failed to write the checksums")
 }
 
 #[cfg(test)]
