@@ -95,11 +95,7 @@ fn complete(args: Vec<OsString>) -> Result<ExitCode> {
 fn print_usage(error: &clap::Error) -> ExitCode {
     // A closed stdout, as in `--help | head`, is not an error.
     let _ = error.print();
-    if error.use_stderr() {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    }
+    output::exit_code(error.use_stderr())
 }
 
 #[tokio::main]

@@ -1,10 +1,11 @@
 //! Connects to a cluster, following kubectl's conventions.
 
+use std::fmt::Debug;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
-use kube::api::{Api, ApiResource, DynamicObject};
+use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Config, Resource};
@@ -12,6 +13,9 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_core::model::decode::Lenient;
+use serde::de::DeserializeOwned;
+
+use crate::objects;
 
 /// Flags that every command takes.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -42,12 +46,22 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Returns the API for a kind in the namespace.
+    /// Returns the API for a kind in the namespace. [`Lenient`] drops the fields that it cannot
+    /// decode instead of failing the request.
     pub fn api<K>(&self) -> Api<Lenient<K>>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     {
         Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// Lists the objects in the namespace that match a label selector.
+    pub async fn list<K>(&self, selector: &str) -> kube::Result<Vec<K>>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+        K: Clone + Debug + DeserializeOwned,
+    {
+        objects::list::<K>(&self.api(), &ListParams::default().labels(selector)).await
     }
 
     /// Returns the untyped API for LeaderWorkerSets or DisaggregatedSets in the namespace.

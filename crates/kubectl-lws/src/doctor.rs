@@ -54,11 +54,7 @@ pub async fn run(
     let is_broken = checks
         .iter()
         .any(|check| check.status == CheckStatus::Broken);
-    Ok(if is_broken {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    Ok(output::exit_code(is_broken))
 }
 
 fn render(checks: &[Check], colors: Colors) -> String {

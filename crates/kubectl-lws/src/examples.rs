@@ -40,16 +40,10 @@ fn examples_are_valid() {
     let files = files(&examples(), "yaml");
     assert!(files.len() >= 15, "{files:?}");
     // The gang examples assume the configuration from docs/concepts/gang-scheduling.md.
-    let gangs = AssumedConfig {
-        scheduler_provider: Some(Provider::Kubernetes),
-    };
     for file in files {
         let has_gangs = file.starts_with(examples().join("gang"));
-        let assumed = if has_gangs {
-            gangs
-        } else {
-            AssumedConfig::default()
-        };
+        let scheduler_provider = has_gangs.then_some(Provider::Kubernetes);
+        let assumed = AssumedConfig { scheduler_provider };
         for manifest in manifest::read(std::slice::from_ref(&file)).unwrap() {
             let result = validate::validate(&manifest, None, assumed).unwrap();
             assert_eq!(result.denial, None, "{}", file.display());
@@ -70,7 +64,8 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
     lws["metadata"]["namespace"] = json!(NAMESPACE);
     lws["spec"]["replicas"] = json!(1);
     cluster.apply(&lws).unwrap();
-    assert!(cluster.run(10_000));
+    let max_steps = 10_000;
+    assert!(cluster.run(max_steps));
     cluster.list(lws_sim::Kind::Pod).cloned().collect()
 }
 
@@ -90,34 +85,20 @@ fn command(pod: &Value) -> String {
 
 /// Returns the first container's environment, including downward API values.
 fn variables(pod: &Value) -> BTreeMap<String, String> {
-    let list = pod["spec"]["containers"][0]["env"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    let value = |variable: &Value| match variable["value"].as_str() {
-        Some(value) => value.to_owned(),
-        None => {
-            let path = variable
-                .pointer("/valueFrom/fieldRef/fieldPath")
-                .and_then(Value::as_str)
-                .unwrap_or_default();
-            let label = path
-                .strip_prefix("metadata.labels['")
-                .and_then(|label| label.strip_suffix("']"))
-                .unwrap_or_default();
-            pod["metadata"]["labels"][label]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned()
-        }
+    let value = |variable: &Value| {
+        let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+            Some(path) => {
+                let label = path.trim_start_matches("metadata.labels['");
+                &pod["metadata"]["labels"][label.trim_end_matches("']")]
+            }
+            None => &variable["value"],
+        };
+        value.as_str().unwrap_or_default().to_owned()
     };
-    list.iter()
-        .map(|variable| {
-            (
-                variable["name"].as_str().unwrap().to_owned(),
-                value(variable),
-            )
-        })
+    let name = |variable: &Value| variable["name"].as_str().unwrap().to_owned();
+    let env = pod["spec"]["containers"][0]["env"].as_array();
+    let env = env.into_iter().flatten();
+    env.map(|variable| (name(variable), value(variable)))
         .collect()
 }
 
@@ -220,13 +201,8 @@ fn tpu_pods_get_worker_ids_and_hostnames() {
         "vllm-tpu-0.vllm-tpu,vllm-tpu-0-1.vllm-tpu,vllm-tpu-0-2.vllm-tpu,vllm-tpu-0-3.vllm-tpu";
     for (pod, id) in pods.iter().zip(["0", "1", "2", "3"]) {
         let variables = variables(pod);
-        assert_eq!(
-            (
-                variables["TPU_WORKER_ID"].as_str(),
-                variables["TPU_WORKER_HOSTNAMES"].as_str()
-            ),
-            (id, hosts)
-        );
+        assert_eq!(variables["TPU_WORKER_ID"], id);
+        assert_eq!(variables["TPU_WORKER_HOSTNAMES"], hosts);
     }
 }
 
@@ -239,7 +215,7 @@ fn leader_and_worker_share_the_group_key() {
             .unwrap_or_default()
             .to_owned()
     };
-    assert_eq!(key(&pods[0]).len(), 40);
+    assert_eq!(key(&pods[0]).len(), 40, "a SHA-1 in hex");
     assert_eq!(key(&pods[0]), key(&pods[1]));
     assert_eq!(variables(&pods[0])["GROUP_KEY"], key(&pods[0]));
 }

@@ -11,7 +11,7 @@ use futures::channel::mpsc;
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Api, ListParams, LogParams};
+use kube::api::{Api, LogParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 
@@ -88,7 +88,7 @@ struct Logs<'a> {
 }
 
 impl Logs<'_> {
-    /// Lists the member pods that match the label selector.
+    /// Lists the pods of the object's groups that match the label selector.
     async fn pods(&self) -> Result<Vec<Pod>> {
         let Self {
             cluster,
@@ -106,12 +106,12 @@ impl Logs<'_> {
                     .get(&name.name)
                     .await
                     .with_context(failed)?;
-                objects::list(&api, &ListParams::default().labels(&selector)).await?
+                cluster.list(&selector).await?
             }
         };
         selector.extend(arguments.selector.iter().map(|labels| format!(",{labels}")));
-        let params = ListParams::default().labels(&selector);
-        let mut pods = objects::list(&cluster.api::<Pod>(), &params)
+        let mut pods = cluster
+            .list::<Pod>(&selector)
             .await
             .context("cannot list pods")?;
         let members = sets.iter().flat_map(|lws| {

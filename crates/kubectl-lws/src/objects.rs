@@ -3,7 +3,8 @@
 use std::fmt::Debug;
 
 use anyhow::{Result, bail};
-use k8s_openapi::api::core::v1::Pod;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -67,7 +68,8 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
     pods
 }
 
-/// Returns whether `group` is the index, the abbreviated key or the leader of a pod's group.
+/// Returns whether `group` is the index, the shortened `group-key` label or the name of the leader
+/// of a pod's group.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
     let index = pod.labels().get(label::GROUP_INDEX);
     let is_key = group.len() >= SHORT_KEY_LEN;
@@ -75,4 +77,13 @@ pub fn is_in_group(pod: &Pod, group: &str) -> bool {
     let leader = leader.or(pod.metadata.name.as_ref());
     leader.is_some_and(|leader| leader == group)
         || index.is_some_and(|index| index == group || is_key && index.starts_with(group))
+}
+
+/// Returns when an event last occurred, whichever of the two event APIs recorded it.
+pub fn last_observed(event: &Event) -> Option<Timestamp> {
+    let series = event.series.as_ref();
+    series
+        .and_then(|series| Some(series.last_observed_time.as_ref()?.0))
+        .or(event.last_timestamp.as_ref().map(|time| time.0))
+        .or(event.event_time.as_ref().map(|time| time.0))
 }

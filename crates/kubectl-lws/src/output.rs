@@ -1,6 +1,7 @@
 //! Prints reports as tables, JSON or YAML.
 
 use std::io::Write;
+use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::AnsiColor;
@@ -8,7 +9,7 @@ use anyhow::Result;
 use clap::ValueEnum;
 use serde::Serialize;
 
-/// Length to which group keys and revision hashes are abbreviated.
+/// Length to which revision hashes and group keys (the hashes that identify groups) are shortened.
 pub const SHORT_KEY_LEN: usize = 8;
 /// The widest padded column, so that one huge cell does not inflate every other row.
 const MAX_COLUMN_WIDTH: usize = 256;
@@ -51,6 +52,19 @@ pub enum Style {
     Warning,
     Error,
     Plain,
+}
+
+impl Style {
+    /// Returns the style of a number of ready groups or pods.
+    pub fn for_readiness<T: Ord + Default>(ready: T, desired: T) -> Self {
+        if ready >= desired {
+            Self::Success
+        } else if ready > T::default() {
+            Self::Warning
+        } else {
+            Self::Error
+        }
+    }
 }
 
 impl Colors {
@@ -233,6 +247,11 @@ pub fn warn(error: &anyhow::Error) {
 pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();
     error.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
+/// Returns the exit code 1 if the command failed, and 0 otherwise.
+pub fn exit_code(failed: bool) -> ExitCode {
+    ExitCode::from(u8::from(failed))
 }
 
 /// Formats an age like kubectl: 12s, 5m, 3h, 2d.

@@ -93,9 +93,5 @@ pub async fn run(
     })?;
     output::print(&text)?;
     let is_denied = reports.iter().any(|report| report.denial.is_some());
-    Ok(if is_denied {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    Ok(output::exit_code(is_denied))
 }

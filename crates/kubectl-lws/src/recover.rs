@@ -1,13 +1,14 @@
 //! `kubectl lws recover`: recreates groups that exhausted their restart budget.
 //!
-//! The command only annotates the retained leader pod. The controller recreates the group.
+//! A group that fails more than `maxGroupRestarts` times is stopped, and its pods are kept for
+//! inspection. The command only annotates its leader pod. The controller recreates the group.
 
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{ListParams, Patch};
+use kube::api::Patch;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
@@ -67,7 +68,7 @@ fn index(leader: &Pod) -> &str {
 }
 
 /// Builds the patch. The UID makes it fail on a replacement pod with the same name.
-fn request(leader: &Pod) -> Value {
+fn recovery_patch(leader: &Pod) -> Value {
     json!({"metadata": {"uid": leader.metadata.uid, "annotations": {annotation::RECOVER: "true"}}})
 }
 
@@ -85,7 +86,8 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
     }
     let pods = cluster.api::<Pod>();
     let selector = format!("{}={},{}=0", label::NAME, name.name, label::WORKER_INDEX);
-    let leaders = objects::list(&pods, &ListParams::default().labels(&selector))
+    let leaders = cluster
+        .list::<Pod>(&selector)
         .await
         .context("cannot list leader pods")?;
     let lws = cluster
@@ -99,7 +101,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
         output::print(&format!("no group of {} needs recovery\n", name.name))?;
     }
     for leader in chosen {
-        let patch = Patch::Merge(request(leader));
+        let patch = Patch::Merge(recovery_patch(leader));
         pods.patch(&leader.name_any(), &patch_params(), &patch)
             .await
             .context("cannot annotate the leader pod")?;
@@ -154,6 +156,6 @@ mod tests {
     fn patch_has_a_uid_precondition() {
         let expected =
             json!({"metadata": {"uid": "u", "annotations": {annotation::RECOVER: "true"}}});
-        assert_eq!(request(&leader("1", true)), expected);
+        assert_eq!(recovery_patch(&leader("1", true)), expected);
     }
 }

@@ -1,7 +1,7 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 //!
-//! Pausing sets the partition in the spec, so other tools can see and revert it. Hash identity and
-//! DisaggregatedSets have no partition and cannot be paused.
+//! Pausing sets the partition in the spec, so other tools can see and revert it. DisaggregatedSets
+//! and LeaderWorkerSets with `groupIdentity: Hash` have no partition and cannot be paused.
 
 mod history;
 mod verify;
@@ -19,7 +19,7 @@ use kube::api::{Api, Patch};
 use kube::runtime::watcher::watch_object;
 use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_core::model::decode::Lenient;
 use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
@@ -119,36 +119,43 @@ pub enum Progress {
     Stalled(String),
 }
 
-/// Returns the failure that the conditions report for the current generation.
-fn failure(object: &impl ResourceExt, conditions: &[Condition]) -> Option<Progress> {
+/// Returns the state if the status reports a failure or predates the current generation.
+fn failed_or_stale(
+    object: &impl ResourceExt,
+    conditions: &[Condition],
+    observed_generation: i64,
+) -> Option<Progress> {
+    let name = object.name_any();
     let message = |kind| {
         let condition = find_true(conditions, kind)?;
         let is_current = condition.observed_generation == object.meta().generation;
-        is_current.then(|| format!("{}: {}", object.name_any(), condition.message))
+        is_current.then(|| format!("{name}: {}", condition.message))
     };
     let retried = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
+    let stale = (observed_generation < object.meta().generation.unwrap_or_default())
+        .then(|| format!("Waiting for the controller to observe the update of {name}"));
     message(STALLED)
         .map(Progress::Stalled)
-        .or(retried.map(Progress::Waiting))
+        .or(retried.or(stale).map(Progress::Waiting))
+}
+
+/// Returns the index below which groups are not updated.
+fn effective_partition(spec: &LeaderWorkerSetSpec) -> i32 {
+    match spec.group_identity() {
+        GroupIdentity::Ordinal => spec.partition(),
+        GroupIdentity::Hash => 0,
+    }
 }
 
 /// Derives the rollout state of a LeaderWorkerSet from its status.
 pub fn progress(object: &LeaderWorkerSet) -> Progress {
     let name = object.name_any();
     let status = object.status.clone().unwrap_or_default();
-    if let Some(failure) = failure(object, &status.conditions) {
-        return failure;
-    }
-    if status.observed_generation < object.metadata.generation.unwrap_or_default() {
-        return Progress::Waiting(format!(
-            "Waiting for the controller to observe the update of {name}"
-        ));
+    if let Some(state) = failed_or_stale(object, &status.conditions, status.observed_generation) {
+        return state;
     }
     let desired = object.spec.replicas();
-    let partition = match object.spec.group_identity() {
-        GroupIdentity::Ordinal => object.spec.partition(),
-        GroupIdentity::Hash => 0,
-    };
+    let partition = effective_partition(&object.spec);
     let to_update = desired.saturating_sub(partition).max(0);
     // Surge groups count as updated, but replace no old group. They remain until the partition is
     // 0.
@@ -189,13 +196,8 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
 pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
     let name = object.name_any();
     let status = object.status.clone().unwrap_or_default();
-    if let Some(failure) = failure(object, &status.conditions) {
-        return failure;
-    }
-    if status.observed_generation < object.metadata.generation.unwrap_or_default() {
-        return Progress::Waiting(format!(
-            "Waiting for the controller to observe the update of {name}"
-        ));
+    if let Some(state) = failed_or_stale(object, &status.conditions, status.observed_generation) {
+        return state;
     }
     let roles: Vec<String> = status
         .entries()
@@ -245,15 +247,12 @@ pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<
     }
     let status = object.status.clone().unwrap_or_default();
     let spec_partition = object.spec.partition();
+    let already_paused = format!("{name} is already paused at partition {spec_partition}");
     let reached = leaders
         .and_then(|object| {
             // Under `OnDelete` groups are replaced out of order, so all of them must be held.
-            let rolling = object
-                .spec
-                .update_strategy
-                .as_ref()?
-                .rolling_update
-                .as_ref();
+            let strategy = object.spec.update_strategy.as_ref()?;
+            let rolling = strategy.rolling_update.as_ref();
             rolling.map_or(object.spec.replicas, |rolling| rolling.partition)
         })
         .unwrap_or_default();
@@ -267,9 +266,7 @@ pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<
         // they fail. Surge groups count as updated, so compare with all existing groups.
         let holds_back = status.updated_replicas < all.max(status.replicas);
         return if spec_partition > 0 && (spec_partition >= all || holds_back) {
-            Err(format!(
-                "{name} is already paused at partition {spec_partition}"
-            ))
+            Err(already_paused)
         } else {
             Ok(all)
         };
@@ -278,9 +275,7 @@ pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<
         0 => Err(format!(
             "{name} can no longer be paused: its last groups are being updated"
         )),
-        reached if reached <= spec_partition => Err(format!(
-            "{name} is already paused at partition {spec_partition}"
-        )),
+        reached if reached <= spec_partition => Err(already_paused),
         reached => Ok(reached),
     }
 }
@@ -311,8 +306,8 @@ fn partition_patch(object: &LeaderWorkerSet, partition: i32) -> Value {
 
 /// Fails if a partition would keep groups from restarting.
 fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
-    let (name, partition) = (object.name_any(), object.spec.partition());
-    if partition > 0 && object.spec.group_identity() == GroupIdentity::Ordinal {
+    let (name, partition) = (object.name_any(), effective_partition(&object.spec));
+    if partition > 0 {
         bail!(
             "it is paused at partition {partition}; run `kubectl lws rollout resume {name} -n {}` first",
             object.namespace().unwrap_or_default()
@@ -323,16 +318,12 @@ fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
 
 /// Builds a merge patch that sets the restart annotation on the pod templates.
 pub fn restart(object: &LeaderWorkerSet, now: Timestamp) -> Value {
-    let template = template_patch(now);
+    let template = json!({"metadata": {"annotations": {RESTARTED_AT: format_timestamp(now)}}});
     let group = match object.spec.leader_worker_template.leader_template {
         Some(_) => json!({"workerTemplate": template, "leaderTemplate": template}),
         None => json!({"workerTemplate": template}),
     };
     json!({"spec": {"leaderWorkerTemplate": group}})
-}
-
-fn template_patch(now: Timestamp) -> Value {
-    json!({"metadata": {"annotations": {RESTARTED_AT: format_timestamp(now)}}})
 }
 
 /// Builds a merge patch that sets the restart annotation on the pod templates of every role. It
@@ -345,7 +336,7 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
         for name in ["workerTemplate", "leaderTemplate"] {
             let path = format!("/spec/leaderWorkerTemplate/{name}");
             if let Some(template) = role.pointer_mut(&path).filter(|found| found.is_object()) {
-                stamp(template, now);
+                annotate_restart(template, now);
             }
         }
     }
@@ -356,7 +347,7 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
     })
 }
 
-fn stamp(template: &mut Value, now: Timestamp) {
+fn annotate_restart(template: &mut Value, now: Timestamp) {
     let mut fields = template.as_object_mut();
     for name in ["metadata", "annotations"] {
         let below = fields.map(|found| found.entry(name).or_insert_with(|| json!({})));

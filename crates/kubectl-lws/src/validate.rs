@@ -152,11 +152,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode> {
     })?;
     output::print(&text)?;
     let is_denied = results.iter().any(|result| result.denial.is_some());
-    Ok(if is_denied {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    Ok(output::exit_code(is_denied))
 }
 
 /// Formats a result as human-readable text.
@@ -180,81 +176,52 @@ pub fn describe(result: &ValidationResult) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::lws_manifest;
 
-    fn validate_yaml(text: &str) -> ValidationResult {
-        let manifests = manifest::parse(text).unwrap();
-        validate(&manifests[0], None, AssumedConfig::default()).unwrap()
+    fn validate_create(manifest: &Manifest) -> ValidationResult {
+        validate(manifest, None, AssumedConfig::default()).unwrap()
     }
-
-    fn lws_yaml(spec: &str) -> String {
-        format!(
-            "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {spec}}}"
-        )
-    }
-
-    const TEMPLATE: &str = "workerTemplate: {spec: {containers: [{name: c, image: i}]}}";
 
     #[test]
     fn reports_schema_and_webhook_errors() {
-        for (spec, denial) in [
-            (format!("{{leaderWorkerTemplate: {{{TEMPLATE}}}}}"), None),
+        let denial = |spec: &str| validate_create(&lws_manifest("v1", spec)).denial;
+        assert_eq!(denial(""), None);
+        assert_eq!(denial("networkConfig: {}"), None);
+        for (spec, expected) in [
+            ("replicas: -1", "spec.replicas: Invalid value: -1"),
             (
-                format!("{{replicas: -1, leaderWorkerTemplate: {{{TEMPLATE}}}}}"),
-                Some("spec.replicas: Invalid value: -1"),
+                "leaderWorkerTemplate: {size: 6, subGroupPolicy: {subGroupSize: 4}}",
+                "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value: 4",
             ),
             (
-                format!(
-                    "{{leaderWorkerTemplate: {{size: 6, subGroupPolicy: {{subGroupSize: 4}}, {TEMPLATE}}}}}"
-                ),
-                Some("spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value: 4"),
+                "leaderWorkerTemplate: null",
+                "spec.leaderWorkerTemplate: Required value",
             ),
             (
-                format!("{{networkConfig: {{}}, leaderWorkerTemplate: {{{TEMPLATE}}}}}"),
-                None,
-            ),
-            (
-                "{}".to_owned(),
-                Some("spec.leaderWorkerTemplate: Required value"),
-            ),
-            (
-                format!("{{replicas: many, leaderWorkerTemplate: {{{TEMPLATE}}}}}"),
-                Some("spec.replicas in body must be of type integer"),
+                "replicas: many",
+                "spec.replicas in body must be of type integer",
             ),
         ] {
-            let result = validate_yaml(&lws_yaml(&spec));
-            match denial {
-                None => assert_eq!(result.denial, None, "{spec}"),
-                Some(part) => {
-                    let denial = result.denial.unwrap_or_default();
-                    assert!(denial.contains(part), "{spec}: {denial}");
-                }
-            }
+            let actual = denial(spec).unwrap_or_default();
+            assert!(actual.contains(expected), "{spec}: {actual}");
         }
     }
 
     #[test]
     fn gang_scheduling_requires_a_provider() {
-        let text = lws_yaml(&format!(
-            "{{scheduling: {{}}, leaderWorkerTemplate: {{{TEMPLATE}}}}}"
-        ));
-        let manifests = manifest::parse(&text).unwrap();
-        for provider in [Provider::Kubernetes, Provider::Volcano] {
-            let assumed = AssumedConfig {
-                scheduler_provider: Some(provider),
-            };
-            let result = validate(&manifests[0], None, assumed).unwrap();
-            assert_eq!(result.denial, None, "{provider:?}");
+        let manifest = lws_manifest("v1", "scheduling: {}");
+        for scheduler_provider in [None, Some(Provider::Kubernetes), Some(Provider::Volcano)] {
+            let assumed = AssumedConfig { scheduler_provider };
+            let denial = validate(&manifest, None, assumed).unwrap().denial;
+            assert_eq!(denial.is_none(), scheduler_provider.is_some(), "{denial:?}");
         }
-        assert!(validate_yaml(&text).denial.is_some());
     }
 
     #[test]
-    fn prints_webhook_warnings() {
-        let name = &"n".repeat(52);
-        let text = lws_yaml(&format!(
-            "{{leaderWorkerTemplate: {{size: 2, {TEMPLATE}}}}}"
-        ));
-        let result = validate_yaml(&text.replace("llm", name));
+    fn prints_the_webhook_warning_about_a_long_name() {
+        let mut manifest = lws_manifest("v1", "");
+        manifest.object["metadata"]["name"] = "n".repeat(52).into();
+        let result = validate_create(&manifest);
         assert_eq!(result.denial, None);
         assert_eq!(result.warnings.len(), 1);
         assert!(describe(&result).contains("\n  warning: "));
@@ -262,8 +229,9 @@ mod tests {
 
     #[test]
     fn reports_ds_webhook_errors() {
-        let text = "{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {name: pd}, spec: {slices: 2, roles: [{name: a, scaling: {mode: External}, spec: {leaderWorkerTemplate: {workerTemplate: {spec: {containers: [{name: c, image: i}]}}}}}]}}";
-        let denial = validate_yaml(text).denial.unwrap_or_default();
+        let text = "{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {name: llm}, spec: {slices: 2, roles: [{name: a, scaling: {mode: External}, spec: {leaderWorkerTemplate: {workerTemplate: {spec: {containers: [{name: c, image: i}]}}}}}]}}";
+        let manifests = manifest::parse(text).unwrap();
+        let denial = validate_create(&manifests[0]).denial.unwrap_or_default();
         assert!(denial.starts_with("spec.slices: Forbidden"), "{denial}");
     }
 }

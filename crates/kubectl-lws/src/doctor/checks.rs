@@ -1,15 +1,15 @@
 //! Evaluates the state of an installation, without I/O.
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use lws_api::names::{DS_GROUP, GROUP};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
 use super::gang;
-use super::installation::{DryRunResult, Installation, MUTATING, VALIDATING};
+use super::installation::{DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -134,7 +134,7 @@ pub struct Check {
 }
 
 impl Check {
-    pub fn new(area: &'static str, status: CheckStatus, found: impl Into<String>) -> Self {
+    fn new(area: &'static str, status: CheckStatus, found: impl Into<String>) -> Self {
         let found = found.into();
         Self {
             area,
@@ -144,6 +144,22 @@ impl Check {
         }
     }
 
+    pub fn good(area: &'static str, found: impl Into<String>) -> Self {
+        Self::new(area, CheckStatus::Good, found)
+    }
+
+    pub fn warning(area: &'static str, found: impl Into<String>) -> Self {
+        Self::new(area, CheckStatus::Warning, found)
+    }
+
+    pub fn broken(area: &'static str, found: impl Into<String>) -> Self {
+        Self::new(area, CheckStatus::Broken, found)
+    }
+
+    pub fn unknown(area: &'static str, found: impl Into<String>) -> Self {
+        Self::new(area, CheckStatus::Unknown, found)
+    }
+
     pub fn advise(self, advice: impl Into<String>) -> Self {
         let advice = Some(advice.into());
         Self { advice, ..self }
@@ -151,18 +167,15 @@ impl Check {
 
     /// Creates an inconclusive check for an object that could not be read.
     pub fn unreadable(area: &'static str, message: &str) -> Self {
-        Self::new(
-            area,
-            CheckStatus::Unknown,
-            format!("cannot be read: {message}"),
-        )
+        Self::unknown(area, format!("cannot be read: {message}"))
     }
 }
 
 /// Runs all checks.
 pub fn checks(installation: &Installation) -> Vec<Check> {
     let mut checks = vec![version(installation)];
-    checks.extend(crds(installation));
+    let crds = CRDS.iter().zip(&installation.crds);
+    checks.extend(crds.map(|(name, lookup)| crd(name, lookup)));
     checks.extend(webhooks(installation));
     checks.push(check_dry_run("LWS webhook", &installation.lws_dry_run));
     checks.push(check_dry_run("pod webhook", &installation.pod_dry_run));
@@ -187,69 +200,49 @@ fn version(installation: &Installation) -> Check {
         .nth(1)
         .and_then(|minor| minor.parse::<u32>().ok());
     match minor {
-        Some(minor) if minor < MIN_MINOR => Check::new(area, CheckStatus::Broken, text).advise(
-            format!("1.{MIN_MINOR} is the oldest supported version; upgrade the cluster"),
-        ),
-        Some(minor) if minor > MAX_MINOR => Check::new(area, CheckStatus::Warning, text)
-            .advise(format!("the newest tested version is 1.{MAX_MINOR}")),
-        Some(_) => Check::new(area, CheckStatus::Good, text),
-        None => Check::new(area, CheckStatus::Unknown, text),
+        Some(minor) if minor < MIN_MINOR => Check::broken(area, text).advise(format!(
+            "1.{MIN_MINOR} is the oldest supported version; upgrade the cluster"
+        )),
+        Some(minor) if minor > MAX_MINOR => {
+            Check::warning(area, text).advise(format!("the newest tested version is 1.{MAX_MINOR}"))
+        }
+        Some(_) => Check::good(area, text),
+        None => Check::unknown(area, text),
     }
 }
 
-fn crds(installation: &Installation) -> Vec<Check> {
+fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
     let area = "CRD";
-    let found = CRDS
-        .iter()
-        .zip(&installation.crds)
-        .map(|(name, lookup)| match lookup {
-            Err(message) => Check::unreadable(area, message),
-            Ok(None) => Check::new(area, CheckStatus::Broken, format!("{name} is missing"))
-                .advise("kubectl apply --server-side -k crds/"),
-            Ok(Some(crd)) => {
-                let conditions = crd
-                    .status
-                    .iter()
-                    .flat_map(|status| status.conditions.iter().flatten());
-                let is_established = conditions
-                    .into_iter()
-                    .any(|c| c.type_ == "Established" && c.status == "True");
-                let serves = crd
-                    .spec
-                    .versions
-                    .iter()
-                    .any(|version| version.name == "v1" && version.served);
-                if is_established && serves {
-                    Check::new(area, CheckStatus::Good, *name)
-                } else {
-                    Check::new(
-                        area,
-                        CheckStatus::Broken,
-                        format!("{name} does not serve v1"),
-                    )
-                    .advise(format!("kubectl describe crd {name}"))
-                }
-            }
-        });
-    found.collect()
+    let crd = match lookup {
+        Err(message) => return Check::unreadable(area, message),
+        Ok(None) => {
+            return Check::broken(area, format!("{name} is missing"))
+                .advise("kubectl apply --server-side -k crds/");
+        }
+        Ok(Some(crd)) => crd,
+    };
+    let conditions = crd.status.iter().flat_map(|status| &status.conditions);
+    let is_established = conditions
+        .flatten()
+        .any(|condition| condition.type_ == "Established" && condition.status == "True");
+    let mut versions = crd.spec.versions.iter();
+    if is_established && versions.any(|version| version.name == "v1" && version.served) {
+        return Check::good(area, name);
+    }
+    Check::broken(area, format!("{name} does not serve v1"))
+        .advise(format!("kubectl describe crd {name}"))
 }
 
 fn webhooks(installation: &Installation) -> Vec<Check> {
     let mutating = installation.mutating.as_ref().map(|found| {
-        let hooks = found.as_ref().map(|found| found.webhooks.iter().flatten());
-        hooks.map(|hooks| {
-            hooks
-                .map(|hook| (hook.name.as_str(), &hook.client_config))
-                .collect()
-        })
+        let hooks = found.as_ref()?.webhooks.iter().flatten();
+        let hooks = hooks.map(|hook| (hook.name.as_str(), &hook.client_config));
+        Some(Vec::from_iter(hooks))
     });
     let validating = installation.validating.as_ref().map(|found| {
-        let hooks = found.as_ref().map(|found| found.webhooks.iter().flatten());
-        hooks.map(|hooks| {
-            hooks
-                .map(|hook| (hook.name.as_str(), &hook.client_config))
-                .collect()
-        })
+        let hooks = found.as_ref()?.webhooks.iter().flatten();
+        let hooks = hooks.map(|hook| (hook.name.as_str(), &hook.client_config));
+        Some(Vec::from_iter(hooks))
     });
     let found = WEBHOOKS.iter().zip([mutating, validating]);
     found
@@ -257,6 +250,7 @@ fn webhooks(installation: &Installation) -> Vec<Check> {
         .collect()
 }
 
+/// The name and client configuration of each webhook.
 type Hooks<'a> = Vec<(&'a str, &'a WebhookClientConfig)>;
 
 fn configuration(
@@ -269,7 +263,7 @@ fn configuration(
     let hooks = match found {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::new(area, CheckStatus::Broken, format!("{name} is missing")).advise(
+            return Check::broken(area, format!("{name} is missing")).advise(
                 "pods need the webhooks to join their groups; see docs/getting-started/install.md",
             );
         }
@@ -277,73 +271,39 @@ fn configuration(
     };
     for expected in expected {
         let Some((_, client)) = hooks.iter().find(|(name, _)| name == expected) else {
-            return Check::new(
-                area,
-                CheckStatus::Broken,
-                format!("{name} lacks {expected}"),
-            )
-            .advise("reapply the manifests of this release");
+            return Check::broken(area, format!("{name} lacks {expected}"))
+                .advise("reapply the manifests of this release");
         };
-        if let Some(check) = bundle(
-            area,
-            &format!("{name}, {expected}"),
-            client.ca_bundle.as_ref(),
-            now,
-        ) {
+        let name = format!("{name}, {expected}");
+        let Some(bundle) = client.ca_bundle.as_ref().filter(|pem| !pem.0.is_empty()) else {
+            return Check::broken(area, format!("{name} has no caBundle")).advise(
+                "the manager injects it at startup; with cert-manager, check the \
+                 cert-manager.io/inject-ca-from annotation",
+            );
+        };
+        let check = expiry_check(area, &name, &bundle.0, now);
+        if check.status != CheckStatus::Good {
             return check;
         }
     }
-    Check::new(area, CheckStatus::Good, name)
+    Check::good(area, name)
 }
 
-/// Returns a failed check if a `caBundle` is missing, invalid or about to expire.
-fn bundle(
-    area: &'static str,
-    name: &str,
-    bundle: Option<&ByteString>,
-    now: Timestamp,
-) -> Option<Check> {
-    let bundle = bundle.map(|bundle| bundle.0.as_slice()).unwrap_or_default();
-    if bundle.is_empty() {
-        let check = Check::new(area, CheckStatus::Broken, format!("{name} has no caBundle"));
-        return Some(check.advise("the manager injects it at startup; with cert-manager, check the cert-manager.io/inject-ca-from annotation"));
-    }
-    expiry_check(area, name, bundle, now).filter(|check| check.status != CheckStatus::Good)
-}
-
-fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> Option<Check> {
+fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> Check {
     let Some(not_after) = expiry(pem) else {
-        return Some(
-            Check::new(
-                area,
-                CheckStatus::Broken,
-                format!("{name}: not a certificate"),
-            )
-            .advise("clear the value so that it is regenerated"),
-        );
+        return Check::broken(area, format!("{name}: not a certificate"))
+            .advise("clear the value so that it is regenerated");
     };
     let left = not_after.duration_since(now);
-    Some(if left.is_negative() {
-        Check::new(
-            area,
-            CheckStatus::Broken,
-            format!("{name}: expired at {not_after}"),
-        )
-        .advise("restart the manager, or renew the certificate with its issuer")
+    if left.is_negative() {
+        Check::broken(area, format!("{name}: expired at {not_after}"))
+            .advise("restart the manager, or renew the certificate with its issuer")
     } else if left < EXPIRY_WARNING {
-        Check::new(
-            area,
-            CheckStatus::Warning,
-            format!("{name}: expires at {not_after}"),
-        )
-        .advise("check that certificate renewal is working")
+        Check::warning(area, format!("{name}: expires at {not_after}"))
+            .advise("check that certificate renewal is working")
     } else {
-        Check::new(
-            area,
-            CheckStatus::Good,
-            format!("{name}: valid until {not_after}"),
-        )
-    })
+        Check::good(area, format!("{name}: valid until {not_after}"))
+    }
 }
 
 /// Returns the expiry of the first certificate in a PEM chain.
@@ -355,19 +315,17 @@ fn expiry(pem: &[u8]) -> Option<Timestamp> {
 
 fn check_dry_run(area: &'static str, result: &DryRunResult) -> Check {
     match result {
-        DryRunResult::Mutated => {
-            Check::new(area, CheckStatus::Good, "responds and mutates objects")
-        }
-        DryRunResult::Unchanged => Check::new(area, CheckStatus::Broken, "was not called")
+        DryRunResult::Mutated => Check::good(area, "responds and mutates objects"),
+        DryRunResult::Unchanged => Check::broken(area, "was not called")
             .advise("check the rules and selectors of the webhook configurations"),
         DryRunResult::Rejected(message) if message.contains("failed calling webhook") => {
-            Check::new(area, CheckStatus::Broken, message.as_str()).advise(webhook_advice(message))
+            Check::broken(area, message.as_str()).advise(webhook_advice(message))
         }
         // A denial shows that the webhook is reachable.
         DryRunResult::Rejected(message) if message.contains("denied the request") => {
-            Check::new(area, CheckStatus::Good, "responds")
+            Check::good(area, "responds")
         }
-        DryRunResult::Rejected(message) => Check::new(area, CheckStatus::Unknown, message.as_str()),
+        DryRunResult::Rejected(message) => Check::unknown(area, message.as_str()),
     }
 }
 
@@ -388,23 +346,19 @@ fn secret(installation: &Installation) -> Check {
     let secret = match &installation.secret {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::new(
+            return Check::unknown(
                 area,
-                CheckStatus::Unknown,
                 "Secret lws-webhook-server-cert not found; the certificate may be managed externally",
             );
         }
         Ok(Some(secret)) => secret,
     };
     let data = secret.data.as_ref().and_then(|data| data.get("tls.crt"));
-    let pem = data
-        .map(|data| data.0.as_slice())
-        .filter(|pem| !pem.is_empty());
-    let check = pem.and_then(|pem| expiry_check(area, "tls.crt", pem, installation.now));
-    check.unwrap_or_else(|| {
-        Check::new(area, CheckStatus::Broken, "the Secret has no certificate")
-            .advise("the manager generates it at startup; check its logs")
-    })
+    match data.filter(|pem| !pem.0.is_empty()) {
+        Some(pem) => expiry_check(area, "tls.crt", &pem.0, installation.now),
+        None => Check::broken(area, "the Secret has no certificate")
+            .advise("the manager generates it at startup; check its logs"),
+    }
 }
 
 fn manager(installation: &Installation) -> Check {
@@ -413,9 +367,8 @@ fn manager(installation: &Installation) -> Check {
     let manager = match &installation.manager {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::new(
+            return Check::unknown(
                 area,
-                CheckStatus::Unknown,
                 format!("no Deployment lws-controller-manager in {namespace}"),
             )
             .advise("if it runs in another namespace, pass --system-namespace");
@@ -430,11 +383,11 @@ fn manager(installation: &Installation) -> Check {
     let desired = manager.spec.replicas.unwrap_or(1);
     let found = format!("{available} of {desired} replicas are available");
     match available {
-        0 => Check::new(area, CheckStatus::Broken, found).advise(format!(
+        0 => Check::broken(area, found).advise(format!(
             "kubectl -n {namespace} describe deployment lws-controller-manager"
         )),
-        some if some < desired => Check::new(area, CheckStatus::Warning, found),
-        _ => Check::new(area, CheckStatus::Good, found),
+        some if some < desired => Check::warning(area, found),
+        _ => Check::good(area, found),
     }
 }
 
@@ -443,9 +396,8 @@ fn lease(installation: &Installation) -> Check {
     let spec = match &installation.lease {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::new(
+            return Check::unknown(
                 area,
-                CheckStatus::Unknown,
                 "Lease not found; leader election is disabled or no manager has started",
             );
         }
@@ -453,18 +405,17 @@ fn lease(installation: &Installation) -> Check {
     };
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     if holder.is_empty() {
-        return Check::new(area, CheckStatus::Broken, "the Lease has no holder")
+        return Check::broken(area, "the Lease has no holder")
             .advise("start a manager and check its logs");
     }
     match renewed(&spec, installation.now) {
-        Some((_, true)) => Check::new(area, CheckStatus::Good, format!("held by {holder}")),
-        Some((age, false)) => Check::new(
+        Some((_, true)) => Check::good(area, format!("held by {holder}")),
+        Some((age, false)) => Check::broken(
             area,
-            CheckStatus::Broken,
             format!("{holder} has not renewed the Lease for {age}s"),
         )
         .advise("the manager is down or cannot reach the API server; check its logs"),
-        None => Check::new(area, CheckStatus::Unknown, format!("held by {holder}")),
+        None => Check::unknown(area, format!("held by {holder}")),
     }
 }
 
@@ -488,12 +439,9 @@ fn installations(installation: &Installation) -> Check {
         .filter_map(|lease| lease.metadata.namespace.as_deref())
         .collect();
     match namespaces.as_slice() {
-        [] => Check::new(area, CheckStatus::Unknown, "no active manager in any namespace"),
-        [one] => Check::new(area, CheckStatus::Good, format!("one, in {one}")),
-        _ => Check::new(
-            area,
-            CheckStatus::Broken,
-            format!("active managers in {}", namespaces.join(" and ")),
+        [] => Check::unknown(area, "no active manager in any namespace"),
+        [one] => Check::good(area, format!("one, in {one}")),
+        _ => Check::broken(area, format!("active managers in {}", namespaces.join(" and ")),
         )
         .advise("they reconcile the same objects; uninstall one, then reapply the manifests of the other"),
     }
@@ -510,9 +458,8 @@ fn is_held(lease: &Lease, now: Timestamp) -> bool {
 fn access(installation: &Installation) -> Check {
     let area = "permissions";
     if installation.access.is_empty() {
-        return Check::new(
+        return Check::unknown(
             area,
-            CheckStatus::Unknown,
             "skipped because the manager's ServiceAccount is unknown",
         );
     }
@@ -525,34 +472,20 @@ fn access(installation: &Installation) -> Check {
         }
     }
     if missing.is_empty() {
-        return Check::new(
-            area,
-            CheckStatus::Good,
-            "the manager has the required permissions",
-        );
+        return Check::good(area, "the manager has the required permissions");
     }
-    Check::new(
-        area,
-        CheckStatus::Broken,
-        format!("the manager cannot {}", missing.join(", ")),
-    )
-    .advise("reapply the ClusterRole of this release")
+    Check::broken(area, format!("the manager cannot {}", missing.join(", ")))
+        .advise("reapply the ClusterRole of this release")
 }
 
 impl std::fmt::Display for Permission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            group,
-            resource,
-            subresource,
-            verb,
-        } = self;
-        write!(f, "{verb} {resource}")?;
-        if !subresource.is_empty() {
-            write!(f, "/{subresource}")?;
+        write!(f, "{} {}", self.verb, self.resource)?;
+        if !self.subresource.is_empty() {
+            write!(f, "/{}", self.subresource)?;
         }
-        if !group.is_empty() {
-            write!(f, " in {group}")?;
+        if !self.group.is_empty() {
+            write!(f, " in {}", self.group)?;
         }
         Ok(())
     }

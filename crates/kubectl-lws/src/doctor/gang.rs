@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::checks::{Check, CheckStatus};
+use super::checks::Check;
 use super::installation::Installation;
 
 const AREA: &str = "gang scheduling";
@@ -11,9 +11,8 @@ pub fn check(installation: &Installation) -> Check {
     let map = match &installation.configuration {
         Err(message) => return Check::unreadable(AREA, message),
         Ok(None) => {
-            return Check::new(
+            return Check::unknown(
                 AREA,
-                CheckStatus::Unknown,
                 "ConfigMap lws-manager-config not found; the manager may be configured elsewhere",
             );
         }
@@ -24,7 +23,7 @@ pub fn check(installation: &Installation) -> Check {
         Ok(configuration) => configuration,
         Err(error) => {
             let found = format!("the manager's configuration is not valid YAML: {error}");
-            return Check::new(AREA, CheckStatus::Broken, found)
+            return Check::broken(AREA, found)
                 .advise("fix ConfigMap lws-manager-config and restart the manager");
         }
     };
@@ -40,7 +39,7 @@ pub fn check(installation: &Installation) -> Check {
             &installation.scheduling,
             "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
         ),
-        _ => Check::new(AREA, CheckStatus::Good, "disabled"),
+        _ => Check::good(AREA, "disabled"),
     }
 }
 
@@ -57,11 +56,11 @@ fn served((api, kinds): (&str, &[&str]), served_kinds: &[String], advice: &str) 
     let is_missing = |kind: &&&str| !served_kinds.iter().any(|served| served == **kind);
     let missing: Vec<&str> = kinds.iter().filter(is_missing).copied().collect();
     if missing.is_empty() {
-        return Check::new(AREA, CheckStatus::Good, format!("enabled, using {api}"));
+        return Check::good(AREA, format!("enabled, using {api}"));
     }
     let found = format!(
         "enabled, but {api} does not serve {}",
         missing.join(" and ")
     );
-    Check::new(AREA, CheckStatus::Broken, found).advise(advice)
+    Check::broken(AREA, found).advise(advice)
 }

@@ -6,7 +6,7 @@ use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::authorization::v1::SubjectAccessReview;
+use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -14,7 +14,9 @@ use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
-use serde_json::json;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::checks::{CRDS, Permission, REQUIRED_PERMISSIONS};
 use crate::cluster::Cluster;
@@ -22,6 +24,9 @@ use crate::objects;
 
 /// The default name of the leader election Lease.
 const LEASE: &str = "b8b2488c.x-k8s.io";
+const DEPLOYMENT: &str = "lws-controller-manager";
+const SECRET: &str = "lws-webhook-server-cert";
+const CONFIG_MAP: &str = "lws-manager-config";
 pub const MUTATING: &str = "lws-mutating-webhook-configuration";
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
@@ -79,11 +84,8 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     for name in CRDS {
         crds.push(get(&Api::all(client.clone()), name).await);
     }
-    let manager: Lookup<Deployment> = get(
-        &Api::namespaced(client.clone(), namespace),
-        "lws-controller-manager",
-    )
-    .await;
+    let manager: Lookup<Deployment> =
+        get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
     let access = match &manager {
         Ok(Some(manager)) => access(cluster, namespace, manager).await,
         Ok(None) | Err(_) => Vec::new(),
@@ -99,18 +101,10 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         validating: get(&Api::all(client.clone()), VALIDATING).await,
         lws_dry_run: dry_run_lws(cluster).await,
         pod_dry_run: dry_run_pod(cluster).await,
-        secret: get(
-            &Api::namespaced(client.clone(), namespace),
-            "lws-webhook-server-cert",
-        )
-        .await,
+        secret: get(&Api::namespaced(client.clone(), namespace), SECRET).await,
         lease: get(&Api::namespaced(client.clone(), namespace), LEASE).await,
         leases: leases(client).await,
-        configuration: get(
-            &Api::namespaced(client.clone(), namespace),
-            "lws-manager-config",
-        )
-        .await,
+        configuration: get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await,
         scheduling: served(client, "scheduling.k8s.io/v1beta1").await,
         volcano: served(client, "scheduling.volcano.sh/v1beta1").await,
         access,
@@ -122,7 +116,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
 
 async fn get<K>(api: &Api<K>, name: &str) -> Lookup<K>
 where
-    K: Clone + std::fmt::Debug + serde::de::DeserializeOwned,
+    K: Clone + std::fmt::Debug + DeserializeOwned,
 {
     api.get_opt(name).await.map_err(error_message)
 }
@@ -141,10 +135,23 @@ fn error_message(error: kube::Error) -> String {
     }
 }
 
-fn dry_run() -> PostParams {
-    PostParams {
+/// Creates an object in a dry run. `is_mutated` recognizes the webhook's change in the response.
+async fn dry_run<K>(api: Api<K>, object: Value, is_mutated: fn(&K) -> bool) -> DryRunResult
+where
+    K: Clone + std::fmt::Debug + DeserializeOwned + Serialize,
+{
+    let params = PostParams {
         dry_run: true,
         ..PostParams::default()
+    };
+    let created = match serde_json::from_value::<K>(object) {
+        Ok(object) => api.create(&params, &object).await.map_err(error_message),
+        Err(error) => Err(error.to_string()),
+    };
+    match created {
+        Ok(object) if is_mutated(&object) => DryRunResult::Mutated,
+        Ok(_) => DryRunResult::Unchanged,
+        Err(message) => DryRunResult::Rejected(message),
     }
 }
 
@@ -155,16 +162,8 @@ async fn dry_run_lws(cluster: &Cluster) -> DryRunResult {
         "spec": {"leaderWorkerTemplate": {"workerTemplate": template}},
     });
     let api: Api<LeaderWorkerSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let created = match serde_json::from_value(lws) {
-        Ok(lws) => api.create(&dry_run(), &lws).await.map_err(error_message),
-        Err(error) => Err(error.to_string()),
-    };
-    match created {
-        // Only the webhook defaults this field. The CRD does not.
-        Ok(lws) if lws.spec.network_config.is_some() => DryRunResult::Mutated,
-        Ok(_) => DryRunResult::Unchanged,
-        Err(message) => DryRunResult::Rejected(message),
-    }
+    // Only the webhook defaults this field. The CRD does not.
+    dry_run(api, lws, |lws| lws.spec.network_config.is_some()).await
 }
 
 async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
@@ -172,15 +171,7 @@ async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("{DRY_RUN_NAME}-0"), "labels": labels},
         "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let api: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let created = match serde_json::from_value(pod) {
-        Ok(pod) => api.create(&dry_run(), &pod).await.map_err(error_message),
-        Err(error) => Err(error.to_string()),
-    };
-    match created {
-        Ok(pod) if has_address(&pod) => DryRunResult::Mutated,
-        Ok(_) => DryRunResult::Unchanged,
-        Err(message) => DryRunResult::Rejected(message),
-    }
+    dry_run(api, pod, has_address).await
 }
 
 fn has_address(pod: &Pod) -> bool {
@@ -213,26 +204,22 @@ async fn access(
     let mut responses = Vec::new();
     for permission in REQUIRED_PERMISSIONS {
         let request = review(&user, permission);
-        let response = match serde_json::from_value(request) {
-            Ok(review) => reviews
-                .create(&PostParams::default(), &review)
-                .await
-                .map_err(error_message),
-            Err(error) => Err(error.to_string()),
-        };
+        let response = reviews.create(&PostParams::default(), &request).await;
+        let response = response.map_err(error_message);
         responses.push(response.map(|review| review.status.is_some_and(|status| status.allowed)));
     }
     responses
 }
 
-fn review(user: &str, permission: &Permission) -> serde_json::Value {
-    let Permission {
-        group,
-        resource,
-        subresource,
-        verb,
-    } = permission;
-    let attributes =
-        json!({"group": group, "resource": resource, "subresource": subresource, "verb": verb});
-    json!({"metadata": {}, "spec": {"user": user, "resourceAttributes": attributes}})
+fn review(user: &str, permission: &Permission) -> SubjectAccessReview {
+    let mut review = SubjectAccessReview::default();
+    review.spec.user = Some(user.to_owned());
+    review.spec.resource_attributes = Some(ResourceAttributes {
+        group: Some(permission.group.to_owned()),
+        resource: Some(permission.resource.to_owned()),
+        subresource: Some(permission.subresource.to_owned()),
+        verb: Some(permission.verb.to_owned()),
+        ..ResourceAttributes::default()
+    });
+    review
 }

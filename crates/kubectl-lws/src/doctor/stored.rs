@@ -9,7 +9,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
-use super::checks::{Check, CheckStatus};
+use super::checks::Check;
 use crate::cluster::Cluster;
 use crate::objects;
 use crate::schema;
@@ -31,11 +31,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
         }
     }
     if checks.is_empty() {
-        checks.push(Check::new(
-            AREA,
-            CheckStatus::Good,
-            "all fields and values are supported",
-        ));
+        checks.push(Check::good(AREA, "all fields and values are supported"));
     }
     checks
 }
@@ -51,9 +47,8 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
     let mut checks = Vec::new();
     for decoded in objects {
         if !decoded.errors.is_empty() {
-            checks.push(Check::new(
+            checks.push(Check::warning(
                 AREA,
-                CheckStatus::Warning,
                 objects::describe_errors(kind, &decoded),
             ));
         }
@@ -62,7 +57,7 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
         for problem in schema::incompatibilities(kind, spec)? {
             let found = format!("{kind} {namespace}/{name}: {problem}");
-            checks.push(Check::new(AREA, CheckStatus::Warning, found));
+            checks.push(Check::warning(AREA, found));
         }
     }
     if let Some(last) = checks.last_mut() {

@@ -1,19 +1,15 @@
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::checks::{CRDS, Check, CheckStatus, REQUIRED_PERMISSIONS, checks};
 use super::installation::{DryRunResult, Installation, Lookup};
 use super::render;
+use crate::fixtures::from_json;
 use crate::output::Colors;
-
-fn from<T: DeserializeOwned>(value: Value) -> T {
-    serde_json::from_value(value).unwrap()
-}
 
 /// Returns a certificate that expires on January 1 of `year`.
 fn pem(year: i32) -> String {
@@ -31,51 +27,56 @@ fn hooks(names: &[&str]) -> Value {
     json!({"metadata": {}, "webhooks": names.iter().map(hook).collect::<Vec<_>>()})
 }
 
-fn held(namespace: &str) -> Lease {
-    let spec = json!({"holderIdentity": "m", "renewTime": "2030-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15});
-    from(json!({"metadata": {"namespace": namespace}, "spec": spec}))
+fn held_lease(namespace: &str) -> Lease {
+    let spec = json!({"holderIdentity": "manager-1", "renewTime": "2030-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15});
+    from_json(json!({"metadata": {"namespace": namespace}, "spec": spec}))
 }
 
 fn configured(file: &str) -> Lookup<ConfigMap> {
-    Ok(Some(from(json!({"data": {"c.yaml": file}}))))
+    existing(json!({"data": {"c.yaml": file}}))
 }
 
 /// Returns a configuration with the `kubernetes` provider and the given feature gates.
-fn native(gates: &str) -> Lookup<ConfigMap> {
+fn kubernetes_provider(gates: &str) -> Lookup<ConfigMap> {
     configured(&format!(
         "featureGates: {{{gates}}}\ngangSchedulingManagement: {{schedulerProvider: kubernetes}}"
     ))
+}
+
+fn existing<T: serde::de::DeserializeOwned>(object: Value) -> Lookup<T> {
+    Ok(Some(from_json(object)))
+}
+
+fn secret_expiring_in(year: i32) -> Lookup<Secret> {
+    existing(json!({"metadata": {}, "data": {"tls.crt": ByteString(pem(year).into_bytes())}}))
 }
 
 fn healthy() -> Installation {
     let crd = |name: &&str| {
         let version = json!({"name": "v1", "served": true, "storage": true});
         let names = json!({"kind": "X", "plural": "xs"});
-        Ok(Some(from(
+        existing(
             json!({"metadata": {"name": name}, "spec": {"group": "g", "names": names, "scope": "Namespaced", "versions": [version]},
             "status": {"conditions": [{"type": "Established", "status": "True"}]}}),
-        )))
+        )
     };
-    let data = json!({"tls.crt": ByteString(pem(2040).into_bytes())});
     Installation {
         version: Ok("v1.37.2".to_owned()),
         crds: CRDS.iter().map(crd).collect(),
-        mutating: Ok(Some(from(hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"])))),
-        validating: Ok(Some(from(hooks(&[
+        mutating: existing(hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"])),
+        validating: existing(hooks(&[
             "vleaderworkerset.kb.io",
             "vdisaggregatedset.kb.io",
-        ])))),
+        ])),
         lws_dry_run: DryRunResult::Mutated,
         pod_dry_run: DryRunResult::Mutated,
-        secret: Ok(Some(from(json!({"metadata": {}, "data": data})))),
-        lease: Ok(Some(from(
-            json!({"metadata": {}, "spec": {"holderIdentity": "m-1", "renewTime": "2030-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15}}),
-        ))),
-        leases: Ok(vec![held("lws-system")]),
+        secret: secret_expiring_in(2040),
+        lease: Ok(Some(held_lease("lws-system"))),
+        leases: Ok(vec![held_lease("lws-system")]),
         configuration: configured("kind: Configuration"),
-        manager: Ok(Some(from(
+        manager: existing(
             json!({"metadata": {}, "spec": {"replicas": 2, "selector": {}, "template": {}}, "status": {"availableReplicas": 2}}),
-        ))),
+        ),
         scheduling: Vec::new(),
         volcano: Vec::new(),
         access: REQUIRED_PERMISSIONS.iter().map(|_| Ok(true)).collect(),
@@ -97,7 +98,7 @@ fn healthy_installation_passes() {
     assert_eq!(problems(&installation), []);
     let text = render(&checks(&installation), Colors::default());
     assert!(
-        text.contains("leader election         good     held by m-1\n"),
+        text.contains("leader election         good     held by manager-1\n"),
         "{text}"
     );
 }
@@ -105,151 +106,123 @@ fn healthy_installation_passes() {
 #[test]
 fn reports_each_problem_with_advice() {
     type Mutation = fn(&mut Installation);
-    let cases: [(Mutation, &str, CheckStatus, &str); 19] = [
+    let cases: [(Mutation, Check); 19] = [
         (
-            |f| f.leases = Ok(vec![held("lws-system"), held("other"), Lease::default()]),
-            "installations",
-            CheckStatus::Broken,
-            "active managers in lws-system and other",
+            |state| {
+                state.leases = Ok(vec![
+                    held_lease("lws-system"),
+                    held_lease("other"),
+                    Lease::default(),
+                ])
+            },
+            Check::broken("installations", "active managers in lws-system and other"),
         ),
         (
-            |f| f.version = Ok("v1.33.1".to_owned()),
-            "Kubernetes version",
-            CheckStatus::Broken,
-            "v1.33.1",
+            |state| state.version = Ok("v1.33.1".to_owned()),
+            Check::broken("Kubernetes version", "v1.33.1"),
         ),
         (
-            |f| f.crds[1] = Ok(None),
-            "CRD",
-            CheckStatus::Broken,
-            "disaggregatedsets.disaggregatedset.x-k8s.io is missing",
+            |state| state.crds[1] = Ok(None),
+            Check::broken(
+                "CRD",
+                "disaggregatedsets.disaggregatedset.x-k8s.io is missing",
+            ),
         ),
         (
-            |f| f.mutating = Ok(None),
-            "webhook configuration",
-            CheckStatus::Broken,
-            "is missing",
+            |state| state.mutating = Ok(None),
+            Check::broken("webhook configuration", "is missing"),
         ),
         (
-            |f| f.mutating = Ok(Some(from(hooks(&["mleaderworkerset.kb.io"])))),
-            "webhook configuration",
-            CheckStatus::Broken,
-            "lacks mpod.kb.io",
+            |state| state.mutating = existing(hooks(&["mleaderworkerset.kb.io"])),
+            Check::broken("webhook configuration", "lacks mpod.kb.io"),
         ),
         (
-            |f| {
+            |state| {
                 let mut invalid = hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"]);
                 invalid["webhooks"][1]["clientConfig"] = json!({});
-                f.mutating = Ok(Some(from(invalid)));
+                state.mutating = existing(invalid);
             },
-            "webhook configuration",
-            CheckStatus::Broken,
-            "mpod.kb.io has no caBundle",
+            Check::broken("webhook configuration", "mpod.kb.io has no caBundle"),
         ),
         (
-            |f| {
-                f.pod_dry_run = DryRunResult::Rejected(
+            |state| {
+                state.pod_dry_run = DryRunResult::Rejected(
                     "failed calling webhook \"mpod.kb.io\": x509: unknown authority".to_owned(),
                 )
             },
-            "pod webhook",
-            CheckStatus::Broken,
-            "unknown authority",
+            Check::broken("pod webhook", "unknown authority"),
         ),
         (
-            |f| f.lws_dry_run = DryRunResult::Unchanged,
-            "LWS webhook",
-            CheckStatus::Broken,
-            "was not called",
+            |state| state.lws_dry_run = DryRunResult::Unchanged,
+            Check::broken("LWS webhook", "was not called"),
         ),
         (
-            |f| f.lws_dry_run = DryRunResult::Rejected("namespaces \"x\" not found".to_owned()),
-            "LWS webhook",
-            CheckStatus::Unknown,
-            "not found",
-        ),
-        (
-            |f| f.secret = Ok(Some(from(json!({"metadata": {}})))),
-            "serving certificate",
-            CheckStatus::Broken,
-            "has no certificate",
-        ),
-        (
-            |f| {
-                f.secret = Ok(Some(from(
-                    json!({"metadata": {}, "data": {"tls.crt": ByteString(pem(2029).into_bytes())}}),
-                )))
+            |state| {
+                state.lws_dry_run = DryRunResult::Rejected("namespaces \"x\" not found".to_owned())
             },
-            "serving certificate",
-            CheckStatus::Broken,
-            "expired at 2029-01-01",
+            Check::unknown("LWS webhook", "not found"),
         ),
         (
-            |f| f.now = "2039-12-25T00:00:00Z".parse().unwrap(),
-            "serving certificate",
-            CheckStatus::Warning,
-            "expires at 2040-01-01",
+            |state| state.secret = existing(json!({"metadata": {}})),
+            Check::broken("serving certificate", "has no certificate"),
         ),
         (
-            |f| f.now = "2030-01-01T00:01:00Z".parse().unwrap(),
-            "leader election",
-            CheckStatus::Broken,
-            "has not renewed the Lease for 60s",
+            |state| state.secret = secret_expiring_in(2029),
+            Check::broken("serving certificate", "expired at 2029-01-01"),
         ),
         (
-            |f| {
-                f.manager = Ok(Some(from(
-                    json!({"metadata": {}, "spec": {"selector": {}, "template": {}}}),
-                )))
+            |state| state.now = "2039-12-25T00:00:00Z".parse().unwrap(),
+            Check::warning("serving certificate", "expires at 2040-01-01"),
+        ),
+        (
+            |state| state.now = "2030-01-01T00:01:00Z".parse().unwrap(),
+            Check::broken("leader election", "has not renewed the Lease for 60s"),
+        ),
+        (
+            |state| {
+                state.manager =
+                    existing(json!({"metadata": {}, "spec": {"selector": {}, "template": {}}}))
             },
-            "manager",
-            CheckStatus::Broken,
-            "0 of 1",
+            Check::broken("manager", "0 of 1"),
         ),
         (
-            |f| f.manager = Ok(None),
-            "manager",
-            CheckStatus::Unknown,
-            "no Deployment",
+            |state| state.manager = Ok(None),
+            Check::unknown("manager", "no Deployment"),
         ),
         (
-            |f| f.configuration = native("WorkloadAwareScheduling: true"),
-            "gang scheduling",
-            CheckStatus::Broken,
-            "does not serve Workload and PodGroup",
+            |state| state.configuration = kubernetes_provider("WorkloadAwareScheduling: true"),
+            Check::broken("gang scheduling", "does not serve Workload and PodGroup"),
         ),
         (
-            |f| f.configuration = native("AllAlpha: true"),
-            "gang scheduling",
-            CheckStatus::Broken,
-            "does not serve Workload and PodGroup",
+            |state| state.configuration = kubernetes_provider("AllAlpha: true"),
+            Check::broken("gang scheduling", "does not serve Workload and PodGroup"),
         ),
         (
-            |f| {
-                f.configuration =
+            |state| {
+                state.configuration =
                     configured("gangSchedulingManagement:\n  schedulerProvider: volcano\n");
             },
-            "gang scheduling",
-            CheckStatus::Broken,
-            "scheduling.volcano.sh/v1beta1 does not serve PodGroup",
+            Check::broken(
+                "gang scheduling",
+                "scheduling.volcano.sh/v1beta1 does not serve PodGroup",
+            ),
         ),
         (
-            |f| f.access[4] = Ok(false),
-            "permissions",
-            CheckStatus::Broken,
-            "the manager cannot update pods/finalizers",
+            // The results are in the order of `REQUIRED_PERMISSIONS`.
+            |state| state.access[4] = Ok(false),
+            Check::broken("permissions", "the manager cannot update pods/finalizers"),
         ),
     ];
-    for (mutate, area, status, message) in cases {
+    for (mutate, expected) in cases {
         let mut installation = healthy();
         mutate(&mut installation);
         let found = problems(&installation);
-        let check = found.iter().find(|check| check.area == area);
-        let check = check.unwrap_or_else(|| panic!("{area}: {message}"));
-        assert_eq!(check.status, status, "{check:?}");
-        assert!(check.found.contains(message), "{check:?}");
+        let check = found.iter().find(|check| check.area == expected.area);
+        let check = check.unwrap_or_else(|| panic!("{expected:?}"));
+        assert_eq!(check.status, expected.status, "{check:?}");
+        assert!(check.found.contains(&expected.found), "{check:?}");
         assert!(
-            check.advice.is_some() || status == CheckStatus::Unknown,
+            check.advice.is_some() || check.status == CheckStatus::Unknown,
             "{check:?}"
         );
     }
@@ -260,8 +233,8 @@ fn native_gang_scheduling_needs_both_provider_and_gate() {
     for configuration in [
         configured("featureGates: {WorkloadAwareScheduling: true}"),
         configured("featureGates: {AllAlpha: true}"),
-        native("AllAlpha: true, WorkloadAwareScheduling: false"),
-        native(""),
+        kubernetes_provider("AllAlpha: true, WorkloadAwareScheduling: false"),
+        kubernetes_provider(""),
     ] {
         let mut installation = healthy();
         installation.configuration = configuration;

@@ -7,9 +7,9 @@ use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams};
 use lws_api::names::{WATCH_FAILED, WATCH_RECOVERED};
 
-use super::checks::{Check, CheckStatus};
+use super::checks::Check;
 use crate::cluster::Cluster;
-use crate::objects;
+use crate::objects::{self, last_observed};
 
 const AREA: &str = "watches";
 const ADVICE: &str =
@@ -41,25 +41,13 @@ fn evaluate(mut events: Vec<Event>, now: Timestamp) -> Vec<Check> {
     }
     latest.retain(|_, event| event.reason.as_deref() == Some(WATCH_FAILED));
     if latest.is_empty() {
-        return vec![Check::new(
-            AREA,
-            CheckStatus::Good,
-            "no manager reports a failing watch",
-        )];
+        return vec![Check::good(AREA, "no manager reports a failing watch")];
     }
     let checks = latest.into_iter().map(|((manager, _), event)| {
         let message = event.message.unwrap_or_default();
-        Check::new(AREA, CheckStatus::Broken, format!("{manager}: {message}")).advise(ADVICE)
+        Check::broken(AREA, format!("{manager}: {message}")).advise(ADVICE)
     });
     checks.collect()
-}
-
-fn last_observed(event: &Event) -> Option<Timestamp> {
-    let repeated = event
-        .series
-        .as_ref()
-        .and_then(|series| series.last_observed_time.as_ref());
-    repeated.or(event.event_time.as_ref()).map(|time| time.0)
 }
 
 #[cfg(test)]
@@ -67,6 +55,7 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
     use super::*;
+    use crate::doctor::checks::CheckStatus;
 
     #[test]
     fn watch_is_broken_until_it_recovers_or_the_reports_stop() {
@@ -77,14 +66,14 @@ mod tests {
             event_time: Some(MicroTime(time(second))),
             ..Event::default()
         };
-        for (recovered, position, now, expected) in [
+        for (recovered_watch, recovered_at, now, expected) in [
             ("WatchPod", 5, 30, CheckStatus::Broken),
             ("WatchNode", 20, 30, CheckStatus::Broken),
             ("WatchPod", 20, 30, CheckStatus::Good),
             ("WatchPod", 5, 300, CheckStatus::Good),
         ] {
             let events = vec![
-                event(WATCH_RECOVERED, recovered, position),
+                event(WATCH_RECOVERED, recovered_watch, recovered_at),
                 event(WATCH_FAILED, "WatchPod", 10),
             ];
             assert_eq!(evaluate(events, time(now))[0].status, expected);

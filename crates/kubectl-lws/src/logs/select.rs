@@ -133,49 +133,52 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::fixtures::{from_json, merged};
 
     fn pod(name: &str, group: &str, worker: &str, patch: Value) -> Pod {
         let labels = json!({label::GROUP_INDEX: group, label::WORKER_INDEX: worker});
-        let mut pod = json!({
+        let pod = json!({
             "metadata": {"name": name, "labels": labels},
-            "spec": {"containers": [{"name": "a"}]},
+            "spec": {"containers": [{"name": "app"}]},
         });
-        json_patch::merge(&mut pod, &patch);
-        serde_json::from_value(pod).unwrap()
+        from_json(merged(pod, patch))
     }
 
     fn pods() -> [Pod; 3] {
         let crashed = json!({
-            "name": "a", "image": "", "imageID": "", "ready": false, "restartCount": 1,
+            "name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 1,
             "state": {"waiting": {}}, "lastState": {"terminated": {"exitCode": 1}},
         });
         let worker = json!({
-            "metadata": {"annotations": {annotation::LEADER_NAME: "x-2"}},
+            "metadata": {"annotations": {annotation::LEADER_NAME: "llm-2"}},
             "status": {"containerStatuses": [crashed]},
         });
         let leader = json!({
-            "metadata": {"annotations": {DEFAULT_CONTAINER: "b"}},
-            "spec": {"initContainers": [{"name": "i"}], "containers": [{"name": "a"}, {"name": "b"}]},
+            "metadata": {"annotations": {DEFAULT_CONTAINER: "cache"}},
+            "spec": {"initContainers": [{"name": "init"}], "containers": [{"name": "app"}, {"name": "cache"}]},
         });
         [
-            pod("x-10", "10", "0", json!({})),
-            pod("x-2-1", "2", "1", worker),
-            pod("x-2", "2", "0", leader),
+            pod("llm-10", "10", "0", json!({})),
+            pod("llm-2-1", "2", "1", worker),
+            pod("llm-2", "2", "0", leader),
         ]
     }
 
     #[test]
     fn selects_groups_and_containers() {
         for (line, expected) in [
-            ("logs", Ok("x-2/b x-2-1/a x-10/a")),
-            ("logs 2", Ok("x-2/b x-2-1/a")),
-            ("logs x-2 -c a", Ok("x-2/a x-2-1/a")),
-            ("logs -c i", Ok("x-2/i")),
-            ("logs 2 --all-containers", Ok("x-2/i x-2/a x-2/b x-2-1/a")),
-            ("logs --previous", Ok("x-2-1/a")),
+            ("logs", Ok("llm-2/cache llm-2-1/app llm-10/app")),
+            ("logs 2", Ok("llm-2/cache llm-2-1/app")),
+            ("logs llm-2 -c app", Ok("llm-2/app llm-2-1/app")),
+            ("logs -c init", Ok("llm-2/init")),
+            (
+                "logs 2 --all-containers",
+                Ok("llm-2/init llm-2/app llm-2/cache llm-2-1/app"),
+            ),
+            ("logs --previous", Ok("llm-2-1/app")),
             ("logs 10 --previous", Err("no container has a previous run")),
             ("logs 1", Err("group 1 not found")),
-            ("logs -c z", Err("choose from a, b, i")),
+            ("logs -c z", Err("choose from app, cache, init")),
         ] {
             let matches =
                 Filter::augment_args(Command::new("logs")).get_matches_from(line.split(' '));

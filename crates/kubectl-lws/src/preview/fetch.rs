@@ -2,14 +2,12 @@
 //! cluster's own defaulting and validation apply.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1::ControllerRevision;
-use kube::Resource;
-use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams, PostParams};
-use kube::core::{NamespaceResourceScope, Request};
+use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
+use kube::core::Request;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
@@ -19,13 +17,11 @@ use lws_core::controllers::disaggregatedset::targets::LeafKey;
 use lws_core::controllers::leaderworkerset::{Snapshot, observe};
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, RoleScaler, Uid, wire};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::report::lws;
 use crate::cluster::{Cluster, Kind};
 use crate::manifest::Manifest;
-use crate::objects;
 
 /// The field manager of `kubectl apply --server-side`.
 const KUBECTL: &str = "kubectl";
@@ -44,14 +40,14 @@ pub struct LiveState {
 
 /// The children of a live object.
 pub enum Running {
-    /// The object is new, or the change was rejected.
+    /// The object is new, the change was rejected, or there is no cluster.
     Nothing,
     /// The groups of a LeaderWorkerSet, which already has the new spec.
     Groups(Box<Snapshot>),
-    /// The slices of a DisaggregatedSet.
+    /// The LeaderWorkerSets in all slices (independent copies of the roles) of a DisaggregatedSet.
     Slices {
         children: Children,
-        /// The desired replicas of each External role or sub-role.
+        /// The desired replicas of each role or sub-role that has a DisaggregatedSetRoleScaler.
         scalers: BTreeMap<LeafKey, i32>,
     },
 }
@@ -59,9 +55,11 @@ pub enum Running {
 /// Dry-runs `manifest` and reads the objects that it would affect.
 pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> {
     let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
-    let resource = manifest.kind.resource();
-    let api: Api<Lenient<DynamicObject>> =
-        Api::namespaced_with(cluster.client.clone(), namespace, &resource);
+    let cluster = &Cluster {
+        client: cluster.client.clone(),
+        namespace: namespace.to_owned(),
+    };
+    let api = cluster.sets(manifest.kind);
     let old = api
         .get_opt(manifest.name())
         .await
@@ -72,10 +70,8 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> 
     let new = apply(cluster, &api, manifest, old.as_ref()).await?;
     let running = match (&old, &new, manifest.kind) {
         (None, _, _) | (_, Err(_), _) => Running::Nothing,
-        (Some(_), Ok(new), Kind::LeaderWorkerSet) => {
-            groups(cluster, namespace, lws(new.clone())?).await?
-        }
-        (Some(old), Ok(_), Kind::DisaggregatedSet) => slices(cluster, namespace, old).await?,
+        (Some(_), Ok(new), Kind::LeaderWorkerSet) => groups(cluster, lws(new.clone())?).await?,
+        (Some(old), Ok(_), Kind::DisaggregatedSet) => slices(cluster, old).await?,
     };
     Ok(LiveState { old, new, running })
 }
@@ -161,53 +157,44 @@ fn null_removed_fields(new: &Value, last: &Value) -> Value {
     kept.chain(dropped).collect()
 }
 
-async fn groups(cluster: &Cluster, namespace: &str, object: Lws) -> Result<Running> {
+async fn groups(cluster: &Cluster, object: Lws) -> Result<Running> {
     let selector = format!("{}={}", label::NAME, object.key().name);
     let mut cache = Cache::default();
     let key = object.key().clone();
     cache.apply_leader_worker_sets(Change::Applied(object));
-    let pods = list::<wire::Pod>(cluster, namespace, &selector).await?;
+    let pods = cluster.list::<wire::Pod>(&selector).await?;
     cache.apply_pods(relisted(pods));
-    let stateful_sets = list::<wire::StatefulSet>(cluster, namespace, &selector).await?;
+    let stateful_sets = cluster.list::<wire::StatefulSet>(&selector).await?;
     cache.apply_stateful_sets(relisted(stateful_sets));
-    let deployments = list::<wire::Deployment>(cluster, namespace, &selector).await?;
+    let deployments = cluster.list::<wire::Deployment>(&selector).await?;
     cache.apply_deployments(relisted(deployments));
-    let revisions = list::<ControllerRevision>(cluster, namespace, &selector).await?;
+    let revisions = cluster.list::<ControllerRevision>(&selector).await?;
     cache.apply_revisions(relisted(revisions));
     let snapshot = observe(&key, &cache).context("the LeaderWorkerSet was deleted")?;
     Ok(Running::Groups(Box::new(snapshot)))
 }
 
-async fn list<K>(cluster: &Cluster, namespace: &str, selector: &str) -> Result<Vec<K>>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + Debug
-        + DeserializeOwned,
-{
-    let api: Api<Lenient<K>> = Api::namespaced(cluster.client.clone(), namespace);
-    let selected = ListParams::default().labels(selector);
-    Ok(objects::list(&api, &selected).await?)
-}
-
+/// Converts a list response to an update of the controller's cache.
 fn relisted<K, T: From<K>>(found: Vec<K>) -> Change<T> {
     Change::relisted(found.into_iter().map(Into::into).collect())
 }
 
-async fn slices(cluster: &Cluster, namespace: &str, old: &Value) -> Result<Running> {
+async fn slices(cluster: &Cluster, old: &Value) -> Result<Running> {
     let text = |pointer: &str| {
         old.pointer(pointer)
             .and_then(Value::as_str)
             .unwrap_or_default()
     };
     let selector = format!("{}={}", ds_label::NAME, text("/metadata/name"));
-    let found = list::<LeaderWorkerSet>(cluster, namespace, &selector).await?;
+    let found = cluster.list::<LeaderWorkerSet>(&selector).await?;
     let found: Vec<Arc<Lws>> = found
         .into_iter()
         .map(|object| Arc::new(object.into()))
         .collect();
     let children = Children::owned_by(&Uid::from(text("/metadata/uid")), found.iter());
-    let found = list::<DisaggregatedSetRoleScaler>(cluster, namespace, &selector).await?;
+    let found = cluster
+        .list::<DisaggregatedSetRoleScaler>(&selector)
+        .await?;
     let scalers = found.into_iter().map(|scaler| {
         let scaler = RoleScaler::from(scaler);
         let (role, sub_role) = scaler.target();
@@ -243,8 +230,8 @@ mod tests {
             patch["metadata"],
             json!({"name": "a", "annotations": {"old": null}})
         );
-        let never = client_side_patch(&manifest, &json!({}));
-        assert_eq!(never["spec"], manifest.object["spec"]);
+        let first_apply = client_side_patch(&manifest, &json!({}));
+        assert_eq!(first_apply["spec"], manifest.object["spec"]);
     }
 
     #[test]

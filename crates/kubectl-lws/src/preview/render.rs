@@ -1,4 +1,4 @@
-//! Formats previews as human-readable text.
+//! Formats previews as human-readable text. [`super::report`] defines their terms.
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
 use crate::output::{Cell, Colors, Style, Table};
@@ -90,7 +90,7 @@ fn groups(groups: &Groups, colors: Colors) -> String {
         "MIN READY",
     ]);
     for (position, step) in groups.steps.iter().enumerate() {
-        let style = readiness_style(step.lowest_ready, groups.desired);
+        let style = Style::for_readiness(step.lowest_ready, groups.desired);
         table.row(vec![
             (position + 1).to_string().into(),
             step.replicas.to_string().into(),
@@ -133,16 +133,6 @@ fn hash_groups(groups: &HashGroups) -> String {
         groups.max_groups,
         groups.ready
     )
-}
-
-fn readiness_style(ready: u32, desired: u32) -> Style {
-    if ready >= desired {
-        Style::Success
-    } else if ready > 0 {
-        Style::Warning
-    } else {
-        Style::Error
-    }
 }
 
 fn numbers<T: ToString>(list: &[T]) -> String {
@@ -195,11 +185,11 @@ fn slice(slice: &Slice, colors: Colors) -> String {
         counts(&slice.from),
         table.render(colors),
         counts(&slice.lowest_serving),
-        role_waits(slice)
+        min_ready_seconds_line(slice)
     )
 }
 
-fn role_waits(slice: &Slice) -> String {
+fn min_ready_seconds_line(slice: &Slice) -> String {
     let waits = slice.roles.iter().zip(&slice.min_ready_seconds);
     let waits: Vec<String> = waits
         .map(|(role, seconds)| format!("{role} {seconds}s"))

@@ -1,4 +1,8 @@
 //! Builds previews with the controller's planners. These types define the JSON and YAML output.
+//!
+//! Ordinal and Hash are the values of `spec.groupIdentity`: leaders belong to a StatefulSet or to a
+//! Deployment. A slice is an independent copy of all roles of a DisaggregatedSet. Its ready groups
+//! are *serving* while every role of their revision has one.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +14,8 @@ use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
 use lws_core::model::{Ds, Lws};
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::hash::HashPreview;
-use lws_core::preview::ordinal::{InitialState, OrdinalPreview, PreviewError};
+use lws_core::preview::ordinal::{InitialState, PreviewError};
+use lws_core::preview::slice::SliceStep;
 use lws_core::preview::{disaggregatedset, ordinal};
 use serde::Serialize;
 use serde_json::Value;
@@ -21,9 +26,9 @@ use crate::manifest::Manifest;
 use crate::validate;
 use crate::validate::AssumedConfig;
 
-const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
+const OUTAGE_WARNING: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
-const LEADER_GATE: &str =
+const READINESS_GATE_WARNING: &str =
     "disruptionPolicy adds or removes the leaders' readiness gate, which replaces all groups";
 
 /// The predicted effect of applying one object.
@@ -156,7 +161,8 @@ pub struct Slice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleStep {
-    /// `ordinary`, `release`, `bootstrap`, `fallback` or `growOnly`.
+    /// `ordinary`, `release`, `bootstrap`, `fallback` or `growOnly`, as defined by
+    /// [`SliceStep::kind`].
     pub kind: &'static str,
     /// Groups of all old revisions.
     pub old: Vec<u64>,
@@ -181,28 +187,7 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: AssumedConfig) -
     if report.denial.is_some() {
         return Ok(report);
     }
-    report.changes = changes(before.as_ref(), &after);
-    report.warn_of_leader_gate(before.as_ref(), &after)?;
-    match new.kind {
-        Kind::LeaderWorkerSet => {
-            let after = lws(after)?;
-            let before = before.map(lws).transpose()?;
-            report.preview_groups(
-                &after,
-                &before.as_ref().map_or(Before::Nothing, Before::Steady),
-            );
-        }
-        Kind::DisaggregatedSet => {
-            let after = ds(after)?;
-            report.preview_slices(
-                &after,
-                match before.map(ds).transpose()? {
-                    Some(before) => disaggregatedset::preview_from_steady_state(&before, &after),
-                    None => disaggregatedset::preview(&after, &Default::default(), |_| None),
-                },
-            );
-        }
-    }
+    report.predict(before.as_ref(), &after, &Running::Nothing)?;
     Ok(report)
 }
 
@@ -213,33 +198,9 @@ pub fn live(new: &Manifest, state: &LiveState) -> Result<Report> {
         None => Against::Nothing,
     };
     let mut report = Report::new(new, against);
-    let after = match &state.new {
-        Ok(after) => after,
-        Err(denial) => {
-            report.denial = Some(denial.clone());
-            return Ok(report);
-        }
-    };
-    report.changes = changes(state.old.as_ref(), after);
-    report.warn_of_leader_gate(state.old.as_ref(), after)?;
-    match &state.running {
-        Running::Nothing if new.kind == Kind::LeaderWorkerSet => {
-            report.preview_groups(&lws(after.clone())?, &Before::Nothing);
-        }
-        Running::Nothing => {
-            let after = ds(after.clone())?;
-            let previews = disaggregatedset::preview(&after, &Default::default(), |_| None);
-            report.preview_slices(&after, previews);
-        }
-        Running::Groups(snapshot) => {
-            report.preview_groups(&lws(after.clone())?, &Before::Running(snapshot));
-        }
-        Running::Slices { children, scalers } => {
-            let scaler = |leaf: &_| scalers.get(leaf).copied();
-            let after = ds(after.clone())?;
-            let previews = disaggregatedset::preview(&after, children, scaler);
-            report.preview_slices(&after, previews);
-        }
+    match &state.new {
+        Ok(new) => report.predict(state.old.as_ref(), new, &state.running)?,
+        Err(denial) => report.denial = Some(denial.clone()),
     }
     Ok(report)
 }
@@ -263,6 +224,33 @@ impl Report {
         }
     }
 
+    /// Adds the effects of a valid change. Without observed children, all old groups count as ready.
+    fn predict(&mut self, old: Option<&Value>, new: &Value, running: &Running) -> Result<()> {
+        self.changes = changes(old, new);
+        self.warn_of_leader_gate(old, new)?;
+        if self.kind == Kind::LeaderWorkerSet {
+            let new = lws(new.clone())?;
+            match (running, old) {
+                (Running::Groups(snapshot), _) => {
+                    self.preview_groups(&new, &Before::Running(snapshot))
+                }
+                (_, Some(old)) => self.preview_groups(&new, &Before::Steady(&lws(old.clone())?)),
+                (_, None) => self.preview_groups(&new, &Before::Nothing),
+            }
+            return Ok(());
+        }
+        let new = ds(new.clone())?;
+        let previews = match (running, old) {
+            (Running::Slices { children, scalers }, _) => {
+                disaggregatedset::preview(&new, children, |role| scalers.get(role).copied())
+            }
+            (_, Some(old)) => disaggregatedset::preview_from_steady_state(&ds(old.clone())?, &new),
+            (_, None) => disaggregatedset::preview(&new, &Default::default(), |_| None),
+        };
+        self.preview_slices(&new, previews);
+        Ok(())
+    }
+
     /// Explains a rollout that `disruptionPolicy` causes although no template changes.
     fn warn_of_leader_gate(&mut self, old: Option<&Value>, new: &Value) -> Result<()> {
         let Some(old) = old else {
@@ -282,7 +270,7 @@ impl Report {
             .iter()
             .filter_map(|(role, new)| Some((old.get(role)?, new)));
         if pairs.any(|(old, new)| old.adds_leader_gate() != new.adds_leader_gate()) {
-            self.warnings.push(LEADER_GATE.to_owned());
+            self.warnings.push(READINESS_GATE_WARNING.to_owned());
         }
         Ok(())
     }
@@ -314,7 +302,7 @@ impl Report {
             .chain(hash)
             .any(|(now, lowest)| now > 0 && lowest == 0);
         if has_gap && object.spec.replicas() > 0 {
-            self.warnings.push(GROUP_GAP.to_owned());
+            self.warnings.push(OUTAGE_WARNING.to_owned());
         }
     }
 
@@ -367,14 +355,14 @@ enum Before<'a> {
 
 impl HashGroups {
     fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, PreviewError> {
-        let budget = RolloutLimits::from_spec(&object.spec)?;
+        let limits = RolloutLimits::from_spec(&object.spec)?;
         let preview = match before {
-            Before::Nothing => HashPreview::for_new_lws(budget),
-            Before::Steady(old) => HashPreview::from_steady_state(budget, &old.spec, &object.spec),
+            Before::Nothing => HashPreview::for_new_lws(limits),
+            Before::Steady(old) => HashPreview::from_steady_state(limits, &old.spec, &object.spec),
             Before::Running(snapshot) => HashPreview::from_snapshot(snapshot)?,
         };
         Ok(Self {
-            desired: budget.desired_replicas,
+            desired: limits.desired_replicas,
             template_changed: preview.template_changed,
             replaced: preview.replaced,
             created: preview.created,
@@ -393,14 +381,11 @@ impl Groups {
             Before::Steady(old) => InitialState::from_steady_state(&old.spec, &object.spec)?,
             Before::Running(snapshot) => InitialState::from_snapshot(snapshot)?,
         };
-        let budget = RolloutLimits::from_spec(&object.spec)?;
+        let limits = RolloutLimits::from_spec(&object.spec)?;
         let template_changed = start.template_changed;
-        let OrdinalPreview {
-            steps: rollout_steps,
-            ready,
-            min_ready: lowest,
-        } = ordinal::simulate(budget, start)?;
-        let steps: Vec<Step> = rollout_steps
+        let preview = ordinal::simulate(limits, start)?;
+        let steps: Vec<Step> = preview
+            .steps
             .into_iter()
             .map(|predicted| Step {
                 replicas: predicted.parameters.replicas,
@@ -413,14 +398,14 @@ impl Groups {
             })
             .collect();
         Ok(Self {
-            desired: budget.desired_replicas,
+            desired: limits.desired_replicas,
             template_changed,
             replaced: steps
                 .iter()
                 .flat_map(|step| step.replaced.clone())
                 .collect(),
-            ready,
-            lowest_ready: lowest,
+            ready: preview.ready,
+            lowest_ready: preview.min_ready,
             steps,
         })
     }
@@ -435,7 +420,7 @@ impl Slice {
         } = preview;
         let mut min_ready_seconds: Vec<i32> = roles
             .iter()
-            .map(|leaf| ds.spec.roles.iter().find(|role| role.name == *leaf.role))
+            .map(|key| ds.spec.roles.iter().find(|role| role.name == *key.role))
             .map(|role| {
                 role.and_then(|role| ds.spec.min_ready_seconds_for(role))
                     .unwrap_or(0)
@@ -477,19 +462,14 @@ impl Slice {
 }
 
 impl RoleStep {
-    fn new(step: lws_core::preview::slice::SliceStep) -> Self {
-        let lws_core::preview::slice::SliceStep {
-            kind,
-            old,
-            target,
-            serving,
-        } = step;
-        let sum = |position: usize| old.iter().filter_map(|counts| counts.get(position)).sum();
+    fn new(step: SliceStep) -> Self {
+        let sum =
+            |role: usize| -> u64 { step.old.iter().filter_map(|counts| counts.get(role)).sum() };
         Self {
-            kind: kind.into(),
-            old: (0..target.len()).map(sum).collect(),
-            new: target,
-            serving,
+            kind: step.kind.into(),
+            old: (0..step.target.len()).map(sum).collect(),
+            new: step.target,
+            serving: step.serving,
         }
     }
 }
@@ -539,27 +519,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::manifest::parse;
-
-    fn manifest(image: &str, spec: &str) -> Manifest {
-        let template = format!("{{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}");
-        let text = format!(
-            "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{leaderWorkerTemplate: {{size: 2, workerTemplate: {template}}}, {spec}}}}}"
-        );
-        parse(&text).unwrap().remove(0)
-    }
+    use crate::fixtures::{ds_manifest, lws_manifest as manifest};
 
     fn report(new: &Manifest, old: Option<&Manifest>) -> Report {
         offline(new, old, AssumedConfig::default()).unwrap()
     }
 
-    const BUDGET: &str = "replicas: 4, rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2, maxUnavailable: 2}}";
+    const WITH_SURGE: &str = "replicas: 4, rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2, maxUnavailable: 2}}";
 
     #[test]
     fn huge_sets_are_validated_but_not_simulated() {
         for (from, to) in [(1, 1_000_000), (1_000_000, 1), (1_000_000, 1_000_000)] {
-            let old = manifest("a", &format!("replicas: {from}"));
-            let report = report(&manifest("b", &format!("replicas: {to}")), Some(&old));
+            let old = manifest("v1", &format!("replicas: {from}"));
+            let report = report(&manifest("v2", &format!("replicas: {to}")), Some(&old));
             assert_eq!((report.denial, report.groups), (None, None));
             assert!(report.preview_error.unwrap().contains("up to 1000 groups"));
         }
@@ -567,7 +539,10 @@ mod tests {
 
     #[test]
     fn update_lists_every_step() {
-        let report = report(&manifest("b", BUDGET), Some(&manifest("a", BUDGET)));
+        let report = report(
+            &manifest("v2", WITH_SURGE),
+            Some(&manifest("v1", WITH_SURGE)),
+        );
         assert_eq!(report.changes, ["spec.leaderWorkerTemplate.workerTemplate"]);
         let groups = report.groups.unwrap();
         let pairs: Vec<_> = groups
@@ -587,7 +562,7 @@ mod tests {
         let surge =
             "rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}},";
         for identity in ["Ordinal", "Hash"] {
-            for (from, to, budget, has_gap) in [
+            for (from, to, limits, has_gap) in [
                 (1, 1, "", true),
                 (1, 2, "", true),
                 (1, 2, surge, false),
@@ -595,17 +570,20 @@ mod tests {
                 (1, 0, "", false),
             ] {
                 let spec =
-                    |replicas| format!("{budget} replicas: {replicas}, groupIdentity: {identity}");
-                let report = report(&manifest("b", &spec(to)), Some(&manifest("a", &spec(from))));
-                assert_eq!(report.warnings == [GROUP_GAP], has_gap, "{report:?}");
+                    |replicas| format!("{limits} replicas: {replicas}, groupIdentity: {identity}");
+                let report = report(
+                    &manifest("v2", &spec(to)),
+                    Some(&manifest("v1", &spec(from))),
+                );
+                assert_eq!(report.warnings == [OUTAGE_WARNING], has_gap, "{report:?}");
             }
         }
     }
 
     #[test]
     fn scaling_and_startup_policy_recreate_no_groups() {
-        let new = manifest("a", "replicas: 5, startupPolicy: LeaderReady");
-        let report = report(&new, Some(&manifest("a", "replicas: 4")));
+        let new = manifest("v1", "replicas: 5, startupPolicy: LeaderReady");
+        let report = report(&new, Some(&manifest("v1", "replicas: 4")));
         assert_eq!(report.changes, ["spec.replicas", "spec.startupPolicy"]);
         let groups = report.groups.unwrap();
         assert!(!groups.template_changed && groups.replaced.is_empty());
@@ -614,25 +592,17 @@ mod tests {
 
     #[test]
     fn rejected_manifest_has_no_steps() {
-        let report = report(&manifest("a", "replicas: -1"), None);
-        assert!(report.denial.is_some() && report.groups.is_none());
-        let hash = manifest("a", "groupIdentity: Hash");
-        let report = offline(
-            &hash,
-            Some(&manifest("a", "replicas: 1")),
-            AssumedConfig::default(),
-        )
-        .unwrap();
-        assert!(
-            report.denial.unwrap().contains("groupIdentity"),
-            "immutable"
-        );
+        let negative = report(&manifest("v1", "replicas: -1"), None);
+        assert!(negative.denial.is_some() && negative.groups.is_none());
+        let hash = manifest("v1", "groupIdentity: Hash");
+        let immutable = report(&hash, Some(&manifest("v1", "replicas: 1")));
+        assert!(immutable.denial.unwrap().contains("groupIdentity"));
     }
 
     #[test]
     fn hash_rollout_reports_group_counts() {
         let spec = "replicas: 4, groupIdentity: Hash";
-        let report = report(&manifest("b", spec), Some(&manifest("a", spec)));
+        let report = report(&manifest("v2", spec), Some(&manifest("v1", spec)));
         let groups = report.hash_groups.unwrap();
         assert!(groups.template_changed && report.preview_error.is_none());
         assert_eq!((groups.replaced, groups.created, groups.removed), (4, 0, 0));
@@ -644,15 +614,11 @@ mod tests {
 
     #[test]
     fn adding_a_disruption_policy_is_a_rollout_but_changing_it_is_not() {
-        let with = |policy: &str| {
-            let mut set = manifest("a", &format!("replicas: 4{policy}"));
-            set.object["spec"]["leaderWorkerTemplate"]["size"] = json!(2);
-            set
-        };
+        let with = |policy: &str| manifest("v1", &format!("replicas: 4{policy}"));
         let new = with(", disruptionPolicy: {maxUnavailable: 1}");
         for (old, rolls) in [("", true), (", disruptionPolicy: {minAvailable: 1}", false)] {
             let report = report(&new, Some(&with(old)));
-            assert_eq!(report.warnings == [LEADER_GATE], rolls);
+            assert_eq!(report.warnings == [READINESS_GATE_WARNING], rolls);
             assert_eq!(report.groups.unwrap().template_changed, rolls);
         }
     }
@@ -661,8 +627,8 @@ mod tests {
     fn timing_is_shown_only_for_a_rollout() {
         for identity in ["groupIdentity: Ordinal", "groupIdentity: Hash"] {
             let timed = format!("{identity}, minReadySeconds: 30, progressDeadlineSeconds: 90");
-            for (image, rolls) in [("a", false), ("b", true)] {
-                let report = report(&manifest(image, &timed), Some(&manifest("a", identity)));
+            for (image, rolls) in [("v1", false), ("v2", true)] {
+                let report = report(&manifest(image, &timed), Some(&manifest("v1", identity)));
                 let text = crate::preview::render::render(&[report], Default::default());
                 assert_eq!(text.contains("ready for 30s"), rolls, "{text}");
                 assert_eq!(text.contains("90s without progress"), rolls, "{text}");
@@ -673,10 +639,10 @@ mod tests {
     #[test]
     fn changed_placement_is_a_rollout() {
         for spec in ["replicas: 4", "replicas: 4, groupIdentity: Hash"] {
-            let mut placed = manifest("a", spec);
+            let mut placed = manifest("v1", spec);
             placed.object["metadata"]["annotations"] =
                 json!({lws_api::names::annotation::EXCLUSIVE_TOPOLOGY: "rack"});
-            let changed = report(&placed, Some(&manifest("a", spec)));
+            let changed = report(&placed, Some(&manifest("v1", spec)));
             let ordinal = changed
                 .groups
                 .map(|groups| (groups.template_changed, groups.lowest_ready));
@@ -690,38 +656,17 @@ mod tests {
 
     #[test]
     fn ds_rollout_reports_steps_per_role() {
-        let pair = |image: &str| {
-            let role = |name: &str, replicas: i32| {
-                format!(
-                    "{{name: {name}, spec: {{replicas: {replicas}, leaderWorkerTemplate: {{workerTemplate: {{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}}}}}}}"
-                )
-            };
-            let text = format!(
-                "{{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {{name: pd}}, spec: {{roles: [{}, {}]}}}}",
-                role("prefill", 1),
-                role("decode", 2)
-            );
-            parse(&text).unwrap().remove(0)
-        };
-        let report = report(&pair("b"), Some(&pair("a")));
+        let [old, new] =
+            ["v1", "v2"].map(|image| ds_manifest(image, "", "replicas: 1", "replicas: 2"));
+        let report = report(&new, Some(&old));
         let [slice] = report.slices.as_slice() else {
             panic!("{report:?}");
         };
-        assert_eq!(
-            (slice.outcome, slice.roles.as_slice()),
-            (
-                "rolled",
-                ["prefill".to_owned(), "decode".to_owned()].as_slice()
-            )
-        );
-        assert_eq!(
-            (
-                slice.from.as_slice(),
-                slice.to.as_slice(),
-                slice.lowest_serving.as_slice()
-            ),
-            ([1, 2].as_slice(), [1, 2].as_slice(), [0, 0].as_slice())
-        );
+        assert_eq!(slice.outcome, "rolled");
+        assert_eq!(slice.roles, ["prefill", "decode"]);
+        assert_eq!(slice.from, [1, 2]);
+        assert_eq!(slice.to, [1, 2]);
+        assert_eq!(slice.lowest_serving, [0, 0]);
         assert_eq!(slice.steps.len(), 4);
     }
 }

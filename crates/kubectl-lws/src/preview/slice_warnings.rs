@@ -1,4 +1,6 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
+//!
+//! Each slice, an independent copy of all roles, is rolled out separately.
 
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
@@ -26,6 +28,7 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
     warnings
 }
 
+/// Describes the outage, if some step leaves no revision with a ready group of every role.
 fn gap(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     let is_zero = |counts: &[u64]| counts.iter().all(|count| *count == 0);
     if is_zero(&rollout.steps.last()?.target) {
@@ -61,6 +64,12 @@ mod tests {
 
     use crate::preview::report::ds;
 
+    /// Values of `maxSurge` and `maxUnavailable`.
+    const NO_SURGE: (i32, i32) = (0, 1);
+    const SURGE_ONLY: (i32, i32) = (1, 0);
+    const SURGE_AND_UNAVAILABLE: (i32, i32) = (1, 1);
+
+    /// The name and replicas of each role.
     type Roles = [(&'static str, i32); 2];
 
     fn warnings(before: Roles, after: Roles, (surge, unavailable): (i32, i32)) -> String {
@@ -73,21 +82,21 @@ mod tests {
                     "rolloutStrategy": {"rollingUpdateConfiguration": limits},
                 }})
             });
-            ds(json!({"metadata": {"name": "pd"}, "spec": {"roles": roles}})).unwrap()
+            ds(json!({"metadata": {"name": "llm"}, "spec": {"roles": roles}})).unwrap()
         };
         super::warnings(&preview_from_steady_state(&object(before, 1), &object(after, 2)).unwrap())
             .join("\n")
     }
 
     #[test]
-    fn gap_names_the_role_whose_budget_allows_it() {
-        for (prefill, decode, budget, role) in [
-            (1, 2, (0, 1), "prefill"),
-            (1, 2, (1, 1), "prefill"),
-            (4, 1, (0, 1), "decode"),
+    fn gap_names_the_role_whose_limits_allow_it() {
+        for (prefill, decode, limits, role) in [
+            (1, 2, NO_SURGE, "prefill"),
+            (1, 2, SURGE_AND_UNAVAILABLE, "prefill"),
+            (4, 1, NO_SURGE, "decode"),
         ] {
             let roles = [("prefill", prefill), ("decode", decode)];
-            let text = warnings(roles, roles, budget);
+            let text = warnings(roles, roles, limits);
             assert!(text.contains("serves nothing from step 1"), "{text}");
             assert!(text.contains(&format!("on {role} (")), "{text}");
         }
@@ -96,14 +105,14 @@ mod tests {
     #[test]
     fn safe_rollouts_and_shutdowns_have_no_warning() {
         let (small, large) = ([("a", 1), ("b", 6)], [("a", 2), ("b", 4)]);
-        assert_eq!(warnings(large, large, (0, 1)), "");
-        assert_eq!(warnings(small, [("a", 1), ("c", 6)], (1, 0)), "");
-        assert_eq!(warnings(large, [("a", 0), ("b", 0)], (0, 1)), "");
+        assert_eq!(warnings(large, large, NO_SURGE), "");
+        assert_eq!(warnings(small, [("a", 1), ("c", 6)], SURGE_ONLY), "");
+        assert_eq!(warnings(large, [("a", 0), ("b", 0)], NO_SURGE), "");
     }
 
     #[test]
     fn renaming_all_roles_needs_a_spare_group() {
-        let text = warnings([("a", 2), ("b", 4)], [("c", 2), ("d", 4)], (0, 1));
+        let text = warnings([("a", 2), ("b", 4)], [("c", 2), ("d", 4)], NO_SURGE);
         assert!(text.contains("capacity for 1 more group"), "{text}");
     }
 }

@@ -36,7 +36,7 @@ pub async fn check(
                 Err(error) => return Err(error.into()),
             };
             let message = &status.message;
-            if is_template_fault(status.code, message) {
+            if is_caused_by_template(status.code, message) {
                 return Ok(Some(format!(
                     "the cluster rejects a pod template: {message}"
                 )));
@@ -50,7 +50,7 @@ pub async fn check(
     Ok(None)
 }
 
-fn is_template_fault(code: u16, message: &str) -> bool {
+fn is_caused_by_template(code: u16, message: &str) -> bool {
     // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the set.
     let lacks_dependency =
         code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass"));

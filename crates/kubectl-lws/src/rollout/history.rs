@@ -14,7 +14,8 @@ use crate::names::Selection;
 use crate::output::{self, Colors, Format, Style, Table};
 use crate::update::Update;
 
-const KEEP_MORE: &str = "set spec.revisionHistoryLimit to keep revisions that are no longer in use";
+const LIMIT_HINT: &str =
+    "set spec.revisionHistoryLimit to keep revisions that are no longer in use";
 
 /// Arguments of `kubectl lws rollout history`.
 #[derive(clap::Args)]
@@ -89,7 +90,7 @@ impl History {
                 .entries
                 .iter()
                 .rfind(|entry| !entry.is_current)
-                .with_context(|| format!("there is no previous revision; {KEEP_MORE}"))?,
+                .with_context(|| format!("there is no previous revision; {LIMIT_HINT}"))?,
             number => self.find(number)?,
         };
         let number = entry.revision;

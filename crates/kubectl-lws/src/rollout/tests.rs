@@ -2,9 +2,11 @@ use futures::{FutureExt, stream};
 use kube::core::Status;
 
 use super::*;
+use crate::fixtures::{condition, from_json, merged};
 
+/// Returns a LeaderWorkerSet with four ready, updated groups, changed by a merge patch.
 fn lws(patch: Value) -> LeaderWorkerSet {
-    let mut object = json!({
+    let object = json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
         "metadata": {"name": "llm", "namespace": "demo", "generation": 2, "uid": "u", "resourceVersion": "7"},
         "spec": {"replicas": 4, "leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}},
@@ -13,12 +15,7 @@ fn lws(patch: Value) -> LeaderWorkerSet {
             "conditions": [condition("Available", "True"), condition("UpdateInProgress", "False")],
         },
     });
-    json_patch::merge(&mut object, &patch);
-    serde_json::from_value(object).unwrap()
-}
-
-fn condition(kind: &str, status: &str) -> Value {
-    json!({"type": kind, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})
+    from_json(merged(object, patch))
 }
 
 fn updating() -> Value {
@@ -31,67 +28,61 @@ fn partition(value: i32) -> Value {
 
 fn leaders(partition: i32) -> StatefulSet {
     let strategy = json!({"rollingUpdate": {"partition": partition}});
-    serde_json::from_value(json!({"metadata": {}, "spec": {"serviceName": "llm", "selector": {}, "template": {}, "updateStrategy": strategy}})).unwrap()
+    from_json(
+        json!({"metadata": {}, "spec": {"serviceName": "llm", "selector": {}, "template": {}, "updateStrategy": strategy}}),
+    )
+}
+
+fn done(message: &str) -> Progress {
+    Progress::Done(message.to_owned())
+}
+
+fn waiting(message: &str) -> Progress {
+    Progress::Waiting(message.to_owned())
 }
 
 #[test]
 fn reports_lws_progress() {
-    for (patch, is_done, text) in [
-        (json!({}), true, "llm is rolled out: 4 groups are ready"),
+    for (patch, expected) in [
+        (json!({}), done("llm is rolled out: 4 groups are ready")),
         (
             json!({"spec": {"minReadySeconds": 30}, "status": {"availableReplicas": 3}}),
-            false,
-            "3 of 4 groups of llm have been ready for 30s",
+            waiting("3 of 4 groups of llm have been ready for 30s"),
         ),
         (
             json!({"metadata": {"generation": 3}}),
-            false,
-            "Waiting for the controller to observe the update of llm",
+            waiting("Waiting for the controller to observe the update of llm"),
         ),
         (
             json!({"status": {"updatedReplicas": 1, "readyReplicas": 3}}),
-            false,
-            "1 of 4 groups of llm are updated, 3 of 4 are ready",
+            waiting("1 of 4 groups of llm are updated, 3 of 4 are ready"),
         ),
         (
             json!({"status": {"readyReplicas": 3}}),
-            false,
-            "3 of 4 groups of llm are ready",
+            waiting("3 of 4 groups of llm are ready"),
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 1}}),
-            false,
-            "0 of 4 groups of llm are updated, 4 of 4 are ready",
+            waiting("0 of 4 groups of llm are updated, 4 of 4 are ready"),
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 5}}),
-            false,
-            "1 groups of llm are pending removal",
+            waiting("1 groups of llm are pending removal"),
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 2}, "spec": partition(3)}),
-            true,
-            "llm is rolled out down to partition 3: 4 groups are ready",
+            done("llm is rolled out down to partition 3: 4 groups are ready"),
         ),
         (
             json!({"status": {"updatedReplicas": 1}, "spec": partition(3)}),
-            true,
-            "llm is rolled out down to partition 3: 4 groups are ready",
+            done("llm is rolled out down to partition 3: 4 groups are ready"),
         ),
         (
             json!({"spec": {"replicas": 0}, "status": {"replicas": 0, "readyReplicas": 0, "updatedReplicas": 0}}),
-            true,
-            "llm is rolled out: 0 groups are ready",
+            done("llm is rolled out: 0 groups are ready"),
         ),
     ] {
-        let progress = progress(&lws(patch.clone()));
-        let (Progress::Done(shown) | Progress::Waiting(shown) | Progress::Stalled(shown)) =
-            &progress;
-        assert_eq!(
-            (matches!(progress, Progress::Done(_)), shown.as_str()),
-            (is_done, text),
-            "{patch}"
-        );
+        assert_eq!(progress(&lws(patch.clone())), expected, "{patch}");
     }
 }
 
@@ -99,25 +90,28 @@ fn reports_lws_progress() {
 fn reports_ds_progress_per_role() {
     let object = |ready: i32, updated: i32| -> DisaggregatedSet {
         let role = json!({"name": "a", "desiredReplicas": 2, "replicas": 2, "readyReplicas": ready, "updatedReplicas": updated});
-        serde_json::from_value(json!({"metadata": {"name": "pd"}, "spec": {"roles": []},
+        from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []},
             "status": {"roleStatuses": [role], "conditions": [condition("Available", "True")]}}))
-        .unwrap()
     };
     assert_eq!(
         ds_progress(&object(2, 2)),
-        Progress::Done("pd is rolled out: a: 2 updated and 2 ready of 2".to_owned())
+        done("llm is rolled out: a: 2 updated and 2 ready of 2")
     );
     assert_eq!(
         ds_progress(&object(1, 2)),
-        Progress::Waiting("pd: a: 2 updated and 1 ready of 2".to_owned())
+        waiting("llm: a: 2 updated and 1 ready of 2")
     );
-    let mut soaking = object(2, 2);
-    soaking.spec =
-        serde_json::from_value(json!({"minReadySeconds": 30, "roles": [{"name": "a"}]})).unwrap();
-    soaking.status.as_mut().unwrap().conditions.clear();
+    let mut not_yet_available = object(2, 2);
+    not_yet_available.spec = from_json(json!({"minReadySeconds": 30, "roles": [{"name": "a"}]}));
+    not_yet_available
+        .status
+        .as_mut()
+        .unwrap()
+        .conditions
+        .clear();
     assert_eq!(
-        ds_progress(&soaking),
-        Progress::Waiting("pd: a: 2 updated and 2 ready of 2, 0 available".to_owned())
+        ds_progress(&not_yet_available),
+        waiting("llm: a: 2 updated and 2 ready of 2, 0 available")
     );
 }
 
@@ -131,14 +125,8 @@ fn status_retries_only_transient_watch_errors() {
     };
     let follow = |first: watcher::Result<Option<LeaderWorkerSet>>| {
         let changes = stream::iter([first, Ok(Some(lws(json!({}))))]);
-        let in_progress = Progress::Waiting(String::new());
-        let result = follow_changes(
-            changes,
-            &ObjectName::new(Kind::LeaderWorkerSet, "llm"),
-            in_progress,
-            progress,
-        )
-        .now_or_never();
+        let name = ObjectName::new(Kind::LeaderWorkerSet, "llm");
+        let result = follow_changes(changes, &name, waiting(""), progress).now_or_never();
         result.unwrap().map(drop).map_err(|error| error.to_string())
     };
     assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
@@ -153,7 +141,7 @@ fn status_retries_only_transient_watch_errors() {
 
 #[test]
 fn pause_holds_the_current_partition() {
-    for (patch, reached, expected) in [
+    for (patch, sts_partition, expected) in [
         (json!({"status": updating()}), 2, Ok(2)),
         (
             json!({"status": updating()}),
@@ -184,7 +172,7 @@ fn pause_holds_the_current_partition() {
             Err("there is no partition"),
         ),
     ] {
-        let outcome = pause(&lws(patch.clone()), Some(&leaders(reached)));
+        let outcome = pause(&lws(patch.clone()), Some(&leaders(sts_partition)));
         match expected {
             Ok(partition) => assert_eq!(outcome, Ok(partition), "{patch}"),
             Err(part) => assert!(
@@ -261,7 +249,7 @@ fn restart_is_rejected_while_paused() {
 fn pause_is_rejected_while_the_last_leader_starts() {
     let mut leaders = leaders(0);
     let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
-    leaders.status = serde_json::from_value(status).unwrap();
+    leaders.status = from_json(status);
     assert!(pause(&lws(json!({})), Some(&leaders)).is_err());
 }
 

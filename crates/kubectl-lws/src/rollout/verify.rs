@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use kube::api::ListParams;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::model::membership::retain_members;
@@ -13,7 +12,7 @@ use lws_core::model::{Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
-use crate::{objects, output};
+use crate::output;
 
 /// Describes how the pods fall short of the desired groups, if they do.
 pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Option<String>> {
@@ -30,17 +29,14 @@ pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Op
 }
 
 async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<String>> {
-    let selector = ListParams::default().labels(&name.selector());
+    let selector = name.selector();
     let api = cluster.api::<LeaderWorkerSet>();
     let sets = match name.kind {
         Kind::LeaderWorkerSet => vec![api.get(&name.name).await?.object],
-        Kind::DisaggregatedSet => objects::list(&api, &selector).await?,
+        Kind::DisaggregatedSet => cluster.list(&selector).await?,
     };
-    let pods: Vec<Pod> = objects::list(&cluster.api::<wire::Pod>(), &selector)
-        .await?
-        .into_iter()
-        .map(Pod::from)
-        .collect();
+    let pods = cluster.list::<wire::Pod>(&selector).await?;
+    let pods: Vec<Pod> = pods.into_iter().map(Pod::from).collect();
     let mut sets = sets
         .iter()
         .filter(|object| object.metadata.deletion_timestamp.is_none());

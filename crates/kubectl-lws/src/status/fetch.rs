@@ -32,12 +32,7 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
     let found = found
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
-    let selector = name.selector();
-    let sets = objects::list(
-        &cluster.api::<LeaderWorkerSet>(),
-        &ListParams::default().labels(&selector),
-    )
-    .await?;
+    let sets = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
     let related = list_related(cluster).await?;
     let mut snapshot = Vec::new();
     for object in sets {
@@ -88,7 +83,7 @@ pub async fn all(
     Ok(sets)
 }
 
-/// Objects listed without a label selector, to detect name conflicts with foreign objects.
+/// Objects listed without a label selector, to detect name conflicts with objects of other owners.
 struct RelatedObjects {
     stateful_sets: Vec<StatefulSet>,
     services: Vec<Service>,
@@ -117,11 +112,7 @@ async fn fetch_snapshot(
 ) -> Result<Snapshot> {
     let name = object.metadata.name.clone().unwrap_or_default();
     let selector = format!("{}={name}", label::NAME);
-    let pods = objects::list(
-        &cluster.api::<Pod>(),
-        &ListParams::default().labels(&selector),
-    )
-    .await?;
+    let pods = cluster.list::<Pod>(&selector).await?;
     Ok(Snapshot {
         pods: objects::members(&object, pods),
         stateful_sets: related.stateful_sets.clone(),

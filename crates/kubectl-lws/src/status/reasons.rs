@@ -16,7 +16,9 @@ use lws_core::plan::conditions::{NODE_LOST, find_true};
 use lws_core::plan::progress::DEADLINE_EXCEEDED;
 use lws_core::resources::service::shared_selector;
 
-use super::report::{Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, warnings};
+use super::report::{
+    Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, node_name, warnings,
+};
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
@@ -30,11 +32,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
-    let node_lost = snapshot
-        .lws
-        .status
-        .as_ref()
-        .and_then(|status| find_true(&status.conditions, NODE_LOST));
+    let node_lost = find_true(snapshot.conditions(), NODE_LOST);
     reasons.extend(node_lost.map(|condition| condition.message.clone()));
     let workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => snapshot
@@ -55,11 +53,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         Some(_) => {}
         None => reasons.push(no_workload(snapshot)),
     }
-    let mut conditions = snapshot
-        .lws
-        .status
-        .iter()
-        .flat_map(|status| &status.conditions);
+    let mut conditions = snapshot.conditions().iter();
     let deadline = conditions.find(|condition| condition.reason == DEADLINE_EXCEEDED);
     reasons.extend(deadline.map(|condition| condition.message.clone()));
     if snapshot.lws.spec.subdomain_policy() == SubdomainPolicy::Shared {
@@ -69,17 +63,11 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             .find(|service| service.metadata.name.as_ref() == Some(&name));
         let foreign = service.filter(|service| {
             !is_controlled_by(&service.metadata, &snapshot.lws.metadata)
-                && !serves(snapshot, service)
+                && !is_reusable(snapshot, service)
         });
         reasons.extend(foreign.map(|service| name_conflict("Service", &service.metadata)));
     }
-    reasons.extend(
-        snapshot
-            .lws
-            .status
-            .as_ref()
-            .and_then(|status| ignored_disruption_policy(&status.conditions)),
-    );
+    reasons.extend(ignored_disruption_policy(snapshot.conditions()));
     reasons
 }
 
@@ -91,16 +79,11 @@ pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
     (condition.reason != BUDGET_MANAGED).then(|| condition.message.clone())
 }
 
-/// Explains a missing leader workload. The controller creates the gang scheduling objects first, so
-/// their failure takes precedence.
+/// Explains why the StatefulSet or Deployment of the leaders is missing. The controller creates the
+/// gang scheduling objects first, so their failure takes precedence.
 fn no_workload(snapshot: &Snapshot) -> String {
-    let conditions = snapshot
-        .lws
-        .status
-        .iter()
-        .flat_map(|status| &status.conditions);
+    let mut conditions = snapshot.conditions().iter();
     let scheduling = conditions
-        .into_iter()
         .find(|condition| condition.type_ == WORKLOAD_SCHEDULING && condition.status == "False");
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     if let Some(condition) = scheduling {
@@ -117,7 +100,7 @@ fn no_workload(snapshot: &Snapshot) -> String {
 }
 
 /// Returns whether the controller would use this unowned Service in place of its own.
-fn serves(snapshot: &Snapshot, service: &Service) -> bool {
+fn is_reusable(snapshot: &Snapshot, service: &Service) -> bool {
     let selector = shared_selector(&Lws::from(snapshot.lws.clone()));
     model::Service::from(service.clone()).is_reusable_for(&selector)
 }
@@ -163,11 +146,11 @@ fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Vec<String> {
                 failures
             }
         }
-        Some(workers) if is_of_predecessor(&workers.metadata, &name) => {
+        Some(workers) if belongs_to_previous_leader(&workers.metadata, &name) => {
             vec!["the previous group's workers are still terminating".to_owned()]
         }
         Some(workers) => vec![name_conflict("StatefulSet", &workers.metadata)],
-        None => vec![workers_wait(snapshot, leader)],
+        None => vec![no_worker_sts(snapshot, leader)],
     }
 }
 
@@ -186,28 +169,21 @@ fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSe
     named_after_pod.or_else(|| snapshot.stateful_set(hostname.unwrap_or(&name)))
 }
 
-fn is_of_predecessor(meta: &ObjectMeta, leader: &str) -> bool {
+fn belongs_to_previous_leader(meta: &ObjectMeta, leader: &str) -> bool {
     let mut owners = meta.owner_references.iter().flatten();
     meta.deletion_timestamp.is_some()
         || owners.any(|owner| owner.kind == "Pod" && owner.name == leader)
 }
 
 /// Explains why the controller has not created the worker StatefulSet.
-fn workers_wait(snapshot: &Snapshot, leader: &Pod) -> String {
+fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
     let topology = annotation_value(&leader.metadata, annotation::EXCLUSIVE_TOPOLOGY);
-    let node = leader
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.node_name.as_deref());
     if !topology.is_empty() {
-        let Some(node) = node else {
+        let Some(node) = node_name(leader) else {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
                 .to_owned();
         };
-        let found = snapshot
-            .nodes
-            .iter()
-            .find(|found| found.metadata.name.as_deref() == Some(node));
+        let found = snapshot.node(node);
         if found.is_some_and(|found| !found.labels().contains_key(topology)) {
             return format!(
                 "workers are waiting for the leader's node {node} to have the label {topology}"
@@ -228,16 +204,18 @@ fn workers_wait(snapshot: &Snapshot, leader: &Pod) -> String {
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
 fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
     // The readiness gate waits for the workers, so only the leader's containers count.
-    let is_up =
-        if has_group_gate(leader) || snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
-            leader.status.as_ref().is_some_and(are_containers_ready)
-        } else {
-            is_ready(leader)
-        };
+    let is_up = if has_group_ready_gate(leader)
+        || snapshot.lws.spec.group_identity() == GroupIdentity::Hash
+    {
+        leader.status.as_ref().is_some_and(are_containers_ready)
+    } else {
+        is_ready(leader)
+    };
     snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
 }
 
-fn has_group_gate(pod: &Pod) -> bool {
+/// Returns whether a readiness gate keeps the pod unready until its whole group is ready.
+fn has_group_ready_gate(pod: &Pod) -> bool {
     let mut gates = pod
         .spec
         .iter()
@@ -255,7 +233,7 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     gated(pod)
         .or_else(|| unscheduled(&status))
         .or_else(|| container(&status))
-        .or_else(|| on_bad_node(snapshot, pod))
+        .or_else(|| node_problem(snapshot, pod))
         .or_else(|| unready(pod, &status))
         .or_else(|| not_started(snapshot, pod))
 }
@@ -268,7 +246,7 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
     {
         return "kept for inspection".to_owned();
     }
-    match on_bad_node(snapshot, pod) {
+    match node_problem(snapshot, pod) {
         Some(node) => {
             format!("stuck terminating because {node}; see docs/tasks/troubleshooting.md")
         }
@@ -322,7 +300,7 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
         let reason = waiting.reason.as_deref().unwrap_or_default();
         let message = waiting.message.as_deref().unwrap_or_default();
         return match reason {
-            "ContainerCreating" | "PodInitializing" => None,
+            "" | "ContainerCreating" | "PodInitializing" => None,
             "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull" => {
                 Some(format!(
                     "container {name}: image {} cannot be pulled ({reason}): {message}",
@@ -333,7 +311,6 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
                 "container {name} is crashing ({}): {message}",
                 last_termination(container)
             )),
-            "" => None,
             _ => Some(format!("container {name} is waiting ({reason}): {message}")),
         };
     }
@@ -349,29 +326,17 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
 }
 
 fn last_termination(container: &ContainerStatus) -> String {
-    let terminated = container
-        .last_state
-        .as_ref()
-        .and_then(|state| state.terminated.as_ref());
-    terminated.map_or_else(
-        || format!("restarted {} times", container.restart_count),
-        |terminated| {
-            format!(
-                "exit code {}, {}",
-                terminated.exit_code,
-                terminated.reason.as_deref().unwrap_or_default()
-            )
-        },
-    )
+    let state = container.last_state.as_ref();
+    let Some(terminated) = state.and_then(|state| state.terminated.as_ref()) else {
+        return format!("restarted {} times", container.restart_count);
+    };
+    let reason = terminated.reason.as_deref().unwrap_or_default();
+    format!("exit code {}, {reason}", terminated.exit_code)
 }
 
-fn on_bad_node(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    let name = pod.spec.as_ref()?.node_name.as_deref()?;
-    let Some(node) = snapshot
-        .nodes
-        .iter()
-        .find(|node| node.metadata.name.as_deref() == Some(name))
-    else {
+fn node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
+    let name = node_name(pod)?;
+    let Some(node) = snapshot.node(name) else {
         return (!snapshot.nodes.is_empty()).then(|| format!("node {name} no longer exists"));
     };
     let conditions = node.status.as_ref()?.conditions.iter().flatten();
@@ -387,8 +352,8 @@ fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
         let message: Vec<&str> = message.into_iter().flatten().collect();
         return Some(format!("failed: {}", message.join(": ")));
     }
-    let waits =
-        condition(status, GROUP_READY).map_or(has_group_gate(pod), |found| found.status != "True");
+    let waits = condition(status, GROUP_READY)
+        .map_or(has_group_ready_gate(pod), |found| found.status != "True");
     if waits && are_containers_ready(status) {
         let others = if is_leader(pod) {
             "workers"

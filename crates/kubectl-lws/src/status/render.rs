@@ -26,7 +26,7 @@ pub fn list(sets: &[Summary], with_namespace: bool, colors: Colors) -> String {
         let mut row: Vec<Cell> = vec![
             object.name.as_str().into(),
             Cell::styled(
-                readiness_style(object.ready >= object.desired, object.ready > 0),
+                Style::for_readiness(object.ready, object.desired),
                 object.ready.to_string(),
             ),
             object.desired.to_string().into(),
@@ -122,17 +122,21 @@ fn failures(failures: &[RecentFailure]) -> Table {
     table
 }
 
-fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
-    let (branch, indent) = if is_last {
+/// Returns the tree prefix of an item's row, and that of the rows below it.
+fn tree_prefixes(is_last: bool) -> (&'static str, &'static str) {
+    if is_last {
         ("└─", "   ")
     } else {
         ("├─", "│  ")
-    };
-    let is_ready = group.ready >= group.size;
+    }
+}
+
+fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
+    let (branch, indent) = tree_prefixes(is_last);
     table.row(vec![
         format!("{branch} group {}", shortened(&group.index)).into(),
         Cell::styled(
-            readiness_style(is_ready, group.ready > 0),
+            Style::for_readiness(group.ready, group.size),
             format!("{}/{}", group.ready, group.size),
         ),
         state(group).into(),
@@ -144,15 +148,10 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
     }
     let last = group.pods.len().saturating_sub(1);
     for (position, member) in group.pods.iter().enumerate() {
-        let branch = if position == last { "└─" } else { "├─" };
+        let (branch, below) = tree_prefixes(position == last);
         table.row(pod(member, &format!("{indent}{branch} "), wide));
         if let Some(reason) = &member.reason {
-            let indent = if position == last {
-                format!("{indent}   ")
-            } else {
-                format!("{indent}│  ")
-            };
-            table.text(Style::Error, format!("{indent}! {reason}"));
+            table.text(Style::Error, format!("{indent}{below}! {reason}"));
         }
     }
 }
@@ -160,10 +159,11 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
 fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
     let mut row: Vec<Cell> = vec![
         format!("{branch}{}", member.name).into(),
-        Cell::styled(
-            readiness_style(member.is_ready, false),
-            if member.is_ready { "yes" } else { "no" },
-        ),
+        if member.is_ready {
+            Cell::styled(Style::Success, "yes")
+        } else {
+            Cell::styled(Style::Error, "no")
+        },
         member.phase.as_str().into(),
         shortened(&member.revision).into(),
         member.restarts.to_string().into(),
@@ -173,14 +173,6 @@ fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
         row.push(age(member.age_seconds).into());
     }
     row
-}
-
-fn readiness_style(is_good: bool, is_partly: bool) -> Style {
-    match (is_good, is_partly) {
-        (true, _) => Style::Success,
-        (false, true) => Style::Warning,
-        (false, false) => Style::Error,
-    }
 }
 
 fn state(group: &Group) -> String {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
@@ -15,6 +15,7 @@ use lws_core::model::restart_counts::RestartCounts;
 use serde::Serialize;
 
 use super::reasons;
+use crate::objects::last_observed;
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
@@ -44,7 +45,7 @@ pub struct Snapshot {
 pub struct Summary {
     pub namespace: String,
     pub name: String,
-    /// `Ordinal` or `Hash`.
+    /// The value of `spec.groupIdentity`: `Ordinal` or `Hash`.
     pub identity: String,
     pub desired: i32,
     pub ready: i32,
@@ -83,7 +84,7 @@ pub struct Report {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
-    /// The group index, or the group key with Hash identity.
+    /// The group index, or the generated key that replaces it with `groupIdentity: Hash`.
     pub index: String,
     /// Name of the leader pod, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -99,6 +100,7 @@ pub struct Group {
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
+    /// Whether the group is stopped because it exceeded `maxGroupRestarts`.
     pub is_exhausted: bool,
     /// Seconds until the group is recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -173,13 +175,8 @@ pub fn report(snapshot: &Snapshot) -> Report {
         summary: summary(&snapshot.lws),
         revision: revision.to_owned(),
         partition: leaders.and_then(|object| {
-            object
-                .spec
-                .update_strategy
-                .as_ref()?
-                .rolling_update
-                .as_ref()?
-                .partition
+            let strategy = object.spec.update_strategy.as_ref()?;
+            strategy.rolling_update.as_ref()?.partition
         }),
         reasons: reasons::lws(snapshot),
         groups,
@@ -194,6 +191,18 @@ pub fn report(snapshot: &Snapshot) -> Report {
 }
 
 impl Snapshot {
+    /// Returns the conditions of the LeaderWorkerSet.
+    pub fn conditions(&self) -> &[Condition] {
+        match &self.lws.status {
+            Some(status) => &status.conditions,
+            None => &[],
+        }
+    }
+
+    pub fn node(&self, name: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.name_any() == name)
+    }
+
     /// Returns the leader StatefulSet, if the LeaderWorkerSet controls it.
     pub fn leader_sts(&self) -> Option<&StatefulSet> {
         self.stateful_set(&self.lws.name_any())
@@ -229,6 +238,10 @@ pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
     owners.any(|reference| {
         reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()
     })
+}
+
+pub fn node_name(pod: &Pod) -> Option<&str> {
+    pod.spec.as_ref()?.node_name.as_deref()
 }
 
 pub fn is_leader(pod: &Pod) -> bool {
@@ -324,19 +337,11 @@ fn group(
 
 /// Returns the remaining backoff in seconds, if a recreation is pending.
 fn backoff(snapshot: &Snapshot, leader: &Pod, restarts: i32) -> Option<u64> {
-    let backoff = snapshot
-        .lws
-        .spec
-        .leader_worker_template
-        .restart_backoff
-        .as_ref()?;
+    let template = &snapshot.lws.spec.leader_worker_template;
+    let backoff = template.restart_backoff.as_ref()?;
     let is_waiting =
         !annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty();
-    let created = leader
-        .metadata
-        .creation_timestamp
-        .as_ref()
-        .map(|time| time.0);
+    let created = leader.creation_timestamp().map(|time| time.0);
     let left = remaining_backoff(backoff, restarts, created, snapshot.now)?;
     is_waiting.then_some(left.as_secs().max(1))
 }
@@ -357,11 +362,7 @@ fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
         name: pod.name_any(),
         phase,
         is_ready: is_ready(pod),
-        node: pod
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.node_name.clone())
-            .unwrap_or_default(),
+        node: node_name(pod).unwrap_or_default().to_owned(),
         revision: label_value(&pod.metadata, label::REVISION).to_owned(),
         restarts: containers
             .map(|container| container.restart_count)
@@ -390,16 +391,6 @@ pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str
 pub fn events_for<'a>(events: &'a [Event], about: &ObjectMeta) -> Vec<&'a Event> {
     let is_match = |event: &&Event| event.involved_object.uid == about.uid;
     let mut found: Vec<&Event> = events.iter().filter(is_match).collect();
-    let time = |event: &&Event| {
-        let series = event
-            .series
-            .as_ref()
-            .and_then(|series| series.last_observed_time.as_ref().map(|time| time.0));
-        let last = event.last_timestamp.as_ref().map(|time| time.0);
-        series
-            .or(last)
-            .or(event.event_time.as_ref().map(|time| time.0))
-    };
-    found.sort_by_key(time);
+    found.sort_by_key(|event| last_observed(event));
     found
 }

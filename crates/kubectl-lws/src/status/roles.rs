@@ -21,7 +21,7 @@ pub struct DsReport {
     pub name: String,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
-    /// Group counts of each role and sub-role.
+    /// Group counts of each role and sub-role (a labeled pool of groups within a role).
     pub roles: Vec<ReplicaStatus>,
     /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,70 +1,64 @@
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Event, Pod};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy};
 use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::render;
 use super::report::{Report, Snapshot, report, summary};
 use super::roles::DsReport;
+use crate::fixtures::{condition, from_json, merged};
 use crate::output::Colors;
-
-fn from<T: DeserializeOwned>(value: Value) -> T {
-    serde_json::from_value(value).unwrap()
-}
-
-fn merged(mut object: Value, patch: Value) -> Value {
-    json_patch::merge(&mut object, &patch);
-    object
-}
 
 fn owner(kind: &str, name: &str) -> Value {
     json!([{"apiVersion": "v1", "kind": kind, "name": name, "uid": format!("{name}-uid"), "controller": true}])
 }
 
-fn condition(kind: &str, status: &str) -> Value {
-    json!({"type": kind, "status": status})
-}
-
-fn pod(name: &str, group: &str, index: &str, patch: Value) -> Value {
+/// Returns a ready pod with the given group and worker index, changed by a merge patch.
+fn pod(name: &str, group: &str, index: &str, patch: Value) -> Pod {
     let labels = json!({label::NAME: "llm", label::GROUP_INDEX: group, label::WORKER_INDEX: index, label::REVISION: "r1"});
     let object = json!({
         "metadata": {"name": name, "uid": format!("{name}-uid"), "labels": labels, "annotations": {annotation::SIZE: "2"}, "creationTimestamp": "1970-01-01T00:00:00Z"},
         "spec": {"nodeName": "n1", "containers": []},
         "status": {"phase": "Running", "conditions": [condition("Ready", "True")]},
     });
-    merged(object, patch)
+    from_json(merged(object, patch))
 }
 
-fn stateful_set(name: &str, owner: Value) -> Value {
-    json!({"metadata": {"name": name, "uid": format!("{name}-sts-uid"), "ownerReferences": owner, "labels": {label::REVISION: "r1"}},
-        "spec": {"replicas": 1, "serviceName": "llm", "selector": {}, "template": {}}})
+fn leader(patch: Value) -> Pod {
+    pod("llm-0", "0", "0", patch)
+}
+
+fn worker(patch: Value) -> Pod {
+    pod("llm-0-1", "0", "1", patch)
+}
+
+fn stateful_set(name: &str, owner: Value) -> StatefulSet {
+    let object = json!({"metadata": {"name": name, "uid": format!("{name}-sts-uid"), "ownerReferences": owner, "labels": {label::REVISION: "r1"}},
+        "spec": {"replicas": 1, "serviceName": "llm", "selector": {}, "template": {}}});
+    from_json(object)
 }
 
 /// Returns a LeaderWorkerSet with one ready group of two pods.
 fn healthy() -> Snapshot {
     let object = json!({
-        "metadata": {"namespace": "demo", "name": "llm", "uid": "set-uid"},
+        "metadata": {"namespace": "demo", "name": "llm", "uid": "llm-uid"},
         "spec": {"replicas": 1, "leaderWorkerTemplate": {"size": 2, "workerTemplate": {"spec": {"containers": []}}}},
         "status": {"replicas": 1, "readyReplicas": 1, "updatedReplicas": 1},
     });
-    let of_set = json!([{"apiVersion": "v1", "kind": "LeaderWorkerSet", "name": "llm", "uid": "set-uid", "controller": true}]);
     Snapshot {
-        lws: from(object),
-        pods: vec![
-            from(pod("llm-0", "0", "0", json!({}))),
-            from(pod("llm-0-1", "0", "1", json!({}))),
-        ],
+        lws: from_json(object),
+        pods: vec![leader(json!({})), worker(json!({}))],
         stateful_sets: vec![
-            from(stateful_set("llm", of_set)),
-            from(stateful_set("llm-0", owner("Pod", "llm-0"))),
+            stateful_set("llm", owner("LeaderWorkerSet", "llm")),
+            stateful_set("llm-0", owner("Pod", "llm-0")),
         ],
         deployment: None,
         services: Vec::new(),
         events: Vec::new(),
-        nodes: vec![from(
+        nodes: vec![from_json(
             json!({"metadata": {"name": "n1"}, "status": {"conditions": [condition("Ready", "True")]}}),
         )],
         now: Timestamp::from_second(100).unwrap(),
@@ -83,6 +77,19 @@ fn reasons(report: &Report) -> String {
         all.extend(group.pods.iter().filter_map(|pod| pod.reason.clone()));
     }
     all.join("\n")
+}
+
+#[track_caller]
+fn assert_reason(snapshot: &Snapshot, expected: &str) {
+    let actual = reasons(&report(snapshot));
+    assert!(actual.contains(expected), "no {expected:?} in {actual:?}");
+}
+
+fn failed_create(uid: &str, message: &str) -> Event {
+    from_json(json!({
+        "metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message,
+        "involvedObject": {"uid": uid},
+    }))
 }
 
 #[test]
@@ -156,14 +163,9 @@ fn explains_why_a_pod_is_not_ready() {
         ),
     ] {
         let mut snapshot = healthy();
-        snapshot.pods[1] = from(pod("llm-0-1", "0", "1", patch.clone()));
-        let report = report(&snapshot);
-        assert!(
-            reasons(&report).contains(expected),
-            "{patch}: {}",
-            reasons(&report)
-        );
-        assert_eq!(report.groups[0].ready, 1, "{patch}");
+        snapshot.pods[1] = worker(patch.clone());
+        assert_reason(&snapshot, expected);
+        assert_eq!(report(&snapshot).groups[0].ready, 1, "{patch}");
     }
 }
 
@@ -175,42 +177,39 @@ fn explains_why_workers_are_missing() {
         snapshot.stateful_sets.truncate(1);
         snapshot
     };
-    assert!(reasons(&report(&without_workers())).contains("workers are not created yet"));
+    assert_reason(&without_workers(), "workers are not created yet");
 
     let mut snapshot = without_workers();
-    snapshot.lws.spec.startup_policy = from(json!("LeaderReady"));
-    snapshot.pods[0] = from(pod("llm-0", "0", "0", unready()));
-    assert!(
-        reasons(&report(&snapshot))
-            .contains("waiting for the leader to be ready (startupPolicy LeaderReady)")
+    snapshot.lws.spec.startup_policy = from_json(json!("LeaderReady"));
+    snapshot.pods[0] = leader(unready());
+    assert_reason(
+        &snapshot,
+        "waiting for the leader to be ready (startupPolicy LeaderReady)",
     );
 
     let mut snapshot = without_workers();
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    snapshot.pods[0] = from(pod("llm-0", "0", "0", exclusive));
-    assert!(reasons(&report(&snapshot)).contains("the leader's node n1 to have the label rack"));
+    snapshot.pods[0] = leader(exclusive);
+    assert_reason(&snapshot, "the leader's node n1 to have the label rack");
     snapshot.pods[0].spec.as_mut().unwrap().node_name = None;
-    assert!(reasons(&report(&snapshot)).contains("waiting for the leader to be scheduled"));
+    assert_reason(&snapshot, "waiting for the leader to be scheduled");
 
     let mut snapshot = without_workers();
-    snapshot.stateful_sets.push(from(stateful_set(
-        "llm-0",
-        owner("LeaderWorkerSet", "other"),
-    )));
-    assert!(
-        reasons(&report(&snapshot))
-            .contains("StatefulSet llm-0 already exists and belongs to LeaderWorkerSet other")
+    snapshot
+        .stateful_sets
+        .push(stateful_set("llm-0", owner("LeaderWorkerSet", "other")));
+    assert_reason(
+        &snapshot,
+        "StatefulSet llm-0 already exists and belongs to LeaderWorkerSet other",
     );
 
     let mut snapshot = healthy();
     snapshot.pods.truncate(1);
     let message = "create Pod llm-0-1 failed error: failed calling webhook \"mpod.kb.io\": connection refused";
-    snapshot.events = vec![from(
-        json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-0-sts-uid"}}),
-    )];
-    assert!(
-        reasons(&report(&snapshot))
-            .contains("a webhook is failing (run `kubectl lws doctor`): create Pod")
+    snapshot.events = vec![failed_create("llm-0-sts-uid", message)];
+    assert_reason(
+        &snapshot,
+        "a webhook is failing (run `kubectl lws doctor`): create Pod",
     );
 }
 
@@ -224,24 +223,25 @@ fn finds_the_workers_of_hash_groups() {
             condition("Ready", "False"),
             condition("ContainersReady", containers),
         ];
-        let patch = json!({"spec": {"hostname": "llm-k"}, "status": {"conditions": conditions}});
-        from(pod("llm-x", "k", "0", patch))
+        let patch = json!({"spec": {"hostname": "llm-key"}, "status": {"conditions": conditions}});
+        pod("llm-pod", "key", "0", patch)
     };
+    // Takes the leader's ContainersReady status, and the name and owner of each StatefulSet.
     let mut messages = |containers: &str, sets: &[(&str, &str)]| {
         snapshot.pods = vec![leader(containers)];
         let sets = sets.iter();
-        let sets = sets.map(|(name, of)| from(stateful_set(name, owner("Pod", of))));
+        let sets = sets.map(|(name, pod)| stateful_set(name, owner("Pod", pod)));
         snapshot.stateful_sets = sets.collect();
         report(&snapshot).groups[0].reasons.join("\n")
     };
     let created = "workers are being created";
-    assert_eq!(messages("True", &[("llm-k", "llm-x")]), created);
+    assert_eq!(messages("True", &[("llm-key", "llm-pod")]), created);
     assert_eq!(
-        messages("True", &[("llm-x", "other"), ("llm-k", "llm-x")]),
+        messages("True", &[("llm-pod", "other"), ("llm-key", "llm-pod")]),
         created
     );
     assert_eq!(
-        messages("True", &[("llm-x", "llm-x")]),
+        messages("True", &[("llm-pod", "llm-pod")]),
         created,
         "legacy StatefulSet name"
     );
@@ -253,31 +253,27 @@ fn finds_the_workers_of_hash_groups() {
 fn explains_why_leaders_are_missing() {
     let mut snapshot = healthy();
     snapshot.pods.clear();
-    snapshot.stateful_sets = vec![from(stateful_set("llm", Value::Null))];
+    snapshot.stateful_sets = vec![stateful_set("llm", Value::Null)];
     let foreign = report(&snapshot);
     assert!(reasons(&foreign).contains("StatefulSet llm already exists and has no controller"));
     assert!(reasons(&foreign).contains("no leader pod"));
     snapshot.stateful_sets.clear();
-    assert!(reasons(&report(&snapshot)).contains("check the manager"));
+    assert_reason(&snapshot, "check the manager");
     let rejection = "statefulsets.apps \"llm\" is forbidden: exceeded quota: q";
-    snapshot.events = vec![from(
-        json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": rejection, "involvedObject": {"uid": snapshot.lws.metadata.uid}}),
-    )];
-    assert!(reasons(&report(&snapshot)).contains("workload cannot be created: statefulsets.apps"));
+    snapshot.events = vec![failed_create("llm-uid", rejection)];
+    assert_reason(&snapshot, "workload cannot be created: statefulsets.apps");
     let condition = json!({
         "type": "WorkloadSchedulingCreated", "status": "False", "reason": "PodGroupConflict",
         "message": "PodGroup llm belongs to another owner", "lastTransitionTime": "2026-01-01T00:00:00Z"
     });
-    snapshot.lws.status = Some(from(json!({"conditions": [condition]})));
-    assert!(reasons(&report(&snapshot)).contains("(PodGroupConflict): PodGroup llm belongs"));
+    snapshot.lws.status = Some(from_json(json!({"conditions": [condition]})));
+    assert_reason(&snapshot, "(PodGroupConflict): PodGroup llm belongs");
 
     let mut snapshot = healthy();
     snapshot.pods.clear();
     let message = "create Pod llm-0 failed error: pods \"llm-0\" is forbidden: exceeded quota: q";
-    snapshot.events = vec![from(
-        json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-sts-uid"}}),
-    )];
-    assert!(reasons(&report(&snapshot)).contains("resource quota exceeded: create Pod"));
+    snapshot.events = vec![failed_create("llm-sts-uid", message)];
+    assert_reason(&snapshot, "resource quota exceeded: create Pod");
 }
 
 #[test]
@@ -291,7 +287,9 @@ fn compatible_unowned_service_is_not_a_conflict() {
     ] {
         let mut snapshot = healthy();
         let spec = json!({"clusterIP": address, "selector": {label::NAME: "llm"}});
-        snapshot.services = vec![from(json!({"metadata": {"name": "llm"}, "spec": spec}))];
+        snapshot.services = vec![from_json(
+            json!({"metadata": {"name": "llm"}, "spec": spec}),
+        )];
         let messages = reasons(&report(&snapshot));
         assert_eq!(messages.split(';').next(), Some(expected), "{address}");
     }
@@ -302,7 +300,7 @@ fn shows_recent_failures_without_control_characters() {
     let mut snapshot = healthy();
     let failure =
         json!({"pod": "llm-0-1", "reason": "Completed", "exitCode": 0, "message": "a\n\u{1b}b"});
-    snapshot.lws.status = from(json!({"recentFailures": [failure]}));
+    snapshot.lws.status = from_json(json!({"recentFailures": [failure]}));
     let text = render::tree(&report(&snapshot), false, Colors::default());
     let row: Vec<_> = text.lines().last().unwrap().split_whitespace().collect();
     assert_eq!(row.join(" "), "- llm-0-1 - - Completed 0 a b");
@@ -313,11 +311,12 @@ fn shows_restart_budget_and_backoff() {
     let mut snapshot = healthy();
     let group = &mut snapshot.lws.spec.leader_worker_template;
     group.max_group_restarts = Some(3);
-    group.restart_backoff = from(json!({"baseSeconds": 100, "capSeconds": 300}));
+    group.restart_backoff = from_json(json!({"baseSeconds": 100, "capSeconds": 300}));
+    // Group 0 was recreated once at revision r1.
     snapshot.lws.metadata.annotations =
-        from(json!({annotation::GROUP_RESTART_COUNTS: "{\"r1/0\":1}"}));
+        from_json(json!({annotation::GROUP_RESTART_COUNTS: "{\"r1/0\":1}"}));
     let pending = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "2026-01-01T00:00:00Z"}}});
-    snapshot.pods[0] = from(pod("llm-0", "0", "0", merged(pending, unready())));
+    snapshot.pods[0] = leader(merged(pending, unready()));
     let waiting = report(&snapshot);
     let group = &waiting.groups[0];
     assert_eq!(
@@ -332,20 +331,15 @@ fn shows_restart_budget_and_backoff() {
 
     let exhausted =
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
-    snapshot.pods[0] = from(pod("llm-0", "0", "0", merged(exhausted, unready())));
-    assert!(reasons(&report(&snapshot)).contains("kubectl lws recover llm 0 -n demo"));
+    snapshot.pods[0] = leader(merged(exhausted, unready()));
+    assert_reason(&snapshot, "kubectl lws recover llm 0 -n demo");
 }
 
 #[test]
 fn shows_old_revisions_and_missing_groups() {
     let mut snapshot = healthy();
     snapshot.stateful_sets[0].spec.replicas = Some(2);
-    snapshot.pods[0] = from(pod(
-        "llm-0",
-        "0",
-        "0",
-        json!({"metadata": {"labels": {label::REVISION: "r0"}}}),
-    ));
+    snapshot.pods[0] = leader(json!({"metadata": {"labels": {label::REVISION: "r0"}}}));
     let report = report(&snapshot);
     let indices: Vec<&str> = report
         .groups
@@ -359,17 +353,16 @@ fn shows_old_revisions_and_missing_groups() {
 
 #[test]
 fn explains_a_blocked_ds_rollout() {
-    let condition = |kind: &str| json!({"type": kind, "status": "True", "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     let object = |true_conditions: &str| -> DisaggregatedSet {
-        from(json!({
-            "metadata": {"namespace": "demo", "name": "pd", "uid": "pd-uid"}, "spec": {"roles": []},
-            "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(true_conditions)]},
+        from_json(json!({
+            "metadata": {"namespace": "demo", "name": "llm", "uid": "llm-uid"}, "spec": {"roles": []},
+            "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(true_conditions, "True")]},
         }))
     };
     let event = |reason: &str, time: &str| -> Event {
-        from(
+        from_json(
             json!({"metadata": {}, "type": "Normal", "reason": reason, "message": format!("{reason} message"), "eventTime": time,
-            "involvedObject": {"uid": "pd-uid"}}),
+            "involvedObject": {"uid": "llm-uid"}}),
         )
     };
     let started = event("RollingUpdateStarted", "2026-01-01T00:00:00.000000Z");
@@ -378,7 +371,7 @@ fn explains_a_blocked_ds_rollout() {
     let roles = DsReport::new(&object("Progressing"), &events, &[healthy()]);
     let text = roles.render(false, Colors::default());
     assert!(
-        text.starts_with("DisaggregatedSet demo/pd: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
+        text.starts_with("DisaggregatedSet demo/llm: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
         "{text}"
     );
     for (true_conditions, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {
@@ -395,10 +388,9 @@ fn groups_without_pods_are_summarized() {
     let mut snapshot = healthy();
     snapshot.lws.spec.replicas = Some(1_000_000);
     snapshot.stateful_sets[0].spec.replicas = Some(1_000_000);
-    snapshot
-        .pods
-        .push(from(pod("llm-500", "500", "0", json!({}))));
+    snapshot.pods.push(pod("llm-500", "500", "0", json!({})));
     let report = report(&snapshot);
+    // The two groups with pods and the first ten without are listed.
     assert_eq!(
         (report.groups.len(), report.omitted_groups),
         (12, Some(999_988))

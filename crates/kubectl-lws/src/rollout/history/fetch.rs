@@ -1,15 +1,12 @@
 //! Reads the revisions of either kind into one [`History`].
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use anyhow::Result;
 use k8s_openapi::api::apps::v1::ControllerRevision;
-use kube::Resource;
-use kube::api::{ListParams, Patch};
-use kube::core::NamespaceResourceScope;
+use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
+use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::label;
 use lws_core::controllers::disaggregatedset::children::Children;
 use lws_core::controllers::disaggregatedset::history as ds_history;
@@ -17,29 +14,28 @@ use lws_core::controllers::leaderworkerset::history as lws_history;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Ds, Lws, Pod, Revision, wire};
 use lws_core::resources::revision::revision_data;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Entry, History};
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
 use crate::objects;
-use crate::rollout::get_standalone_lws;
+use crate::rollout::{effective_partition, get_standalone_lws};
 
 /// Reads the history of an object.
 pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<History> {
     let selector = name.selector();
-    let revisions = list::<ControllerRevision, Revision>(cluster, &selector).await?;
+    let revisions = to_model::<ControllerRevision, Revision>(cluster.list(&selector).await?);
     match name.kind {
         Kind::LeaderWorkerSet => {
             let lws = Lws::from(get_standalone_lws(cluster, name).await?);
             let selector = format!("{selector},{}=0", label::WORKER_INDEX);
-            let mut leaders = list::<wire::Pod, Pod>(cluster, &selector).await?;
+            let mut leaders = to_model::<wire::Pod, Pod>(cluster.list(&selector).await?);
             retain_members(&lws, &mut leaders, |pod| pod.meta.clone());
             Ok(from_lws(&lws, &revisions, &leaders))
         }
         Kind::DisaggregatedSet => {
-            let children = list::<LeaderWorkerSet, Lws>(cluster, &selector).await?;
+            let children = to_model::<LeaderWorkerSet, Lws>(cluster.list(&selector).await?);
             let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
             let ds = Ds::from(objects::with_complete_spec(ds)?);
             let children = Children::owned_by(&ds.meta.uid, children.iter());
@@ -48,15 +44,9 @@ pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<History> {
     }
 }
 
-async fn list<K, T: From<K>>(cluster: &Cluster, selector: &str) -> Result<Vec<Arc<T>>>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + Debug
-        + DeserializeOwned,
-{
-    let found = objects::list::<K>(&cluster.api(), &ListParams::default().labels(selector)).await?;
-    Ok(found.into_iter().map(T::from).map(Arc::new).collect())
+/// Converts API objects to the reduced types that the controller works on.
+fn to_model<K, T: From<K>>(objects: Vec<K>) -> Vec<Arc<T>> {
+    objects.into_iter().map(T::from).map(Arc::new).collect()
 }
 
 fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> History {
@@ -75,10 +65,7 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
     History {
         entries: entries.collect(),
         live: templates(&lws.spec),
-        partition: match lws.spec.group_identity() {
-            GroupIdentity::Ordinal => lws.spec.partition(),
-            GroupIdentity::Hash => 0,
-        },
+        partition: effective_partition(&lws.spec),
     }
 }
 
