@@ -1,6 +1,7 @@
 //! The invariants that are checked for every plan, after every write and on convergence.
 //!
-//! These checks are independent oracles: they deliberately recompute what the planners compute.
+//! The checks deliberately recompute what the planners compute. Those of single plans share some
+//! arithmetic with `lws-core`, such as the rollout limits; those of availability count pods.
 //!
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
 //! cluster has converged when faults have ended and no more writes occur. The glossary in

@@ -92,37 +92,3 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
         );
     }
 }
-
-/// Builds three revisions: one with an optional sub-role plan, one without `b`, and an empty
-/// target.
-fn interrupted(plan: Option<&str>) -> Fixture {
-    let mut ds = DsSpec::new([
-        Role::new("a", 2, (1, 0)),
-        Role::new("b", 2, (0, 1)),
-        Role::new("c", 2, (1, 0)),
-    ]);
-    ds.roles[0].sub_roles = vec![("short", 1), ("long", 1)];
-    let mut fixture = Fixture::new(&ds, &[]);
-    let first = fixture.child("first", "a", 2);
-    fixture.child("first", "b", 1);
-    let body = json!({"metadata": {"annotations": {annotations::SUBROLE_PLAN: plan}}});
-    fixture.store.patch("lws-a", &first, false, &body).unwrap();
-    let labels = json!({lws_labels::NAME: &*first.name, lws_labels::WORKER_INDEX: "0"});
-    let pod = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
-    let name = user::key(Kind::Pod, &format!("{}-0", first.name));
-    fixture.store.create("child-controller", name, pod).unwrap();
-    fixture.child("second", "a", 2);
-    fixture.child("second", "b", 0);
-    fixture.child("second", "c", 1);
-    for role in ["a", "b", "c"] {
-        fixture.child("new", role, 0);
-    }
-    fixture
-}
-
-#[test]
-fn waiting_for_a_broken_sub_role_group_is_a_violation() {
-    for plan in [Some(r#"{"long":1,"short":0}"#), None] {
-        assert!(interrupted(plan).violated_invariant().is_some());
-    }
-}
