@@ -17,18 +17,13 @@ impl LwsBuilder {
             "metadata": {"name": name},
             "spec": {
                 "replicas": replicas,
-                "leaderWorkerTemplate": {
-                    "size": size,
-                    "workerTemplate": {
-                        "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-                    },
-                },
+                "leaderWorkerTemplate": {"size": size, "workerTemplate": default_pod()},
             },
         }))
     }
 
     /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
-    pub fn manual(self) -> Self {
+    pub fn manual_readiness(self) -> Self {
         self.pod(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
     }
 
@@ -52,12 +47,31 @@ impl LwsBuilder {
         self.group(json!({"workerTemplate": patch}))
     }
 
-    /// Sets `maxSurge` and `maxUnavailable`.
-    pub fn budget(self, max_surge: Value, max_unavailable: Value) -> Self {
-        self.spec(json!({"rolloutStrategy": {
-            "type": "RollingUpdate",
-            "rollingUpdateConfiguration": {"maxSurge": max_surge, "maxUnavailable": max_unavailable},
-        }}))
+    /// Sets `maxSurge` to a number or a percentage.
+    pub fn max_surge(self, value: impl Into<Value>) -> Self {
+        let value: Value = value.into();
+        self.spec(rollout_strategy(&json!({"maxSurge": value})))
+    }
+
+    /// Sets `maxUnavailable` to a number or a percentage.
+    pub fn max_unavailable(self, value: impl Into<Value>) -> Self {
+        let value: Value = value.into();
+        self.spec(rollout_strategy(&json!({"maxUnavailable": value})))
+    }
+
+    /// Sets `maxSurge: 1` and `maxUnavailable: 0`.
+    pub fn surge_one_at_a_time(self) -> Self {
+        self.max_surge(1).max_unavailable(0)
+    }
+
+    /// Sets `groupIdentity` to `Ordinal` or `Hash`.
+    pub fn identity(self, identity: &str) -> Self {
+        self.spec(json!({"groupIdentity": identity}))
+    }
+
+    /// Gives leaders their own template, so that changes to the worker template skip them.
+    pub fn default_leader_template(self) -> Self {
+        self.group(json!({"leaderTemplate": default_pod()}))
     }
 
     /// Sets the image of container `c`.
@@ -120,9 +134,7 @@ impl DsBuilder {
 
     /// Merges into a role, adding it first if it does not exist.
     pub fn role(mut self, name: &str, patch: Value) -> Self {
-        let roles = self.0["spec"]["roles"]
-            .as_array_mut()
-            .expect("a list of roles");
+        let roles = self.roles_mut();
         if !roles.iter().any(|role| role["name"] == name) {
             roles.push(default_role(name, 1));
         }
@@ -134,22 +146,14 @@ impl DsBuilder {
 
     /// Removes a role.
     pub fn without(mut self, name: &str) -> Self {
-        let roles = self.0["spec"]["roles"]
-            .as_array_mut()
-            .expect("a list of roles");
+        let roles = self.roles_mut();
         roles.retain(|role| role["name"] != name);
         self
     }
 
     /// Merges into the worker template of every role.
     pub fn pods(self, patch: Value) -> Self {
-        let names: Vec<String> = self.names();
-        names.iter().fold(self, |ds, name| {
-            ds.role(
-                name,
-                json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": patch}}}),
-            )
-        })
+        self.each_role(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": patch}}}))
     }
 
     /// Sets the image of every role.
@@ -157,25 +161,31 @@ impl DsBuilder {
         self.pods(json!({"spec": {"containers": [{"name": "c", "image": image}]}}))
     }
 
-    /// Sets `maxSurge` and `maxUnavailable` of a role.
-    pub fn budget(self, role: &str, max_surge: Value, max_unavailable: Value) -> Self {
-        let limits = json!({"maxSurge": max_surge, "maxUnavailable": max_unavailable});
-        let strategy = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": limits});
-        self.role(role, json!({"spec": {"rolloutStrategy": strategy}}))
+    /// Merges into the `rollingUpdateConfiguration` of a role.
+    pub fn rolling_update(self, role: &str, patch: &Value) -> Self {
+        self.role(role, json!({"spec": rollout_strategy(patch)}))
+    }
+
+    /// Sets `maxSurge: 1` and `maxUnavailable: 0` for every role.
+    pub fn surge_one_at_a_time(self) -> Self {
+        let limits = json!({"maxSurge": 1, "maxUnavailable": 0});
+        self.each_role(json!({"spec": rollout_strategy(&limits)}))
     }
 
     /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
-    pub fn manual(self) -> Self {
+    pub fn manual_readiness(self) -> Self {
         self.pods(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
     }
 
-    /// Returns the role names.
-    pub fn names(&self) -> Vec<String> {
-        let roles = self.0["spec"]["roles"].as_array().into_iter().flatten();
-        roles
-            .filter_map(|role| role["name"].as_str())
-            .map(str::to_owned)
-            .collect()
+    fn each_role(mut self, patch: Value) -> Self {
+        for role in self.roles_mut() {
+            merge(role, &patch);
+        }
+        self
+    }
+
+    fn roles_mut(&mut self) -> &mut Vec<Value> {
+        self.0["spec"]["roles"].as_array_mut().expect("a list")
     }
 
     /// Returns the name.
@@ -190,9 +200,16 @@ impl From<DsBuilder> for Value {
     }
 }
 
+fn rollout_strategy(limits: &Value) -> Value {
+    json!({"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": limits}})
+}
+
+fn default_pod() -> Value {
+    json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}})
+}
+
 fn default_role(name: &str, replicas: i64) -> Value {
-    let pod = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
-    let group = json!({"size": 1, "workerTemplate": pod});
+    let group = json!({"size": 1, "workerTemplate": default_pod()});
     json!({"name": name, "spec": {"replicas": replicas, "leaderWorkerTemplate": group}})
 }
 
@@ -203,7 +220,7 @@ mod tests {
     #[test]
     fn patches_are_merged() {
         let lws = LwsBuilder::new("demo", 2, 3)
-            .manual()
+            .manual_readiness()
             .image("nginx:1.28")
             .group(json!({"size": null}));
         let group = &lws.json()["spec"]["leaderWorkerTemplate"];

@@ -7,7 +7,7 @@ mod kubelet;
 mod plugin;
 mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// A namespace is in steady state once nothing has changed for this long.
 const IDLE_PERIOD: Duration = Duration::from_secs(2);
 /// The taint key of nodes that a test adds.
-pub const RESERVED: &str = "e2e.lws/reserved";
+pub const RESERVED_TAINT: &str = "e2e.lws/reserved";
 /// The number of manager log lines that a failed test prints.
 const MAX_LOG_LINES: usize = 60;
 
@@ -89,14 +89,8 @@ pub async fn on_own_cluster_in(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(
-        name,
-        json!({"name": namespace}),
-        Certificates::Files,
-        &[],
-        test,
-    )
-    .await
+    let metadata = json!({"name": namespace});
+    start_own_cluster(name, metadata, Certificates::Files, &[], test).await
 }
 
 /// Runs a test like [`on_own_cluster`], with additional flags for the cluster's components.
@@ -105,14 +99,8 @@ pub async fn on_own_cluster_with(
     flags: &'static [(Component, &'static str)],
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(
-        name,
-        generated_namespace(),
-        Certificates::Files,
-        flags,
-        test,
-    )
-    .await
+    let metadata = generated_namespace();
+    start_own_cluster(name, metadata, Certificates::Files, flags, test).await
 }
 
 /// Runs a blocking test that starts its own cluster, while no other dedicated cluster is running.
@@ -239,7 +227,7 @@ impl TestContext {
     }
 
     /// Returns the current length of the history, for use as a `since` argument.
-    pub fn mark(&self) -> usize {
+    pub fn history_position(&self) -> usize {
         self.state().history().len()
     }
 
@@ -286,6 +274,60 @@ impl TestContext {
         self.wait_for(&description, |state| state.is_ds_available(name))
             .await?;
         self.sync_watches().await
+    }
+
+    /// Waits until an object exists.
+    pub async fn wait_for_object(&self, kind: Kind, name: &str) -> Result<()> {
+        let holds = |state: &NamespaceState| state.has(kind, name);
+        self.wait_for(&format!("{kind:?} {name} exists"), holds)
+            .await
+    }
+
+    /// Waits until an object no longer exists.
+    pub async fn wait_for_removal(&self, kind: Kind, name: &str) -> Result<()> {
+        let holds = |state: &NamespaceState| !state.has(kind, name);
+        self.wait_for(&format!("{kind:?} {name} is removed"), holds)
+            .await
+    }
+
+    /// Waits until a LeaderWorkerSet has exactly `count` pods.
+    pub async fn wait_for_pods(&self, lws: &str, count: usize) -> Result<()> {
+        let holds = |state: &NamespaceState| state.pods_of(lws).count() == count;
+        self.wait_for(&format!("{lws} has {count} pods"), holds)
+            .await
+    }
+
+    /// Waits until the status of a LeaderWorkerSet reports exactly `count` ready groups.
+    pub async fn wait_for_ready_groups(&self, lws: &str, count: i64) -> Result<()> {
+        let holds =
+            |state: &NamespaceState| state.lws(lws).int_at("/status/readyReplicas") == count;
+        self.wait_for(&format!("{lws} has {count} ready groups"), holds)
+            .await
+    }
+
+    /// Waits until a condition of a LeaderWorkerSet is True.
+    pub async fn wait_for_condition(&self, lws: &str, condition: &str) -> Result<()> {
+        let holds = |state: &NamespaceState| state.lws(lws).is(condition);
+        self.wait_for(&format!("{lws} is {condition}"), holds).await
+    }
+
+    /// Waits until an event has this type and reason, and a message containing `text`.
+    pub async fn wait_for_event(&self, event_type: &str, reason: &str, text: &str) -> Result<()> {
+        let holds = |state: &NamespaceState| state.has_event(event_type, reason, text);
+        self.wait_for(&format!("a {reason} event says {text:?}"), holds)
+            .await
+    }
+
+    /// Waits until every pod of a group has another UID than in `old`, which is keyed by name.
+    pub async fn wait_for_replacement(
+        &self,
+        lws: &str,
+        group: i64,
+        old: &BTreeMap<String, String>,
+    ) -> Result<()> {
+        let holds = |state: &NamespaceState| state.is_replaced(lws, group, old);
+        self.wait_for(&format!("group {group} of {lws} is replaced"), holds)
+            .await
     }
 
     /// Waits until all earlier changes to LeaderWorkerSets, StatefulSets, pods and revisions are
@@ -342,7 +384,7 @@ impl TestContext {
         tokio::time::sleep(time).await;
     }
 
-    /// Adds a node for the duration of the test. The [`RESERVED`] taint keeps the pods of other
+    /// Adds a node for the duration of the test. [`RESERVED_TAINT`] keeps the pods of other
     /// tests off it.
     pub async fn add_node(&self, name: &str, labels: Value) -> Result<()> {
         self.add_node_with(name, labels, json!({})).await
@@ -359,7 +401,7 @@ impl TestContext {
         json_patch::merge(&mut resources, &extended_resources);
         let node = json!({
             "metadata": {"name": name, "labels": labels},
-            "spec": {"taints": [{"key": RESERVED, "effect": "NoSchedule"}]},
+            "spec": {"taints": [{"key": RESERVED_TAINT, "effect": "NoSchedule"}]},
             "status": {"capacity": resources, "allocatable": resources},
         });
         let nodes: Api<Node> = Api::all(self.client());
@@ -387,6 +429,25 @@ impl TestContext {
         let arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
         let target = self.env.target().clone();
         tokio::task::spawn_blocking(move || target.kubectl(&arguments)).await?
+    }
+
+    /// Runs kubectl in the namespace, with arguments that are separated by spaces.
+    pub async fn kubectl_line(&self, line: &str) -> Result<String> {
+        self.kubectl(&Vec::from_iter(line.split(' '))).await
+    }
+
+    /// Sets the field at a JSON pointer with kubectl. `object` has the form `resource/name`.
+    pub async fn set_field(&self, object: &str, path: &str, value: Value) -> Result<()> {
+        let patch = json!([{"op": "add", "path": path, "value": value}]).to_string();
+        let arguments = ["patch", object, "--type=json", "-p", &patch];
+        self.kubectl(&arguments).await.map(drop)
+    }
+
+    /// Stops the manager gracefully and starts a new one.
+    pub fn restart_manager(&self) -> Result<()> {
+        self.env.terminate_manager()?;
+        self.env.start_manager()?;
+        Ok(())
     }
 
     /// Returns the lines of the manager's log that mention the namespace.

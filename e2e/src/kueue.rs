@@ -9,6 +9,7 @@ use lws_testenv::{Interrupt, Manager, Progress, Target, Tool, Tools, free_port};
 use serde_json::{Value, json};
 
 use crate::context::{TestContext, wait_for};
+use crate::object::Object;
 
 /// The startup timeout. It is long, because Kueue polls for its certificate with backoff.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -97,11 +98,7 @@ impl<'a> Kueue<'a> {
 
 /// Returns whether a Workload's `Admitted` condition is True.
 pub fn is_admitted(workload: &Value) -> bool {
-    let conditions = workload["status"]["conditions"].as_array();
-    conditions.is_some_and(|list| {
-        list.iter()
-            .any(|item| item["type"] == "Admitted" && item["status"] == "True")
-    })
+    Object::from(workload.clone()).is("Admitted")
 }
 
 /// Copies Kueue's certificate Secret to `dir`, as a kubelet would. Returns false while it is empty.

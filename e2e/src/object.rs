@@ -203,6 +203,11 @@ impl Object {
         container(self.at("/spec"), name)
     }
 
+    /// Returns the image of this pod's container `c`, which the builders create, or null.
+    pub fn image(&self) -> &Value {
+        &self.container("c")["image"]
+    }
+
     /// Returns a container or init container of the pod template of this workload object.
     pub fn template_container(&self, name: &str) -> &Value {
         container(self.at("/spec/template/spec"), name)

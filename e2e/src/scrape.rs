@@ -7,6 +7,30 @@ use kube::client::Body;
 use kube::{Client, Config};
 use lws_testenv::Target;
 
+/// Returns the sorted label names of each metric in `docs/reference/metrics.md`. A histogram is
+/// listed as its `_count`, `_sum` and `_bucket` series.
+pub fn documented_metrics() -> BTreeMap<String, Vec<&'static str>> {
+    let page = include_str!("../../docs/reference/metrics.md");
+    let mut metrics = BTreeMap::new();
+    for row in page.lines().filter(|line| line.starts_with("| `")) {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let (name, metric_type) = (cells[1].trim_matches('`'), cells[2]);
+        let mut labels: Vec<&str> = cells[3].split('`').skip(1).step_by(2).collect();
+        if metric_type == "histogram" {
+            metrics.insert(format!("{name}_count"), labels.clone());
+            metrics.insert(format!("{name}_sum"), labels.clone());
+            labels.push("le");
+            labels.sort_unstable();
+            metrics.insert(format!("{name}_bucket"), labels);
+        } else {
+            metrics.insert(name.to_owned(), labels);
+        }
+    }
+    // Users' dashboards depend on every series, so their number must not drop.
+    assert!(metrics.len() >= 67, "a metric was removed");
+    metrics
+}
+
 /// A ServiceAccount that scrapes metrics.
 #[derive(Clone, Debug)]
 pub struct Scraper {

@@ -1,6 +1,6 @@
 //! The observed objects of a namespace and their history.
 //!
-//! A `since` argument is an index into the history, as returned by `TestContext::mark`.
+//! A `since` argument is an index into the history, as returned by `TestContext::history_position`.
 
 mod ds;
 mod rollout;
@@ -106,6 +106,15 @@ impl NamespaceState {
         &self.history
     }
 
+    /// Returns every observed version of the objects of a kind, oldest first.
+    pub fn versions(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+        let changes = self
+            .history
+            .iter()
+            .filter(move |change| change.kind == kind);
+        changes.map(|change| &change.object)
+    }
+
     /// Returns the objects of a kind, sorted by name.
     pub fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
         self.objects
@@ -127,6 +136,12 @@ impl NamespaceState {
     /// Returns whether an object exists.
     pub fn has(&self, kind: Kind, name: &str) -> bool {
         self.find(kind, name).is_some()
+    }
+
+    /// Returns whether an object exists with a UID other than `old`.
+    pub fn has_new_uid(&self, kind: Kind, name: &str, old: &str) -> bool {
+        self.find(kind, name)
+            .is_some_and(|object| object.uid() != old)
     }
 
     /// Returns an object. Panics if it does not exist.
@@ -178,12 +193,12 @@ impl NamespaceState {
     }
 
     /// Returns the UIDs of a group's pods, by name.
-    pub fn uids(&self, lws: &str, group: i64) -> BTreeMap<String, String> {
+    pub fn group_uids(&self, lws: &str, group: i64) -> BTreeMap<String, String> {
         uids(self.group(lws, group).into_iter())
     }
 
     /// Returns the UIDs of a LeaderWorkerSet's pods, by name.
-    pub fn all_uids(&self, lws: &str) -> BTreeMap<String, String> {
+    pub fn pod_uids(&self, lws: &str) -> BTreeMap<String, String> {
         uids(self.pods_of(lws))
     }
 
@@ -210,7 +225,7 @@ impl NamespaceState {
 
     /// Returns whether the group has the same pod names as `old`, each with a different UID.
     pub fn is_replaced(&self, lws: &str, group: i64, old: &BTreeMap<String, String>) -> bool {
-        let new = self.uids(lws, group);
+        let new = self.group_uids(lws, group);
         new.len() == old.len()
             && new
                 .iter()

@@ -16,13 +16,10 @@ const MAX_STEPS: usize = 40;
 impl TestContext {
     /// Creates a LeaderWorkerSet whose pod statuses the test controls, and makes all groups ready.
     pub async fn create_and_make_ready(&self, lws: LwsBuilder) -> Result<()> {
-        let lws = self.create(lws.manual()).await?;
+        let lws = self.create(lws.manual_readiness()).await?;
         let name = lws.name();
         let pods = lws.int_at("/spec/replicas") * lws.int_at("/spec/leaderWorkerTemplate/size");
-        self.wait_for("all pods exist", |state| {
-            state.pods_of(name).count() == pods as usize
-        })
-        .await?;
+        self.wait_for_pods(name, pods as usize).await?;
         let groups = self.state().groups(name);
         for group in groups {
             self.make_group_ready(name, group).await?;
@@ -46,6 +43,12 @@ impl TestContext {
             }
         }
         bail!("{lws} is not ready after {MAX_STEPS} steps")
+    }
+
+    /// Runs [`TestContext::drive_rollout`], then waits until all groups are updated and available.
+    pub async fn drive_until_available(&self, lws: &str) -> Result<()> {
+        self.drive_rollout(lws).await?;
+        self.wait_for_available(lws).await
     }
 
     /// Waits until a pod is scheduled, then marks it Running and Ready.
@@ -82,7 +85,7 @@ impl TestContext {
     }
 
     /// Reports that a container was OOM-killed and restarted.
-    pub async fn restart(&self, name: &str, container: &str) -> Result<()> {
+    pub async fn restart_container(&self, name: &str, container: &str) -> Result<()> {
         let pod = self.wait_for_binding(name).await?;
         let lists = [
             ("containers", "containerStatuses"),
@@ -100,7 +103,7 @@ impl TestContext {
     }
 
     /// Marks a pod as Failed because of an eviction.
-    pub async fn fail(&self, name: &str) -> Result<()> {
+    pub async fn fail_pod(&self, name: &str) -> Result<()> {
         let pod = self.wait_for_binding(name).await?;
         let status = json!({
             "phase": "Failed",
@@ -118,8 +121,8 @@ impl TestContext {
         self.patch_pod_status(&pod, status).await
     }
 
-    /// Keeps these pods terminating once they are deleted, until they are released.
-    pub async fn hold(&self, names: &[&str]) -> Result<()> {
+    /// Keeps these pods terminating once they are deleted, until [`Self::finish_termination`].
+    pub async fn hold_termination(&self, names: &[&str]) -> Result<()> {
         for name in names {
             self.annotate(Kind::Pod, name, json!({HOLD_DELETION: "true"}))
                 .await?;
@@ -128,7 +131,7 @@ impl TestContext {
     }
 
     /// Lets held pods finish terminating.
-    pub async fn release(&self, names: &[&str]) -> Result<()> {
+    pub async fn finish_termination(&self, names: &[&str]) -> Result<()> {
         for name in names {
             self.annotate(Kind::Pod, name, json!({HOLD_DELETION: null}))
                 .await?;

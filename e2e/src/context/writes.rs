@@ -56,6 +56,12 @@ impl TestContext {
         self.wait_for_available(created.name()).await
     }
 
+    /// Creates a DisaggregatedSet and waits until it is available.
+    pub async fn create_ds_and_wait(&self, ds: DsBuilder) -> Result<()> {
+        let created = self.create(ds).await?;
+        self.wait_for_ds_available(created.name()).await
+    }
+
     /// Creates an object with a server-side dry run.
     pub async fn dry_run_create(&self, object: impl Into<Value>) -> Result<Object> {
         let dry_run = PostParams {
@@ -82,6 +88,11 @@ impl TestContext {
             .patch(name, &PatchParams::default(), &Patch::Merge(patch))
             .await?;
         self.wait_for_write(Some(kind), patched).await
+    }
+
+    /// Changes the spec of a LeaderWorkerSet with a merge patch.
+    pub async fn patch_spec(&self, lws: &str, patch: Value) -> Result<Object> {
+        self.patch(Kind::Lws, lws, json!({"spec": patch})).await
     }
 
     /// Applies a merge patch with a server-side dry run.
@@ -143,7 +154,7 @@ impl TestContext {
     }
 
     /// Replaces the spec of an object.
-    pub async fn replace_spec_of(&self, kind: Kind, name: &str, spec: Value) -> Result<Object> {
+    async fn replace_spec_of(&self, kind: Kind, name: &str, spec: Value) -> Result<Object> {
         // Unlike a PUT, a patch cannot conflict with the controller's status writes.
         let patch = json!([{"op": "replace", "path": "/spec", "value": spec}]);
         let patch = Patch::Json::<()>(serde_json::from_value(patch)?);
@@ -159,12 +170,8 @@ impl TestContext {
         let containers = json!([{"name": "c", "image": image}]);
         let template = json!({"spec": {"containers": containers}});
         let group = json!({"workerTemplate": template});
-        self.patch(
-            Kind::Lws,
-            lws,
-            json!({"spec": {"leaderWorkerTemplate": group}}),
-        )
-        .await
+        let patch = json!({"spec": {"leaderWorkerTemplate": group}});
+        self.patch(Kind::Lws, lws, patch).await
     }
 
     /// Sets the number of groups through the scale subresource.
@@ -184,12 +191,8 @@ impl TestContext {
 
     /// Adds or removes annotations of an object.
     pub async fn annotate(&self, kind: Kind, name: &str, annotations: Value) -> Result<Object> {
-        self.patch(
-            kind,
-            name,
-            json!({"metadata": {"annotations": annotations}}),
-        )
-        .await
+        let patch = json!({"metadata": {"annotations": annotations}});
+        self.patch(kind, name, patch).await
     }
 
     /// Deletes an object in the background.
@@ -313,13 +316,8 @@ impl Denial {
     /// Asserts that the denial is a 403 or 422 whose message contains `field` and `text`.
     pub fn assert_mentions(&self, field: &str, text: &str) {
         assert!(matches!(self.code, 403 | 422), "{self:?}");
-        assert!(
-            self.message.contains(field),
-            "{self:?} does not name {field}"
-        );
-        assert!(
-            self.message.contains(text),
-            "{self:?} does not contain {text}"
-        );
+        for part in [field, text] {
+            assert!(self.message.contains(part), "{self:?} lacks {part}");
+        }
     }
 }

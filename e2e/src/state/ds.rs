@@ -37,8 +37,7 @@ impl NamespaceState {
         let pods = self
             .all(Kind::Pod)
             .filter(|pod| pod.label(ds_label::NAME) == Some(ds));
-        pods.map(|pod| (pod.name().to_owned(), pod.uid().to_owned()))
-            .collect()
+        super::uids(pods)
     }
 
     /// Returns the desired, current, ready and updated replicas of `role` or `role/sub-role`.
@@ -69,6 +68,12 @@ impl NamespaceState {
                 .and_then(|entry| entry[field].as_i64())
                 .unwrap_or_default()
         })
+    }
+
+    /// Returns whether a role or `role/sub-role` reports exactly `groups` groups, all of them
+    /// desired, ready and updated.
+    pub fn is_role_ready(&self, ds: &str, role: &str, groups: i64) -> bool {
+        self.role_status(ds, role) == [groups; 4]
     }
 
     /// Returns whether the current generation is available and no old revision remains.

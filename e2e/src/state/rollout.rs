@@ -9,12 +9,12 @@ use crate::object::{Kind, Object};
 
 impl NamespaceState {
     /// Returns each new `(replicas, partition)` of the leader StatefulSet after `since`.
-    pub fn rollout(&self, lws: &str, since: usize) -> Vec<(i64, i64)> {
+    pub fn replicas_and_partitions(&self, lws: &str, since: usize) -> Vec<(i64, i64)> {
         let writes = self.writes(lws, since).into_iter();
         writes.map(|(_, pair)| pair).collect()
     }
 
-    /// Returns the pairs of [`Self::rollout`] with their indexes in the history.
+    /// Returns the pairs of [`Self::replicas_and_partitions`] with their indexes in the history.
     fn writes(&self, lws: &str, since: usize) -> Vec<(usize, (i64, i64))> {
         let mut pairs: Vec<(usize, (i64, i64))> = Vec::new();
         let mut first = 0;
@@ -103,6 +103,31 @@ impl NamespaceState {
         min
     }
 
+    /// Returns the minimum number of ready pods after `since`, among those that `selects` accepts.
+    pub fn min_ready_pods(&self, since: usize, selects: impl Fn(&Object) -> bool) -> usize {
+        let mut ready = BTreeSet::new();
+        let mut counts = Vec::new();
+        for change in self.history() {
+            let pod = &change.object;
+            if change.kind == Kind::Pod && selects(pod) {
+                if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+                    ready.insert(pod.name());
+                } else {
+                    ready.remove(pod.name());
+                }
+            }
+            counts.push(ready.len());
+        }
+        counts.into_iter().skip(since).min().unwrap_or_default()
+    }
+
+    /// Asserts that every pod of a LeaderWorkerSet runs `image`.
+    pub fn assert_image(&self, lws: &str, image: &str) {
+        for pod in self.pods_of(lws) {
+            assert_eq!(pod.image(), image, "{}", pod.name());
+        }
+    }
+
     /// Asserts that no surge group, old revision or unrelated StatefulSet exists.
     pub fn assert_converged(&self, lws: &str, replicas: i64) {
         assert_eq!(self.groups(lws), (0..replicas).collect());
@@ -164,7 +189,7 @@ impl GroupStep {
 
     /// Merges the next step into this one. A group that is added and then removed is omitted.
     #[must_use]
-    pub fn and(mut self, next: Self) -> Self {
+    pub fn merge(mut self, next: Self) -> Self {
         self.pairs.extend(next.pairs);
         let created = &self.created;
         let old =

@@ -1,4 +1,6 @@
 //! The revision history and `kubectl lws rollout undo`.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Result, ensure};
 use lws_e2e::{DsBuilder, Kind, NamespaceState, Object, TestContext, on_shared_cluster};
@@ -7,12 +9,12 @@ use serde_json::json;
 fn version(image: &str) -> DsBuilder {
     // Go escapes these characters, which must not count as a change of a revision's immutable data.
     let container = json!({"name": "c", "image": image, "args": ["load && serve > log"]});
-    DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)])
+    DsBuilder::new("llm", &[("prefill", 2), ("decode", 2)])
         .pods(json!({"spec": {"containers": [container]}}))
 }
 
 fn revisions(state: &NamespaceState) -> impl Iterator<Item = &Object> {
-    let owner = state.find(Kind::DisaggregatedSet, "pd");
+    let owner = state.find(Kind::DisaggregatedSet, "llm");
     state
         .all(Kind::Revision)
         .filter(move |revision| owner.is_some_and(|ds| revision.is_controlled_by(ds)))
@@ -27,13 +29,13 @@ async fn wait_for_history(ctx: &TestContext, expected: &[(i64, &str)]) -> Result
             .map(|revision| (revision.int_at("/revision"), revision.str_at(image)))
             .collect();
         actual.sort_unstable();
-        actual == expected && state.is_ds_available("pd")
+        actual == expected && state.is_ds_available("llm")
     })
     .await
 }
 
 async fn undo(ctx: &TestContext) -> Result<()> {
-    let output = ctx.plugin(&["rollout", "undo", "dset/pd"]).await?;
+    let output = ctx.plugin(&["rollout", "undo", "dset/llm"]).await?;
     ensure!(output.success, "{output:?}");
     Ok(())
 }
@@ -48,7 +50,7 @@ async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
         wait_for_history(ctx, &[(1, "v1"), (2, "v2")]).await?;
 
         ctx.wait_for_garbage_collector().await?;
-        ctx.kubectl(&["delete", "disaggregatedset", "pd", "--cascade=orphan"])
+        ctx.kubectl(&["delete", "disaggregatedset", "llm", "--cascade=orphan"])
             .await?;
         ctx.create(limited("v3")).await?;
         wait_for_history(ctx, &[(2, "v2"), (3, "v3")]).await?;
@@ -61,16 +63,10 @@ async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
 #[tokio::test]
 async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let surging = |image| {
-            version(image).budget("prefill", json!(1), json!(0)).budget(
-                "decode",
-                json!(1),
-                json!(0),
-            )
-        };
+        let surging = |image| version(image).surge_one_at_a_time();
         ctx.create(surging("v1")).await?;
         wait_for_history(ctx, &[(1, "v1")]).await?;
-        let pods = ctx.state().ds_pod_uids("pd");
+        let pods = ctx.state().ds_pod_uids("llm");
         let first = revisions(&ctx.state())
             .next()
             .expect("a revision")
@@ -78,17 +74,17 @@ async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Resu
             .to_owned();
 
         let deadline = json!({"spec": {"progressDeadlineSeconds": 2}});
-        ctx.replace_ds_spec(surging("v2").manual().role("decode", deadline))
+        ctx.replace_ds_spec(surging("v2").manual_readiness().role("decode", deadline))
             .await?;
         ctx.wait_for("the role's deadline passes", |state| {
-            state.get(Kind::DisaggregatedSet, "pd").is("Stalled")
+            state.get(Kind::DisaggregatedSet, "llm").is("Stalled")
         })
         .await?;
         ctx.delete(Kind::Revision, &first).await?;
         undo(ctx).await?;
         ctx.wait_for("only the original pods remain", |state| {
-            state.is_ds_available("pd")
-                && state.ds_pod_uids("pd") == pods
+            state.is_ds_available("llm")
+                && state.ds_pod_uids("llm") == pods
                 && revisions(state).count() == 1
         })
         .await

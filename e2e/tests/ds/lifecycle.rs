@@ -1,4 +1,6 @@
 //! Creation, scaling and deletion of a DisaggregatedSet's roles and slices.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
@@ -7,20 +9,22 @@ use serde_json::{Value, json};
 
 /// Builds a DisaggregatedSet with the known revision hash `907fa611`.
 fn nginx() -> DsBuilder {
-    let container = json!({"name": "nginx", "image": "nginx:1.27", "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}});
+    let container = json!({
+        "name": "nginx", "image": "nginx:1.27",
+        "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}},
+    });
     DsBuilder::new("nginx-disagg", &[("prefill", 1), ("decode", 2)])
         .pods(json!({"spec": {"containers": [container]}}))
 }
 
 fn two_roles() -> DsBuilder {
-    DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
+    DsBuilder::new("llm", &[("prefill", 2), ("decode", 1)])
 }
 
 #[tokio::test]
 async fn creates_a_labeled_child_for_each_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(nginx()).await?;
-        ctx.wait_for_ds_available("nginx-disagg").await?;
+        ctx.create_ds_and_wait(nginx()).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(
@@ -30,8 +34,8 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
                 "nginx-disagg-0-907fa611-prefill"
             ]
         );
-        assert_eq!(state.role_status("nginx-disagg", "prefill"), [1, 1, 1, 1]);
-        assert_eq!(state.role_status("nginx-disagg", "decode"), [2, 2, 2, 2]);
+        assert!(state.is_role_ready("nginx-disagg", "prefill", 1));
+        assert!(state.is_role_ready("nginx-disagg", "decode", 2));
         let set = state.get(Kind::DisaggregatedSet, "nginx-disagg");
         assert_eq!(
             set.annotation(ds_annotation::REVISION_HASH_VERSION),
@@ -54,10 +58,8 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
         }
         assert_eq!(child.label("app"), Some("nginx-disagg-0-prefill"));
         let owner = child.controller().expect("a controller");
-        assert_eq!(
-            (&owner["kind"], &owner["uid"]),
-            (&json!("DisaggregatedSet"), &json!(set.uid()))
-        );
+        assert_eq!(owner["kind"], "DisaggregatedSet");
+        assert_eq!(owner["uid"], set.uid());
         assert_eq!(owner.get("blockOwnerDeletion"), None);
         let variables = state
             .pod("nginx-disagg-0-907fa611-decode-1")
@@ -100,15 +102,15 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
 #[tokio::test]
 async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = DsBuilder::new("pd", &[("decode", 1)]).role(
+        let set = DsBuilder::new("llm", &[("decode", 1)]).role(
             "decode",
             json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}),
         );
-        ctx.create(set.clone().spec(json!({"slices": 2}))).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let leader = format!("{}-0", ctx.state().child_names("pd")[1]);
+        ctx.create_ds_and_wait(set.clone().spec(json!({"slices": 2})))
+            .await?;
+        let leader = format!("{}-0", ctx.state().child_names("llm")[1]);
         let worker = format!("{leader}-1");
-        ctx.hold(&[&leader]).await?;
+        ctx.hold_termination(&[&leader]).await?;
         ctx.replace_ds_spec(set).await?;
         ctx.wait_for("the leader is terminating", |state| {
             state.get(Kind::Pod, &leader).is_terminating()
@@ -121,7 +123,7 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
                 .is_some_and(|pod| !pod.is_terminating())
         };
         assert!(is_running(&ctx.state()), "the worker stopped early");
-        ctx.release(&[&leader]).await?;
+        ctx.finish_termination(&[&leader]).await?;
         ctx.wait_for("the worker stops", |state| !is_running(state))
             .await
     })
@@ -131,31 +133,30 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
 #[tokio::test]
 async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(two_roles()).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.create_ds_and_wait(two_roles()).await?;
         let names: Vec<String> = ctx
             .state()
-            .child_names("pd")
+            .child_names("llm")
             .into_iter()
             .map(str::to_owned)
             .collect();
         ctx.replace_ds_spec(two_roles().role("prefill", json!({"spec": {"replicas": 4}})))
             .await?;
         ctx.wait_for("prefill has four groups", |state| {
-            state.is_ds_available("pd") && state.role_status("pd", "prefill") == [4, 4, 4, 4]
+            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 4)
         })
         .await?;
-        let reordered = DsBuilder::new("pd", &[("decode", 1), ("prefill", 4)]);
+        let reordered = DsBuilder::new("llm", &[("decode", 1), ("prefill", 4)]);
         ctx.replace_ds_spec(reordered).await?;
         ctx.wait_for("the status is in the new order", |state| {
-            let set = state.get(Kind::DisaggregatedSet, "pd");
+            let set = state.get(Kind::DisaggregatedSet, "llm");
             set.str_at("/status/roleStatuses/0/name") == "decode"
         })
         .await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(state.child_names("pd"), names);
-        for child in state.children("pd") {
+        assert_eq!(state.child_names("llm"), names);
+        for child in state.children("llm") {
             assert_eq!(
                 child.annotation(ds_annotation::INITIAL_REPLICAS),
                 Some(child.int_at("/spec/replicas").to_string().as_str())
@@ -169,40 +170,37 @@ async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
 #[tokio::test]
 async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(two_roles()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let first = ctx.state().ds_pod_uids("pd");
+        ctx.create_ds_and_wait(two_roles()).await?;
+        let first = ctx.state().ds_pod_uids("llm");
         let slices = |n: i64| json!({"spec": {"slices": n}});
-        ctx.patch(Kind::DisaggregatedSet, "pd", slices(3)).await?;
+        ctx.patch(Kind::DisaggregatedSet, "llm", slices(3)).await?;
         ctx.wait_for("three slices run", |state| {
-            state.is_ds_available("pd") && state.role_status("pd", "prefill") == [6, 6, 6, 6]
+            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 6)
         })
         .await?;
-        assert_eq!(ctx.state().children("pd").len(), 6);
-        ctx.patch(Kind::DisaggregatedSet, "pd", slices(2)).await?;
+        assert_eq!(ctx.state().children("llm").len(), 6);
+        ctx.patch(Kind::DisaggregatedSet, "llm", slices(2)).await?;
         ctx.wait_for("two slices are left", |state| {
-            state.children("pd").len() == 4 && state.is_ds_available("pd")
+            state.children("llm").len() == 4 && state.is_ds_available("llm")
         })
         .await?;
         {
             let state = ctx.state();
-            assert_eq!(state.role_status("pd", "decode"), [2, 2, 2, 2]);
+            assert!(state.is_role_ready("llm", "decode", 2));
             assert!(
                 state
-                    .children("pd")
+                    .children("llm")
                     .iter()
                     .all(|child| child.label(ds_label::SLICE) != Some("2"))
             );
-            let pods = state.ds_pod_uids("pd");
+            let pods = state.ds_pod_uids("llm");
             assert!(
                 first.iter().all(|(name, uid)| pods.get(name) == Some(uid)),
                 "slice 0 was not touched"
             );
         }
-        ctx.wait_for("the slice deletion is reported", |state| {
-            state.has_event("Normal", "LWSDeleted", "of removed slice 2")
-        })
-        .await
+        ctx.wait_for_event("Normal", "LWSDeleted", "of removed slice 2")
+            .await
     })
     .await
 }
@@ -210,24 +208,23 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
 #[tokio::test]
 async fn adds_removes_and_renames_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(two_roles()).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.create_ds_and_wait(two_roles()).await?;
         let three = two_roles().role("encode", json!({}));
         ctx.replace_ds_spec(three.clone()).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.wait_for_ds_available("llm").await?;
         assert_eq!(
-            roles(&ctx.state().children("pd")),
+            roles(&ctx.state().children("llm")),
             ["decode", "encode", "prefill"]
         );
         ctx.replace_ds_spec(three.clone().without("decode")).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        assert_eq!(roles(&ctx.state().children("pd")), ["encode", "prefill"]);
-        ctx.replace_ds_spec(DsBuilder::new("pd", &[("a", 2), ("b", 1)]))
+        ctx.wait_for_ds_available("llm").await?;
+        assert_eq!(roles(&ctx.state().children("llm")), ["encode", "prefill"]);
+        ctx.replace_ds_spec(DsBuilder::new("llm", &[("a", 2), ("b", 1)]))
             .await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.wait_for_ds_available("llm").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(roles(&state.children("pd")), ["a", "b"]);
+        assert_eq!(roles(&state.children("llm")), ["a", "b"]);
         assert_eq!(state.names(Kind::Lws).len(), 2, "old children are deleted");
         Ok(())
     })
@@ -247,19 +244,11 @@ fn roles(children: &[&lws_e2e::Object]) -> Vec<String> {
 #[tokio::test]
 async fn recreates_a_deleted_child() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(two_roles()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let (name, uid) = {
-            let state = ctx.state();
-            let child = state.children_of_role("pd", "decode")[0];
-            (child.name().to_owned(), child.uid().to_owned())
-        };
-        ctx.delete(Kind::Lws, &name).await?;
+        ctx.create_ds_and_wait(two_roles()).await?;
+        let child = ctx.state().children_of_role("llm", "decode")[0].clone();
+        ctx.delete(Kind::Lws, child.name()).await?;
         ctx.wait_for("the child is recreated", |state| {
-            state
-                .find(Kind::Lws, &name)
-                .is_some_and(|child| child.uid() != uid)
-                && state.is_ds_available("pd")
+            state.has_new_uid(Kind::Lws, child.name(), child.uid()) && state.is_ds_available("llm")
         })
         .await
     })
@@ -269,12 +258,13 @@ async fn recreates_a_deleted_child() -> Result<()> {
 #[tokio::test]
 async fn foreground_deletion_removes_children_without_recreating_them() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(two_roles().role("prefill", json!({"scaling": {"mode": "External"}})))
-            .await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.create_ds_and_wait(
+            two_roles().role("prefill", json!({"scaling": {"mode": "External"}})),
+        )
+        .await?;
         ctx.wait_for_steady_state().await?;
-        let mark = ctx.mark();
-        ctx.delete_foreground(Kind::DisaggregatedSet, "pd").await?;
+        let since = ctx.history_position();
+        ctx.delete_foreground(Kind::DisaggregatedSet, "llm").await?;
         ctx.wait_for("nothing is left", |state| {
             [
                 Kind::DisaggregatedSet,
@@ -288,7 +278,7 @@ async fn foreground_deletion_removes_children_without_recreating_them() -> Resul
         })
         .await?;
         let state = ctx.state();
-        let created = state.history()[mark..]
+        let created = state.history()[since..]
             .iter()
             .filter(|change| change.verb == Verb::Added);
         let created: Vec<_> = created
@@ -304,9 +294,11 @@ async fn foreground_deletion_removes_children_without_recreating_them() -> Resul
 #[tokio::test]
 async fn exclusive_slices_run_on_separate_nodes() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let policy = json!({"slices": 2, "placementPolicy": {"type": "ExclusiveSlice", "topology": "kubernetes.io/hostname"}});
-        ctx.create(two_roles().spec(policy)).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        let policy = json!({
+            "slices": 2,
+            "placementPolicy": {"type": "ExclusiveSlice", "topology": "kubernetes.io/hostname"},
+        });
+        ctx.create_ds_and_wait(two_roles().spec(policy)).await?;
         let state = ctx.state();
         let nodes = |slice: &str| {
             let mut nodes: Vec<Value> = state
@@ -327,13 +319,12 @@ async fn exclusive_slices_run_on_separate_nodes() -> Result<()> {
 #[tokio::test]
 async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = || DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]);
+        let set = || DsBuilder::new("llm", &[("prefill", 2), ("decode", 2)]);
         // Child names contain the revision hash, so create the set once to learn the name.
-        ctx.create(set()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let child = ctx.state().children_of_role("pd", "prefill")[0].clone();
+        ctx.create_ds_and_wait(set()).await?;
+        let child = ctx.state().children_of_role("llm", "prefill")[0].clone();
         let name = child.name();
-        ctx.delete(Kind::DisaggregatedSet, "pd").await?;
+        ctx.delete(Kind::DisaggregatedSet, "llm").await?;
         ctx.wait_for("nothing is left", |state| {
             state.names(Kind::Lws).is_empty() && state.names(Kind::Pod).is_empty()
         })
@@ -346,14 +337,15 @@ async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
             "the conflict is reported and the other role runs",
             |state| {
                 state.has_event("Warning", "LWSConflict", name)
-                    && state.role_status("pd", "decode") == [2, 2, 2, 2]
+                    && state.is_role_ready("llm", "decode", 2)
             },
         )
         .await?;
         ctx.replace_ds_spec(set().role("prefill", json!({"spec": {"replicas": 4}})))
             .await?;
         ctx.wait_for("the change is observed", |state| {
-            state.role_status("pd", "prefill")[0] == 4
+            let [desired, ..] = state.role_status("llm", "prefill");
+            desired == 4
         })
         .await?;
         ctx.wait_for_steady_state().await?;
@@ -365,12 +357,13 @@ async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
                 (foreign.uid(), 3)
             );
             assert!(found.at("/metadata/ownerReferences").is_null());
-            assert_eq!(state.role_status("pd", "prefill"), [4, 0, 0, 0]);
-            assert!(!state.get(Kind::DisaggregatedSet, "pd").is("Available"));
+            // Desired, current, ready and updated replicas.
+            assert_eq!(state.role_status("llm", "prefill"), [4, 0, 0, 0]);
+            assert!(!state.get(Kind::DisaggregatedSet, "llm").is("Available"));
         }
         ctx.delete(Kind::Lws, name).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        assert_eq!(ctx.state().role_status("pd", "prefill"), [4, 4, 4, 4]);
+        ctx.wait_for_ds_available("llm").await?;
+        assert!(ctx.state().is_role_ready("llm", "prefill", 4));
         Ok(())
     })
     .await
@@ -379,22 +372,18 @@ async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
 #[tokio::test]
 async fn foreign_lws_survives_deletion_of_the_disaggregated_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = || DsBuilder::new("pd", &[("prefill", 1)]);
-        ctx.create(set()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let name = ctx.state().child_names("pd")[0].to_owned();
-        ctx.delete(Kind::DisaggregatedSet, "pd").await?;
+        let set = || DsBuilder::new("llm", &[("prefill", 1)]);
+        ctx.create_ds_and_wait(set()).await?;
+        let name = ctx.state().child_names("llm")[0].to_owned();
+        ctx.delete(Kind::DisaggregatedSet, "llm").await?;
         ctx.wait_for("nothing is left", |state| {
             state.names(Kind::Lws).is_empty() && state.names(Kind::Pod).is_empty()
         })
         .await?;
         ctx.create(lws_e2e::LwsBuilder::new(&name, 1, 1)).await?;
         ctx.create(set()).await?;
-        ctx.wait_for("the conflict is reported", |state| {
-            state.has_event("Warning", "LWSConflict", &name)
-        })
-        .await?;
-        ctx.delete(Kind::DisaggregatedSet, "pd").await?;
+        ctx.wait_for_event("Warning", "LWSConflict", &name).await?;
+        ctx.delete(Kind::DisaggregatedSet, "llm").await?;
         ctx.wait_for_available(&name).await?;
         ctx.wait_for_steady_state().await?;
         assert!(ctx.state().has(Kind::Lws, &name));
@@ -406,22 +395,19 @@ async fn foreign_lws_survives_deletion_of_the_disaggregated_set() -> Result<()> 
 #[tokio::test]
 async fn rejects_names_that_make_child_names_too_long() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let named = |set: usize, role: usize, patch: Value| {
-            let role = "r".repeat(role);
-            let set = DsBuilder::new(&"s".repeat(set), &[(&role, 1)]);
-            set.spec(json!({"slices": patch["slices"]}))
-                .role(&role, json!({"spec": {"replicas": patch["replicas"]}}))
+        let named = |role_length: usize, slices: i64, replicas: i64| {
+            let role = "r".repeat(role_length);
+            DsBuilder::new(&"s".repeat(20), &[(&role, replicas)]).spec(json!({"slices": slices}))
         };
-        ctx.dry_run_create(named(20, 18, json!({"slices": 1, "replicas": 1})))
-            .await?;
-        ctx.dry_run_create(named(20, 17, json!({"slices": 11, "replicas": 1})))
-            .await?;
-        for (role, patch, combined) in [
-            (19, json!({"slices": 1, "replicas": 1}), "38"),
-            (18, json!({"slices": 11, "replicas": 1}), "37"),
-            (18, json!({"slices": 1, "replicas": 11}), "37"),
+        ctx.dry_run_create(named(18, 1, 1)).await?;
+        ctx.dry_run_create(named(17, 11, 1)).await?;
+        // With 11 slices or replicas, the last index takes a second digit.
+        for (ds, combined) in [
+            (named(19, 1, 1), 38),
+            (named(18, 11, 1), 37),
+            (named(18, 1, 11), 37),
         ] {
-            let denial = ctx.expect_create_denied(named(20, role, patch)).await?;
+            let denial = ctx.expect_create_denied(ds).await?;
             denial.assert_mentions(
                 "spec.roles[0].name",
                 "would have 64 characters, the maximum is 63",

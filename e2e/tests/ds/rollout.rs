@@ -1,16 +1,18 @@
 //! Coordinated rollouts of several roles.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use lws_api::names::{ds_label, label};
+use lws_api::names::ds_label;
 use lws_e2e::{DsBuilder, Kind, NamespaceState, TestContext, Verb, on_shared_cluster};
 use serde_json::json;
 
 const IMAGE: &str = "nginx:1.28";
 
-/// Returns the desired replicas by (revision, role) after each change to a child since `mark`.
-fn replica_history(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String), i64>> {
+/// Returns the successive desired replicas by (revision, role) after the history position `since`.
+fn replica_history(state: &NamespaceState, since: usize) -> Vec<BTreeMap<(String, String), i64>> {
     let mut replicas = BTreeMap::new();
     let mut states = Vec::new();
     for (index, change) in state.history().iter().enumerate() {
@@ -29,44 +31,23 @@ fn replica_history(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String,
             Verb::Deleted => replicas.remove(&key),
             Verb::Added | Verb::Modified => replicas.insert(key, object.int_at("/spec/replicas")),
         };
-        if index >= mark && states.last() != Some(&replicas) {
+        if index >= since && states.last() != Some(&replicas) {
             states.push(replicas.clone());
         }
     }
     states
 }
 
-/// Returns the number of ready single-pod groups of a role after each pod change since `mark`.
-fn ready_groups(state: &NamespaceState, mark: usize, role: &str) -> Vec<usize> {
-    let mut ready = BTreeSet::new();
-    let mut counts = Vec::new();
-    for (index, change) in state.history().iter().enumerate() {
-        let pod = &change.object;
-        if change.kind != Kind::Pod || pod.label(ds_label::ROLE) != Some(role) {
-            continue;
-        }
-        if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
-            ready.insert(pod.name().to_owned());
-        } else {
-            ready.remove(pod.name());
-        }
-        if index >= mark {
-            counts.push(ready.len());
-        }
-    }
-    counts
-}
-
 /// Asserts that every observed state respects `maxSurge` and `maxUnavailable`, and that no revision
 /// keeps running with only one of its two roles.
 fn assert_within_limits(
     state: &NamespaceState,
-    mark: usize,
+    since: usize,
     roles: &[(&str, i64)],
     surge: i64,
     unavailable: i64,
 ) {
-    let states = replica_history(state, mark);
+    let states = replica_history(state, since);
     for state in &states {
         for (role, desired) in roles {
             let groups: i64 = state
@@ -95,10 +76,7 @@ fn assert_within_limits(
         );
     }
     for (role, desired) in roles {
-        let minimum = ready_groups(state, mark, role)
-            .into_iter()
-            .min()
-            .unwrap_or_default();
+        let minimum = state.min_ready_pods(since, |pod| pod.label(ds_label::ROLE) == Some(*role));
         let minimum = i64::try_from(minimum).expect("a number of groups");
         assert!(
             minimum >= desired - unavailable,
@@ -108,22 +86,20 @@ fn assert_within_limits(
 }
 
 async fn start_rollout(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
-    let name = set.name().to_owned();
-    ctx.create(set.clone()).await?;
-    ctx.wait_for_ds_available(&name).await?;
+    ctx.create_ds_and_wait(set.clone()).await?;
     ctx.wait_for_steady_state().await?;
-    let mark = ctx.mark();
+    let since = ctx.history_position();
     ctx.replace_ds_spec(set.image(IMAGE)).await?;
-    Ok(mark)
+    Ok(since)
 }
 
-async fn wait_for_rollout(ctx: &TestContext, set: &str, timeout: u64) -> Result<()> {
-    let timeout = std::time::Duration::from_secs(timeout);
+async fn wait_for_rollout(ctx: &TestContext, set: &str, timeout_seconds: u64) -> Result<()> {
+    let timeout = std::time::Duration::from_secs(timeout_seconds);
     ctx.wait_for_within(timeout, "the rollout completes", |state| {
         let pods = state.all(Kind::Pod);
         let is_new = pods
             .filter(|pod| !pod.is_terminating())
-            .all(|pod| pod.container("c")["image"] == IMAGE);
+            .all(|pod| pod.image() == IMAGE);
         is_new && state.is_ds_available(set)
     })
     .await
@@ -142,12 +118,12 @@ async fn rollout_of_100_groups_respects_the_limits_of_both_roles() -> Result<()>
 
 async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let mark = start_rollout(ctx, DsBuilder::new("pd", &sizes)).await?;
-        wait_for_rollout(ctx, "pd", 900).await?;
+        let since = start_rollout(ctx, DsBuilder::new("llm", &sizes)).await?;
+        wait_for_rollout(ctx, "llm", 900).await?;
         {
             let state = ctx.state();
-            assert_within_limits(&state, mark, &sizes, 0, 1);
-            assert_eq!(state.children("pd").len(), 2, "old children are deleted");
+            assert_within_limits(&state, since, &sizes, 0, 1);
+            assert_eq!(state.children("llm").len(), 2, "old children are deleted");
         }
         ctx.wait_for("the rollout events are emitted", |state| {
             // The scaling steps can exceed the per-object event rate limit. The completion event
@@ -169,12 +145,10 @@ async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
 #[tokio::test]
 async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)])
-            .budget("prefill", json!(1), json!(0))
-            .budget("decode", json!(1), json!(0));
-        let mark = start_rollout(ctx, set).await?;
-        wait_for_rollout(ctx, "pd", 180).await?;
-        assert_within_limits(&ctx.state(), mark, &[("prefill", 4), ("decode", 2)], 1, 0);
+        let set = DsBuilder::new("llm", &[("prefill", 4), ("decode", 2)]).surge_one_at_a_time();
+        let since = start_rollout(ctx, set).await?;
+        wait_for_rollout(ctx, "llm", 180).await?;
+        assert_within_limits(&ctx.state(), since, &[("prefill", 4), ("decode", 2)], 1, 0);
         Ok(())
     })
     .await
@@ -184,44 +158,41 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
 async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let sizes = [("prefill", 3), ("decode", 2)];
-        let ordinal = DsBuilder::new("pd", &sizes)
-            .budget("prefill", json!(1), json!(0))
-            .budget("decode", json!(1), json!(0));
+        let ordinal = DsBuilder::new("llm", &sizes).surge_one_at_a_time();
         let hash = |set: DsBuilder| set.role("prefill", json!({"spec": {"groupIdentity": "Hash"}}));
-        ctx.create(ordinal.clone()).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.create_ds_and_wait(ordinal.clone()).await?;
         ctx.wait_for_steady_state().await?;
         let is_hash = |state: &NamespaceState| {
-            let children = state.children_of_role("pd", "prefill");
+            let children = state.children_of_role("llm", "prefill");
             !children.is_empty()
                 && children
                     .iter()
                     .all(|child| state.has(Kind::Deployment, child.name()))
         };
         for set in [hash(ordinal.clone()), hash(ordinal).image(IMAGE)] {
-            let mark = ctx.mark();
+            let since = ctx.history_position();
             let old: Vec<String> = ctx
                 .state()
-                .child_names("pd")
+                .child_names("llm")
                 .into_iter()
                 .map(str::to_owned)
                 .collect();
             ctx.replace_ds_spec(set).await?;
             ctx.wait_for("both roles are new", |state| {
-                let names = state.child_names("pd");
+                let names = state.child_names("llm");
                 let is_new = |name: &&str| !old.iter().any(|old| old == name);
-                names.iter().all(is_new) && is_hash(state) && state.is_ds_available("pd")
+                names.iter().all(is_new) && is_hash(state) && state.is_ds_available("llm")
             })
             .await?;
-            assert_within_limits(&ctx.state(), mark, &sizes, 1, 0);
+            assert_within_limits(&ctx.state(), since, &sizes, 1, 0);
         }
         let fewer = json!({"spec": {"replicas": 1}});
-        let smaller = hash(DsBuilder::new("pd", &sizes))
+        let smaller = hash(DsBuilder::new("llm", &sizes))
             .role("prefill", fewer)
             .image(IMAGE);
         ctx.replace_ds_spec(smaller).await?;
         ctx.wait_for("one group is left", |state| {
-            state.is_ds_available("pd") && state.role_status("pd", "prefill") == [1; 4]
+            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 1)
         })
         .await
     })
@@ -231,10 +202,9 @@ async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
 #[tokio::test]
 async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = || DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)]);
-        ctx.create(set()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let old = ctx.state().children("pd")[0]
+        let set = || DsBuilder::new("llm", &[("prefill", 4), ("decode", 2)]);
+        ctx.create_ds_and_wait(set()).await?;
+        let old = ctx.state().children("llm")[0]
             .label(ds_label::REVISION)
             .map(str::to_owned);
         let stuck = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {
@@ -242,13 +212,11 @@ async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
         }}}});
         ctx.replace_ds_spec(set().image(IMAGE).role("decode", stuck))
             .await?;
-        ctx.wait_for("the rollout waits", |state| {
-            state.has_event("Normal", "RevisionDrainBlocked", "decode")
-        })
-        .await?;
+        ctx.wait_for_event("Normal", "RevisionDrainBlocked", "decode")
+            .await?;
         let serving = |role: &str| {
             let state = ctx.state();
-            let child = state.children_of_role("pd", role);
+            let child = state.children_of_role("llm", role);
             let child = child
                 .iter()
                 .find(|child| child.label(ds_label::REVISION) == old.as_deref());
@@ -259,13 +227,9 @@ async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
             "both old roles serve"
         );
         ctx.replace_ds_spec(set().image("nginx:1.29")).await?;
-        ctx.wait_for_ds_available("pd").await?;
+        ctx.wait_for_ds_available("llm").await?;
         let state = ctx.state();
-        assert!(
-            state
-                .all(Kind::Pod)
-                .all(|pod| pod.container("c")["image"] == "nginx:1.29")
-        );
+        assert!(state.all(Kind::Pod).all(|pod| pod.image() == "nginx:1.29"));
         Ok(())
     })
     .await
@@ -274,33 +238,22 @@ async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
 #[tokio::test]
 async fn rollback_reuses_the_original_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = || DsBuilder::new("pd", &[("prefill", 3), ("decode", 3)]);
-        ctx.create(set()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let first: Vec<String> = ctx
-            .state()
-            .children("pd")
-            .iter()
-            .map(|child| child.uid().to_owned())
-            .collect();
+        let set = || DsBuilder::new("llm", &[("prefill", 3), ("decode", 3)]);
+        ctx.create_ds_and_wait(set()).await?;
+        let child_uids = |state: &NamespaceState| -> Vec<String> {
+            let children = state.children("llm").into_iter();
+            children.map(|child| child.uid().to_owned()).collect()
+        };
+        let first = child_uids(&ctx.state());
         ctx.replace_ds_spec(set().image(IMAGE)).await?;
         ctx.wait_for("new groups run", |state| {
-            let pods = state
-                .all(Kind::Pod)
-                .filter(|pod| pod.label(label::WORKER_INDEX) == Some("0"));
-            pods.filter(|pod| pod.container("c")["image"] == IMAGE)
-                .count()
-                > 0
+            let mut pods = state.all(Kind::Pod);
+            pods.any(|pod| pod.is_leader() && pod.image() == IMAGE)
         })
         .await?;
         ctx.replace_ds_spec(set()).await?;
         ctx.wait_for("only the first children are left", |state| {
-            let uids: Vec<String> = state
-                .children("pd")
-                .iter()
-                .map(|child| child.uid().to_owned())
-                .collect();
-            uids == first && state.is_ds_available("pd")
+            child_uids(state) == first && state.is_ds_available("llm")
         })
         .await
     })
@@ -310,14 +263,13 @@ async fn rollback_reuses_the_original_children() -> Result<()> {
 #[tokio::test]
 async fn rollout_updates_every_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]).spec(json!({"slices": 2}));
+        let set =
+            DsBuilder::new("llm", &[("prefill", 2), ("decode", 2)]).spec(json!({"slices": 2}));
         start_rollout(ctx, set).await?;
-        wait_for_rollout(ctx, "pd", 180).await?;
-        assert_eq!(ctx.state().children("pd").len(), 4);
-        ctx.wait_for("the completion event is emitted", |state| {
-            state.has_event("Normal", "RollingUpdateCompleted", "")
-        })
-        .await
+        wait_for_rollout(ctx, "llm", 180).await?;
+        assert_eq!(ctx.state().children("llm").len(), 4);
+        ctx.wait_for_event("Normal", "RollingUpdateCompleted", "")
+            .await
     })
     .await
 }

@@ -1,9 +1,11 @@
 //! DisaggregatedSet rollouts stay within their budgets, with the real scheduler.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
 use lws_e2e::{
-    DsBuilder, Kind, NamespaceState, RESERVED, RoleCounts, TestContext, on_shared_cluster,
+    DsBuilder, Kind, NamespaceState, RESERVED_TAINT, RoleCounts, TestContext, on_shared_cluster,
 };
 use serde_json::{Value, json};
 
@@ -11,6 +13,9 @@ const ROLES: [&str; 2] = ["prefill", "decode"];
 const IMAGE: &str = "nginx:1.28";
 
 /// Rolls out a new image with default budgets on a node that fits exactly the set's pods.
+///
+/// `sizes` has the replicas of each of [`ROLES`], and `lowest` its minimum of serving groups.
+/// A minimum of 0 is a gap in serving, which `kubectl lws preview` must predict.
 async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2]) -> Result<()> {
     let gpu = format!("e2e.lws/gpu-{}-{}", sizes[0], sizes[1]);
     let capacity = json!({&gpu: (sizes[0] + sizes[1]).to_string()});
@@ -18,36 +23,32 @@ async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2])
     ctx.add_node_with(&node, json!({"type": "kwok"}), capacity)
         .await?;
     let set = |image: &str| {
-        DsBuilder::new("pd", &[(ROLES[0], sizes[0]), (ROLES[1], sizes[1])]).pods(json!({"spec": {
+        DsBuilder::new("llm", &[(ROLES[0], sizes[0]), (ROLES[1], sizes[1])]).pods(json!({"spec": {
             "containers": [{"name": "c", "image": image, "resources": {"limits": {&gpu: "1"}}}],
-            "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+            "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
         }}))
     };
-    ctx.create(set("nginx:1.27")).await?;
-    ctx.wait_for_ds_available("pd").await?;
+    ctx.create_ds_and_wait(set("nginx:1.27")).await?;
 
     let arguments = ["preview", "-f", "-", "-o", "json"];
     let report = ctx.plugin_json(&arguments, &set(IMAGE).into()).await?;
     let warns = report[0]["warnings"].to_string().contains("gap in serving");
 
-    let mark = ctx.mark();
+    let since = ctx.history_position();
     ctx.replace_ds_spec(set(IMAGE)).await?;
     ctx.wait_for("the rollout finishes", |state| {
-        state.is_ds_available("pd")
-            && state
-                .all(Kind::Pod)
-                .all(|pod| pod.container("c")["image"] == IMAGE)
+        state.is_ds_available("llm") && state.all(Kind::Pod).all(|pod| pod.image() == IMAGE)
     })
     .await?;
 
     let state = ctx.state();
     let slice = &report[0]["slices"][0];
-    let serving = state.min_serving("pd", mark);
+    let serving = state.min_serving("llm", since);
     assert_eq!(ROLES.map(|role| serving[role]), lowest);
     assert_eq!(slice["lowestServing"], json!(lowest));
     assert_eq!(warns, lowest == [0, 0], "{report}");
     // Children are patched one at a time, so compare the steps of each role separately.
-    let observed = state.role_counts("pd", mark);
+    let observed = state.role_counts("llm", since);
     for (index, role) in ROLES.into_iter().enumerate() {
         let steps = slice["steps"].as_array().expect("steps").iter();
         let steps = steps.map(|step| json!([step["old"][index], step["new"][index]]));
@@ -82,23 +83,20 @@ async fn roles_with_several_groups_keep_serving_on_a_full_node() -> Result<()> {
 }
 
 fn surging(roles: [(&str, i64); 2]) -> DsBuilder {
-    let with_budget = |set: DsBuilder, (role, _)| set.budget(role, json!(1), json!(0));
-    roles
-        .into_iter()
-        .fold(DsBuilder::new("pd", &roles), with_budget)
+    DsBuilder::new("llm", &roles).surge_one_at_a_time()
 }
 
 fn replicas(state: &NamespaceState, role: &str) -> i64 {
-    let children = state.children_of_role("pd", role).into_iter();
+    let children = state.children_of_role("llm", role).into_iter();
     children.map(|child| child.int_at("/spec/replicas")).sum()
 }
 
 #[tokio::test]
 async fn renamed_role_keeps_its_groups_until_a_new_one_is_ready() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(surging([("prefill", 1), ("decode", 6)])).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        ctx.replace_ds_spec(surging([("prefill", 1), ("generate", 6)]).manual())
+        ctx.create_ds_and_wait(surging([("prefill", 1), ("decode", 6)]))
+            .await?;
+        ctx.replace_ds_spec(surging([("prefill", 1), ("generate", 6)]).manual_readiness())
             .await?;
         ctx.wait_for("the new role has a pod", |state| {
             state
@@ -113,7 +111,7 @@ async fn renamed_role_keeps_its_groups_until_a_new_one_is_ready() -> Result<()> 
             [6, 1]
         );
         let annotations = state
-            .get(Kind::DisaggregatedSet, "pd")
+            .get(Kind::DisaggregatedSet, "llm")
             .at("/metadata/annotations");
         assert_eq!(
             annotations[ds_annotation::MAX_UNAVAILABLE],
@@ -131,13 +129,13 @@ async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
         let pods = |state: &NamespaceState, image: &str| -> Vec<String> {
             let pods = state
                 .all(Kind::Pod)
-                .filter(|pod| pod.container("c")["image"] == image && !pod.is_ready());
+                .filter(|pod| pod.image() == image && !pod.is_ready());
             pods.map(|pod| pod.name().to_owned()).collect()
         };
-        ctx.create(set()).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let mark = ctx.mark();
-        ctx.replace_ds_spec(set().image(IMAGE).manual()).await?;
+        ctx.create_ds_and_wait(set()).await?;
+        let since = ctx.history_position();
+        ctx.replace_ds_spec(set().image(IMAGE).manual_readiness())
+            .await?;
         for ordinal in ["-0", "-1", "-2"] {
             let starting = pods(&ctx.state(), IMAGE);
             for pod in starting.iter().filter(|name| !name.ends_with(ordinal)) {
@@ -152,14 +150,14 @@ async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
             })
             .await?;
         }
-        ctx.replace_ds_spec(set().image("nginx:1.29").manual())
+        ctx.replace_ds_spec(set().image("nginx:1.29").manual_readiness())
             .await?;
         ctx.wait_for("the third revision starts", |state| {
             pods(state, "nginx:1.29").len() == 2
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        for counts in ctx.state().role_counts("pd", mark) {
+        for counts in ctx.state().role_counts("llm", since) {
             assert!(
                 counts.values().all(|(old, new)| old + new <= 5),
                 "{counts:?}"

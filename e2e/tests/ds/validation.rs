@@ -1,17 +1,19 @@
 //! DisaggregatedSet validation by the CRD schema and the webhook.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, on_shared_cluster};
 use serde_json::{Value, json};
 
 fn two_roles() -> DsBuilder {
-    DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
+    DsBuilder::new("llm", &[("prefill", 2), ("decode", 1)])
 }
 
 fn with_role_count(count: usize) -> DsBuilder {
     let names: Vec<String> = (0..count).map(|index| format!("r{index}")).collect();
     let roles: Vec<(&str, i64)> = names.iter().map(|name| (name.as_str(), 1)).collect();
-    DsBuilder::new("pd", &roles)
+    DsBuilder::new("llm", &roles)
 }
 
 fn with_sub_roles(list: Value) -> DsBuilder {
@@ -27,17 +29,17 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
             (with_role_count(0), "spec.roles", "at least 1"),
             (with_role_count(11), "spec.roles", "at most 10"),
             (
-                DsBuilder::new("pd", &[("Prefill", 1)]),
+                DsBuilder::new("llm", &[("Prefill", 1)]),
                 "spec.roles[0].name",
                 "should match",
             ),
             (
-                DsBuilder::new("pd", &[("a", 1), ("a", 1)]),
+                DsBuilder::new("llm", &[("a", 1), ("a", 1)]),
                 "spec.roles[1]",
                 "Duplicate value",
             ),
             (
-                DsBuilder::new("pd", &[("a", 0), ("b", 3)]),
+                DsBuilder::new("llm", &[("a", 0), ("b", 3)]),
                 "spec",
                 ZERO_OR_NOT,
             ),
@@ -79,7 +81,7 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
                 .assert_mentions(path, message);
         }
         for set in [
-            DsBuilder::new("pd", &[("a", 0), ("b", 0)]),
+            DsBuilder::new("llm", &[("a", 0), ("b", 0)]),
             with_sub_roles(json!([{"name": "x", "replicas": 0}])),
             with_role_count(10),
         ] {
@@ -95,14 +97,13 @@ async fn webhook_reports_all_errors_on_create_and_update() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let broken = |set: DsBuilder| {
             let limits = json!({"partition": 1, "maxSurge": 0, "maxUnavailable": 1});
-            let strategy = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": limits});
-            set.role("prefill", json!({"spec": {"rolloutStrategy": strategy}}))
+            set.rolling_update("prefill", &limits)
                 .spec(json!({"placementPolicy": {"type": "ExclusiveSlice"}}))
         };
         ctx.create(two_roles()).await?;
         let spec = Value::from(broken(two_roles()))["spec"].take();
         let update = ctx
-            .expect_patch_denied(Kind::DisaggregatedSet, "pd", json!({"spec": spec}))
+            .expect_patch_denied(Kind::DisaggregatedSet, "llm", json!({"spec": spec}))
             .await?;
         let other = broken(DsBuilder::new("other", &[("prefill", 2), ("decode", 1)]));
         for denial in [ctx.expect_create_denied(other).await?, update] {

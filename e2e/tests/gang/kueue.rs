@@ -1,6 +1,8 @@
 //! Quota-based admission of groups by a real Kueue manager.
 //!
 //! Each group requests 4 CPUs: 2 for the leader and 1 for each of its two workers.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +92,7 @@ async fn wait_for_split(
         .collect())
 }
 
-/// Returns whether any pod of a group was observed without Kueue's gate after the mark `since`.
+/// Returns whether a pod of a group lacked Kueue's gate after the history position `since`.
 fn was_ungated(state: &NamespaceState, set: &str, group: &str, since: usize) -> bool {
     state.history()[since..].iter().any(|change| {
         let pod = &change.object;
@@ -158,12 +160,7 @@ fn pod_sets(workload: &Value) -> Value {
 /// Asserts that no pod lost Kueue's label or regained a gate that Kueue removed.
 fn check_nothing_is_reverted(state: &NamespaceState) {
     let mut pods: BTreeMap<&str, (bool, bool)> = BTreeMap::new();
-    for change in state
-        .history()
-        .iter()
-        .filter(|change| change.kind == Kind::Pod)
-    {
-        let pod = &change.object;
+    for pod in state.versions(Kind::Pod) {
         let (managed, gated) = (pod.label(MANAGED).is_some(), is_gated(pod));
         let (was_managed, was_gated) = pods.entry(pod.uid()).or_insert((managed, gated));
         assert!(managed || !*was_managed, "{pod:?} lost a label");
@@ -191,11 +188,7 @@ async fn kueue_admits_whole_groups() -> Result<()> {
         let requests = ctx.env().audit_log().since(start)?;
         // The manager patches only leaders, to remove its own gate and to annotate them.
         let state = ctx.state();
-        let pods = state
-            .history()
-            .iter()
-            .filter(|change| change.kind == Kind::Pod)
-            .map(|change| &change.object);
+        let pods = state.versions(Kind::Pod);
         let leaders: BTreeSet<&str> = pods
             .filter(|pod| pod.is_leader())
             .map(Object::name)
@@ -223,10 +216,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     check_templates(&ctx.state(), "demo");
     check_workloads(&ctx.state(), "demo", &workloads);
     assert!(!was_ungated(&ctx.state(), "demo", waiting, 0));
-    ctx.wait_for("the status counts the running groups", |state| {
-        state.lws("demo").int_at("/status/readyReplicas") == 2
-    })
-    .await?;
+    ctx.wait_for_ready_groups("demo", 2).await?;
     let output = ctx.plugin(&["status", "demo"]).await?;
     let reasons = output
         .stdout
@@ -248,12 +238,12 @@ async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<
     ctx.wait_for_available("other").await?;
     ctx.wait_for_available("demo").await?;
 
-    let mark = ctx.mark();
+    let since = ctx.history_position();
     ctx.scale("demo", 3).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
     assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
-    assert!(!was_ungated(&ctx.state(), "demo", "2", mark));
+    assert!(!was_ungated(&ctx.state(), "demo", "2", since));
     ctx.delete(Kind::Lws, "other").await?;
     ctx.wait_for_available("demo").await?;
     ctx.scale("demo", 2).await?;
@@ -265,7 +255,8 @@ async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<
 fn with_image(image: &str, max_surge: i64, max_unavailable: i64) -> LwsBuilder {
     with_leader("demo", 2)
         .pod(template(1, image))
-        .budget(max_surge.into(), max_unavailable.into())
+        .max_surge(max_surge)
+        .max_unavailable(max_unavailable)
 }
 
 /// Returns the UIDs of the Workloads of `demo`.
@@ -287,12 +278,12 @@ async fn rollout_without_surge_reuses_quota(ctx: &TestContext, kueue: &Kueue<'_>
         "workerTemplate.spec.containers[0].resources.requests",
         "immutable",
     );
-    let (before, mark) = (workload_uids(kueue).await?, ctx.mark());
+    let (before, since) = (workload_uids(kueue).await?, ctx.history_position());
     ctx.replace_spec(with_image("nginx:1.28", 0, 1)).await?;
     ctx.wait_for_available("demo").await?;
     assert_eq!(workload_uids(kueue).await?, before);
     let state = ctx.state();
-    assert!(state.min_ready_groups("demo", mark) >= 1);
+    assert!(state.min_ready_groups("demo", since) >= 1);
     assert!(workers_use_image(&state, "nginx:1.28"));
     Ok(())
 }
@@ -300,19 +291,19 @@ async fn rollout_without_surge_reuses_quota(ctx: &TestContext, kueue: &Kueue<'_>
 /// Returns whether all workers of `demo` use `image`.
 fn workers_use_image(state: &NamespaceState, image: &str) -> bool {
     let mut workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
-    workers.all(|pod| pod.container("c")["image"] == image)
+    workers.all(|pod| pod.image() == image)
 }
 
 /// Checks that a surge rollout waits, without deleting pods, while the quota is exhausted.
 async fn surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
-    let before = ctx.state().all_uids("demo");
-    let mark = ctx.mark();
+    let before = ctx.state().pod_uids("demo");
+    let since = ctx.history_position();
     ctx.replace_spec(with_image("nginx:1.29", 1, 0)).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
     assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
-    assert!(!was_ungated(&ctx.state(), "demo", "2", mark));
-    let mut now = ctx.state().all_uids("demo");
+    assert!(!was_ungated(&ctx.state(), "demo", "2", since));
+    let mut now = ctx.state().pod_uids("demo");
     now.retain(|name, _| !name.starts_with("demo-2"));
     assert_eq!(now, before);
 
@@ -335,12 +326,9 @@ async fn surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result
 }
 
 async fn recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
-    let before = ctx.state().uids("demo", 0);
-    ctx.restart("demo-0-1", "c").await?;
-    ctx.wait_for("the group is recreated", |state| {
-        state.is_replaced("demo", 0, &before)
-    })
-    .await?;
+    let before = ctx.state().group_uids("demo", 0);
+    ctx.restart_container("demo-0-1", "c").await?;
+    ctx.wait_for_replacement("demo", 0, &before).await?;
     ctx.wait_for_available("demo").await
 }
 
@@ -360,8 +348,7 @@ async fn deletion_releases_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result
 /// Workload counts workers that do not exist yet.
 async fn groups_without_leader_template(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     let set = queued("plain", 1, 2).spec(json!({"startupPolicy": "LeaderReady"}));
-    ctx.create(set).await?;
-    ctx.wait_for_available("plain").await?;
+    ctx.create_and_wait(set).await?;
     let workloads = kueue.workloads("plain").await?;
     assert!(workloads.iter().all(is_admitted), "{workloads:?}");
     let sets: Vec<Value> = workloads.iter().map(pod_sets).collect();
@@ -387,8 +374,7 @@ async fn workers_on_one_host(ctx: &TestContext) -> Result<()> {
     let set = with_leader("placed", 2)
         .metadata(json!({"labels": {"kueue.x-k8s.io/queue-name": TOPOLOGY_QUEUE}}))
         .pod(json!({"metadata": {"annotations": topology}}));
-    ctx.create(set).await?;
-    ctx.wait_for_available("placed").await?;
+    ctx.create_and_wait(set).await?;
     let state = ctx.state();
     for group in 0..2 {
         let workers = state

@@ -1,12 +1,17 @@
 //! Native gang scheduling with the real kube-scheduler.
 //!
 //! Tests limit capacity by adding a node with an extended resource that no other test requests.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, on_shared_cluster};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext,
+    on_shared_cluster,
+};
 use serde_json::{Value, json};
 
 /// Builds an LWS whose pods each request one unit of `resource`.
@@ -17,7 +22,7 @@ fn lws_requesting(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
     });
     LwsBuilder::new("demo", replicas, size).pod(json!({"spec": {
         "containers": [container],
-        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+        "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
     }}))
 }
 
@@ -60,14 +65,8 @@ fn sizes(state: &NamespaceState) -> Vec<usize> {
 }
 
 fn is_unschedulable(group: &Object) -> bool {
-    let conditions = group.at("/status/conditions").as_array();
-    conditions.is_some_and(|list| {
-        list.iter().any(|item| {
-            item["type"] == "PodGroupInitiallyScheduled"
-                && item["status"] == "False"
-                && item["reason"] == "Unschedulable"
-        })
-    })
+    let scheduled = group.condition_entry("PodGroupInitiallyScheduled");
+    scheduled.is_some_and(|entry| entry["status"] == "False" && entry["reason"] == "Unschedulable")
 }
 
 fn pod_group(pod: &Object) -> &str {
@@ -155,7 +154,7 @@ async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Resu
         })
         .await?;
         ctx.stop_containers("demo-1").await?;
-        let before = ctx.state().uids("demo", 0);
+        let before = ctx.state().group_uids("demo", 0);
         ctx.delete(Kind::Pod, "demo-0").await?;
         ctx.wait_for("group 0 runs again", |state| {
             state.is_replaced("demo", 0, &before)
@@ -191,7 +190,7 @@ async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
         let before = referenced_pod_groups(&ctx.state());
         let old_pod_group = pod_group(ctx.state().pod("demo-0")).to_owned();
         assert!(before.values().all(|item| *item == (2, 2)), "{before:?}");
-        ctx.restart("demo-0-1", "c").await?;
+        ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for("the group has another PodGroup", |state| {
             state.has(Kind::Pod, "demo-0") && pod_group(state.pod("demo-0")) != old_pod_group
         })
@@ -219,7 +218,7 @@ async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let both = json!({"groupIdentity": "Hash", "scheduling": {}});
         let set = LwsBuilder::new("demo", 2, 3).spec(both);
-        ctx.create_and_wait(set.budget(json!(1), json!(0))).await?;
+        ctx.create_and_wait(set.surge_one_at_a_time()).await?;
         let before = referenced_pod_groups(&ctx.state());
         assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
         ctx.update_image("demo", "nginx:1.28").await?;
@@ -237,26 +236,15 @@ async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
 #[tokio::test]
 async fn disaggregated_set_roles_are_gang_scheduled() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let role = |name: &str, scheduling: Value| {
-            let mut spec = LwsBuilder::new(name, 1, 2).json()["spec"].clone();
-            spec["scheduling"] = scheduling;
-            json!({"name": name, "spec": spec})
-        };
-        let set = |roles: Vec<Value>| {
-            json!({
-                "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet",
-                "metadata": {"name": "pd"}, "spec": {"roles": roles},
-            })
-        };
-        let two = json!({"schedulingPolicy": {"gang": {}}, "replica": {}});
-        let denial = ctx
-            .expect_create_denied(set(vec![role("decode", json!({})), role("prefill", two)]))
-            .await?;
-        denial.assert_mentions("spec.roles[1].spec.scheduling", "");
-        ctx.create(set(vec![
-            role("decode", json!({})),
-            role("prefill", json!({})),
-        ]))
+        let role = |scheduling: Value| {
+json!({"spec": {"scheduling": scheduling, "leaderWorkerTemplate": {"size": 2}}})
+};
+let ds = DsBuilder::new("llm", &[]).role("decode", role(json!({})));
+let two_levels = json!({"schedulingPolicy": {"gang": {}}, "replica": {}});
+let invalid = ds.clone().role("prefill", role(two_levels));
+let denial = ctx.expect_create_denied(invalid).await?;
+denial.assert_mentions("spec.roles[1].spec.scheduling", "");
+        ctx.create(ds.role("prefill", role(json!({}))))
         .await?;
         ctx.wait_for(
             "each role has a Workload, and its pods run as a gang",
@@ -300,16 +288,13 @@ async fn deleted_pod_group_is_reported_and_replaced() -> Result<()> {
                 && state.has_event("Warning", "PodGroupCleanupBlocked", &name)
         })
         .await?;
-        ctx.restart("demo-0-1", "c").await?;
+        ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for("the recreated group has a PodGroup", |state| {
             reason(state) == Some(json!("SchedulingPrerequisitesCreated"))
         })
         .await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("the old PodGroup is deleted", |state| {
-            !state.has(Kind::PodGroup, &name)
-        })
-        .await
+        ctx.wait_for_removal(Kind::PodGroup, &name).await
     })
     .await
 }
@@ -320,33 +305,38 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "train"}});
         let uid = ctx.create(owner).await?.uid().to_owned();
         let owners = json!([{
-            "apiVersion": "v1", "kind": "ConfigMap", "name": "train", "uid": uid, "controller": true,
+            "apiVersion": "v1", "kind": "ConfigMap", "name": "train", "uid": uid,
+            "controller": true,
         }]);
         let uses = json!({
             "ownerReferences": owners, "annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"},
         });
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
         ctx.create(set.metadata(uses)).await?;
-        ctx
-            .wait_for("the missing Workload is reported", |state| {
-                reason(state) == Some(json!("ParentWorkloadNotReady"))
-            })
-            .await?;
+        ctx.wait_for("the missing Workload is reported", |state| {
+            reason(state) == Some(json!("ParentWorkloadNotReady"))
+        })
+        .await?;
         assert!(!ctx.state().has(Kind::StatefulSet, "demo"));
-        ctx
-            .create(json!({
-                "apiVersion": "scheduling.k8s.io/v1beta1", "kind": "Workload",
-                "metadata": {"name": "train", "ownerReferences": owners},
-                "spec": {
-                    "controllerRef": {"kind": "ConfigMap", "name": "train"},
-                    "podGroupTemplates": [{"name": "decode", "schedulingPolicy": {"gang": {"minCount": 2}}}],
-                },
-            }))
-            .await?;
+        let template = json!({"name": "decode", "schedulingPolicy": {"gang": {"minCount": 2}}});
+        ctx.create(json!({
+            "apiVersion": "scheduling.k8s.io/v1beta1", "kind": "Workload",
+            "metadata": {"name": "train", "ownerReferences": owners},
+            "spec": {
+                "controllerRef": {"kind": "ConfigMap", "name": "train"},
+                "podGroupTemplates": [template],
+            },
+        }))
+        .await?;
         ctx.wait_for_available("demo").await?;
         let state = ctx.state();
         assert_eq!(state.all(Kind::Workload).count(), 1);
-        assert_eq!(referenced_pod_groups(&state).into_values().collect::<Vec<_>>(), [(2, 2), (2, 2)]);
+        assert_eq!(
+            referenced_pod_groups(&state)
+                .into_values()
+                .collect::<Vec<_>>(),
+            [(2, 2), (2, 2)]
+        );
         for group in state.all(Kind::PodGroup) {
             let from = json!({"workloadName": "train", "templateName": "decode"});
             assert_eq!(*group.at("/spec/workloadRef"), from);

@@ -1,4 +1,6 @@
 //! Gang scheduling with a disabled feature gate or an unsupported spec.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, on_own_cluster};
@@ -28,8 +30,7 @@ async fn disabled_gate_rejects_new_gangs_but_keeps_existing_ones() -> Result<()>
         let denial = ctx.expect_create_denied(plain()).await?;
         denial.assert_mentions("spec.scheduling", "WorkloadAwareScheduling");
 
-        ctx.env().terminate_manager()?;
-        ctx.env().start_manager()?;
+        ctx.restart_manager()?;
         let late = plain().spec(json!({"startupPolicy": "LeaderReady"}));
         ctx.expect_create_denied(late)
             .await?
@@ -42,17 +43,12 @@ async fn disabled_gate_rejects_new_gangs_but_keeps_existing_ones() -> Result<()>
             .await?
             .assert_mentions("spec.scheduling", "priorityClassName");
 
-        ctx.create(plain()).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(plain()).await?;
         let has_group = |pod: &Object| !pod.str_at("/spec/schedulingGroup/podGroupName").is_empty();
         assert!(ctx.state().pods_of("demo").all(has_group));
         assert_eq!(min_counts(&ctx.state()), [2, 2]);
-        ctx.patch(
-            Kind::Lws,
-            "demo",
-            json!({"spec": {"leaderWorkerTemplate": {"size": 3}}}),
-        )
-        .await?;
+        ctx.patch_spec("demo", json!({"leaderWorkerTemplate": {"size": 3}}))
+            .await?;
         ctx.wait_for("the counts follow the size", |state| {
             min_counts(state) == [3, 3] && state.pods_of("demo").count() == 6
         })

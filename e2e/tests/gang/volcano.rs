@@ -2,13 +2,14 @@
 //!
 //! Volcano itself does not run. The test installs a PodGroup CRD and checks the objects that
 //! Volcano would read, while kube-scheduler binds the pods.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use kube::Api;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, PostParams};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind};
 use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_own_cluster, wait_for};
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ const CRD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/testdata/volcano-podgroup.yaml"
 );
-const ROLE: &str = "lws-manager-role";
+const ROLE: &str = "clusterrole/lws-manager-role";
 
 fn api(ctx: &TestContext) -> Api<DynamicObject> {
     let kind = GroupVersionKind::gvk("scheduling.volcano.sh", "v1beta1", "PodGroup");
@@ -71,21 +72,12 @@ fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
 
 /// Grants the manager the permissions that `config/components/volcano` adds.
 async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
-    let roles: Api<ClusterRole> = Api::all(ctx.client());
-    let mut role = roles.get(ROLE).await?;
-    let strings = |list: &[&str]| {
-        list.iter()
-            .map(|text| (*text).to_owned())
-            .collect::<Vec<_>>()
-    };
-    role.rules.get_or_insert_default().push(PolicyRule {
-        api_groups: Some(strings(&["scheduling.volcano.sh"])),
-        resources: Some(strings(&["podgroups"])),
-        verbs: strings(&["create", "delete", "get", "list", "patch", "watch"]),
-        ..PolicyRule::default()
+    let rule = json!({
+        "apiGroups": ["scheduling.volcano.sh"],
+        "resources": ["podgroups"],
+        "verbs": ["create", "delete", "get", "list", "patch", "watch"],
     });
-    roles.replace(ROLE, &PostParams::default(), &role).await?;
-    Ok(())
+    ctx.set_field(ROLE, "/rules/-", rule).await
 }
 
 fn volcano_config() -> Value {
@@ -104,7 +96,8 @@ fn demo() -> LwsBuilder {
     };
     LwsBuilder::new("demo", 1, 3)
         .metadata(json!({"annotations": {
-            annotation::VOLCANO_QUEUE_NAME: "q1", "volcano.sh/network-topology-mode": "hard", "team": "a",
+            annotation::VOLCANO_QUEUE_NAME: "q1", "volcano.sh/network-topology-mode": "hard",
+            "team": "a",
         }}))
         .group(json!({"leaderTemplate": template("1"), "workerTemplate": template("2")}))
 }
@@ -122,13 +115,13 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
         rollout_and_recreation_replace_pod_groups(ctx).await?;
         foreign_pod_group_is_reported(ctx).await?;
         wait_for("unused PodGroups are deleted", async || {
-            let now = groups(ctx, "typed").await?;
+            let now = groups(ctx, "gang").await?;
             Ok(now.len() == 2 && old.keys().all(|name| !now.contains_key(name)))
         })
         .await?;
-        ctx.delete(Kind::Lws, "typed").await?;
+        ctx.delete(Kind::Lws, "gang").await?;
         wait_for("PodGroups are deleted with their LWS", async || {
-            Ok(groups(ctx, "typed").await?.is_empty())
+            Ok(groups(ctx, "gang").await?.is_empty())
         })
         .await
     })
@@ -137,10 +130,8 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
 
 async fn missing_crd_blocks_workers(ctx: &TestContext) -> Result<()> {
     ctx.create(demo()).await?;
-    ctx.wait_for("the missing API is reported", |state| {
-        state.has_event("Warning", "APINotAvailable", "scheduling.volcano.sh")
-    })
-    .await?;
+    ctx.wait_for_event("Warning", "APINotAvailable", "scheduling.volcano.sh")
+        .await?;
     assert!(!ctx.state().has(Kind::StatefulSet, "demo-0"));
     ctx.kubectl(&["apply", "-f", CRD]).await?;
     ctx.wait_for_available("demo").await
@@ -164,10 +155,8 @@ async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
         json!({"minMember": 3, "minResources": {"cpu": "5"}, "queue": "q1"})
     );
     let owner = &group["metadata"]["ownerReferences"][0];
-    assert_eq!(
-        (&owner["kind"], &owner["uid"]),
-        (&json!("Pod"), &json!(leader.uid()))
-    );
+    assert_eq!(owner["kind"], "Pod");
+    assert_eq!(owner["uid"], leader.uid());
     assert!(
         state
             .pods_of("demo")
@@ -182,23 +171,23 @@ async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
 /// Returns the PodGroups of the old revision.
 async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String, Value>> {
     let roles = json!({"scheduling": {"replica": {"leader": {}}}});
-    let denial = ctx.expect_create_denied(LwsBuilder::new("typed", 2, 2).spec(roles));
+    let denial = ctx.expect_create_denied(LwsBuilder::new("gang", 2, 2).spec(roles));
     denial
         .await?
         .assert_mentions("spec.scheduling", "replica level");
-    let set = LwsBuilder::new("typed", 2, 2).spec(json!({"scheduling": {}}));
+    let set = LwsBuilder::new("gang", 2, 2).spec(json!({"scheduling": {}}));
     ctx.create_and_wait(set).await?;
-    let old = groups(ctx, "typed").await?;
+    let old = groups(ctx, "gang").await?;
     assert_eq!(old.len(), 2);
     for group in old.values() {
         let owner = &group["metadata"]["ownerReferences"][0];
         assert_eq!(owner["kind"], "LeaderWorkerSet");
         assert_eq!(group["spec"]["minMember"], 2);
-        assert!(version(group) < creation_version(ctx, "typed"));
+        assert!(version(group) < creation_version(ctx, "gang"));
     }
-    assert!(ctx.state().lws("typed").is("WorkloadSchedulingCreated"));
-    ctx.update_image("typed", "nginx:1.28").await?;
-    ctx.wait_for_available("typed").await?;
+    assert!(ctx.state().lws("gang").is("WorkloadSchedulingCreated"));
+    ctx.update_image("gang", "nginx:1.28").await?;
+    ctx.wait_for_available("gang").await?;
     Ok(old)
 }
 
@@ -229,7 +218,7 @@ async fn rollout_and_recreation_replace_pod_groups(ctx: &TestContext) -> Result<
     .await?;
     ctx.wait_for_available("demo").await?;
     let second = group(ctx, "demo").await?;
-    ctx.restart("demo-0-1", "c").await?;
+    ctx.restart_container("demo-0-1", "c").await?;
     wait_for("the same revision has a new PodGroup", async || {
         let groups = groups(ctx, "demo").await?;
         Ok(groups.values().any(|third| {
@@ -252,10 +241,8 @@ async fn foreign_pod_group_is_reported(ctx: &TestContext) -> Result<()> {
     }))
     .await?;
     ctx.scale("demo", 2).await?;
-    ctx.wait_for("the foreign PodGroup is reported", |state| {
-        state.has_event("Warning", "UnexpectedPodGroupOwner", &name)
-    })
-    .await?;
+    ctx.wait_for_event("Warning", "UnexpectedPodGroupOwner", &name)
+        .await?;
     assert!(!ctx.state().has(Kind::StatefulSet, "demo-1"));
     api(ctx).delete(&name, &DeleteParams::default()).await?;
     ctx.wait_for_available("demo").await?;

@@ -1,4 +1,6 @@
 //! LeaderWorkerSet validation and defaulting through a real API server.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::annotation;
@@ -21,6 +23,7 @@ async fn rejects_replicas_and_size_out_of_range() -> Result<()> {
             assert_eq!((denial.code, denial.reason.as_str()), (422, "Invalid"));
             denial.assert_mentions(REPLICAS, "");
         }
+        // The number of pods must fit into an int32.
         let denial = ctx
             .expect_create_denied(LwsBuilder::new("demo", 1_000_000, 2148))
             .await?;
@@ -38,6 +41,7 @@ async fn rejects_replicas_and_size_out_of_range() -> Result<()> {
 
 #[tokio::test]
 async fn validates_max_unavailable_and_max_surge() -> Result<()> {
+    // Replicas, maxUnavailable, maxSurge, and the field and text of the expected denial.
     let table = [
         (2, json!(0), json!(0), Some((MAX_UNAVAILABLE, "maxSurge"))),
         (
@@ -63,7 +67,9 @@ async fn validates_max_unavailable_and_max_surge() -> Result<()> {
     ];
     on_shared_cluster(async |ctx| {
         for (replicas, unavailable, surge, denied) in table {
-            let set = LwsBuilder::new("demo", replicas, 1).budget(surge, unavailable);
+            let set = LwsBuilder::new("demo", replicas, 1)
+                .max_surge(surge)
+                .max_unavailable(unavailable);
             match denied {
                 Some((field, text)) => ctx
                     .expect_create_denied(set)

@@ -1,4 +1,6 @@
 //! Scaling by a real HorizontalPodAutoscaler. A `PodMetrics` CRD replaces the metrics server.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use jiff::Timestamp;
@@ -18,7 +20,9 @@ pub(crate) async fn serve_metrics(ctx: &TestContext) -> Result<()> {
         "name": "v1beta1",
         "served": true,
         "storage": true,
-        "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
+        "schema": {
+            "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true},
+        },
     });
     let crd = json!({
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -30,7 +34,10 @@ pub(crate) async fn serve_metrics(ctx: &TestContext) -> Result<()> {
         "spec": {
             "group": "metrics.k8s.io",
             "scope": "Namespaced",
-            "names": {"kind": "PodMetrics", "listKind": "PodMetricsList", "plural": "pods", "singular": "pod"},
+            "names": {
+                "kind": "PodMetrics", "listKind": "PodMetricsList", "plural": "pods",
+                "singular": "pod",
+            },
             "versions": [version],
         },
     });
@@ -101,9 +108,8 @@ async fn check_scaling_by_leader_cpu(ctx: &TestContext, set: LwsBuilder) -> Resu
     let containers = json!([
         {"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": "100m"}}},
     ]);
-    ctx.create(set.pod(json!({"spec": {"containers": containers}})))
+    ctx.create_and_wait(set.pod(json!({"spec": {"containers": containers}})))
         .await?;
-    ctx.wait_for_available("demo").await?;
     let revision = ctx.state().revisions_of("demo")[0].name().to_owned();
     let autoscaler = cpu_autoscaler("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", "demo");
     report_usage(ctx, "demo", 150).await?;
@@ -113,13 +119,8 @@ async fn check_scaling_by_leader_cpu(ctx: &TestContext, set: LwsBuilder) -> Resu
     report_usage(ctx, "demo", 10).await?;
     wait_for_replicas(ctx, 1).await?;
     let state = ctx.state();
-    let sizes = state
-        .history()
-        .iter()
-        .filter(|change| change.kind == Kind::Lws);
-    let max_replicas = sizes
-        .map(|change| change.object.int_at("/spec/replicas"))
-        .max();
+    let versions = state.versions(Kind::Lws);
+    let max_replicas = versions.map(|lws| lws.int_at("/spec/replicas")).max();
     assert_eq!(max_replicas, Some(3), "workers do not count");
     let revisions = state.revisions_of("demo");
     let names: Vec<_> = revisions.iter().map(|revision| revision.name()).collect();
@@ -139,7 +140,7 @@ async fn scales_ordinal_groups_by_leader_cpu() -> Result<()> {
 #[tokio::test]
 async fn scales_hash_groups_by_leader_cpu() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 1, 2).spec(json!({"groupIdentity": "Hash"}));
+        let set = LwsBuilder::new("demo", 1, 2).identity("Hash");
         check_scaling_by_leader_cpu(ctx, set).await
     })
     .await

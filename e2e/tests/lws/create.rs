@@ -1,4 +1,6 @@
 //! Objects created for a new LeaderWorkerSet.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeSet;
 
@@ -81,29 +83,19 @@ async fn zero_replicas_are_available() -> Result<()> {
 #[tokio::test]
 async fn leader_ready_waits_for_each_leader() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 2, 2).manual();
+        let set = LwsBuilder::new("demo", 2, 2).manual_readiness();
         ctx.create(set.spec(json!({"startupPolicy": "LeaderReady"})))
             .await?;
-        ctx.wait_for("both leaders exist", |state| {
-            state.names(Kind::Pod).len() == 2
-        })
-        .await?;
+        ctx.wait_for_pods("demo", 2).await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().names(Kind::StatefulSet), ["demo"]);
         ctx.make_ready("demo-1").await?;
-        ctx.wait_for("group 1 gets its worker", |state| {
-            state.has(Kind::Pod, "demo-1-1")
-        })
-        .await?;
+        ctx.wait_for_object(Kind::Pod, "demo-1-1").await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().names(Kind::StatefulSet), ["demo", "demo-1"]);
         ctx.make_ready("demo-0").await?;
-        ctx.wait_for("group 0 gets its worker", |state| {
-            state.has(Kind::Pod, "demo-0-1")
-        })
-        .await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await
+        ctx.wait_for_object(Kind::Pod, "demo-0-1").await?;
+        ctx.drive_until_available("demo").await
     })
     .await
 }
@@ -113,8 +105,7 @@ async fn unique_subdomains_have_a_service_for_each_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
         let set = set.spec(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(state.names(Kind::Service), ["demo-0", "demo-1"]);
@@ -136,8 +127,7 @@ async fn unique_subdomains_have_a_service_for_each_group() -> Result<()> {
 async fn name_of_fifty_characters_works() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let name = "a".repeat(50);
-        ctx.create(LwsBuilder::new(&name, 1, 2)).await?;
-        ctx.wait_for_available(&name).await?;
+        ctx.create_and_wait(LwsBuilder::new(&name, 1, 2)).await?;
         let state = ctx.state();
         assert_eq!(
             state.names(Kind::Pod),

@@ -1,4 +1,6 @@
 //! Deletion of a LeaderWorkerSet and its children.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -18,28 +20,27 @@ async fn background_delete_leaves_nothing() -> Result<()> {
 #[tokio::test]
 async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 3, 2).manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 6)
+        ctx.create(LwsBuilder::new("demo", 3, 2).manual_readiness())
             .await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_pods("demo", 6).await?;
+        ctx.drive_until_available("demo").await?;
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for("group 2 is updated", |state| {
             let worker = state.find(Kind::Pod, "demo-2-1");
-            worker.is_some_and(|pod| pod.container("c")["image"] == "nginx:1.28")
+            worker.is_some_and(|pod| pod.image() == "nginx:1.28")
         })
         .await?;
         ctx.wait_for_steady_state().await?;
         let pods = [
             "demo-0", "demo-0-1", "demo-1", "demo-1-1", "demo-2", "demo-2-1",
         ];
-        ctx.hold(&pods).await?;
-        let mark = ctx.mark();
+        ctx.hold_termination(&pods).await?;
+        let since = ctx.history_position();
         ctx.delete_foreground(Kind::Lws, "demo").await?;
         ctx.sleep(Duration::from_secs(10)).await;
         {
             let state = ctx.state();
-            for change in &state.history()[mark..] {
+            for change in &state.history()[since..] {
                 let name = change.object.name();
                 // The StatefulSet controller creates its own revisions even during deletion.
                 let is_sts_revision = change.kind == Kind::Revision
@@ -50,7 +51,7 @@ async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> 
                 let is_new =
                     change.verb == Verb::Added && change.kind != Kind::Event && !is_sts_revision;
                 assert!(!is_new, "{:?} {name} was created", change.kind);
-                let earlier = state.history()[..mark]
+                let earlier = state.history()[..since]
                     .iter()
                     .rev()
                     .find(|earlier| earlier.object.uid() == change.object.uid());
@@ -61,7 +62,7 @@ async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> 
             }
             assert_eq!(state.names(Kind::Pod), pods);
         }
-        ctx.release(&pods).await?;
+        ctx.finish_termination(&pods).await?;
         ctx.wait_for_deletion("demo").await
     })
     .await
@@ -82,9 +83,7 @@ async fn recreates_the_leader_stateful_set_with_the_same_revision() -> Result<()
         };
         ctx.delete_foreground(Kind::StatefulSet, "demo").await?;
         ctx.wait_for("the leader StatefulSet is recreated", |state| {
-            state
-                .find(Kind::StatefulSet, "demo")
-                .is_some_and(|set| set.uid() != uid)
+            state.has_new_uid(Kind::StatefulSet, "demo", &uid)
         })
         .await?;
         ctx.wait_for_available("demo").await?;
@@ -118,7 +117,7 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
             objects.map(|object| object.uid().to_owned()).collect()
         };
         let pods = ["demo-0", "demo-0-1", "demo-1", "demo-1-1"];
-        ctx.hold(&pods).await?;
+        ctx.hold_termination(&pods).await?;
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.sleep(Duration::from_secs(3)).await;
@@ -128,7 +127,7 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
                 .find(Kind::Pod, pod)
                 .is_some_and(|pod| old.contains(&pod.uid().to_owned()))
             {
-                ctx.release(&[pod]).await?;
+                ctx.finish_termination(&[pod]).await?;
             }
         }
         ctx.wait_for_available("demo").await?;
@@ -146,13 +145,6 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
         assert!(state.stateful_set("demo").is_controlled_by(set));
         assert!(state.get(Kind::Service, "demo").is_controlled_by(set));
         assert_eq!(state.revisions_of("demo").len(), 1);
-        assert_eq!(
-            state
-                .all(Kind::Revision)
-                .filter(|revision| revision.is_controlled_by(set))
-                .count(),
-            1
-        );
         assert_eq!(state.pods_of("demo").count(), 4);
         Ok(())
     })

@@ -1,4 +1,6 @@
 //! `disruptionPolicy` with the Eviction API and `kubectl drain`.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +10,7 @@ use kube::Api;
 use kube::api::PostParams;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, Verb,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext, Verb,
     connect_insecure, on_new_installation, on_own_cluster, wait_for,
 };
 use lws_testenv::free_port;
@@ -24,13 +26,16 @@ fn pod_in(pool: &str) -> Value {
     json!({"spec": {
         "containers": [{"name": "c", "image": "nginx:1.27"}],
         "nodeSelector": {"pool": pool},
-        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+        "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
     }})
 }
 
-/// Returns groups that any counted restart would exhaust.
+/// Returns a `leaderWorkerTemplate` whose groups would stop if an eviction counted as a restart.
 fn group(size: i64, leader_pool: &str, worker_pool: &str) -> Value {
-    json!({"size": size, "maxGroupRestarts": 0, "leaderTemplate": pod_in(leader_pool), "workerTemplate": pod_in(worker_pool)})
+    json!({
+        "size": size, "maxGroupRestarts": 0, "leaderTemplate": pod_in(leader_pool),
+        "workerTemplate": pod_in(worker_pool),
+    })
 }
 
 async fn add_nodes(ctx: &TestContext, pools: &[&str], suffix: &str) -> Result<()> {
@@ -50,7 +55,10 @@ async fn drain(ctx: &TestContext, node: &str) -> Result<String> {
 
 /// Evicts a pod and returns the status code.
 async fn evict(ctx: &TestContext, pod: &str, options: Value) -> Result<u16> {
-    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}, "deleteOptions": options});
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod},
+        "deleteOptions": options,
+    });
     // The shared client would retry a 429.
     let mut config = lws_e2e::client_config(ctx.env().target().kubeconfig()).await?;
     config.default_retry = false;
@@ -65,28 +73,22 @@ async fn evict(ctx: &TestContext, pod: &str, options: Value) -> Result<u16> {
     }
 }
 
-/// Waits until exactly these budgets exist, each with the given number of allowed disruptions.
-async fn wait_for_budgets(ctx: &TestContext, names: &[&str], allowed: i32) -> Result<()> {
+/// Waits until exactly these PodDisruptionBudgets exist, each with `allowed` disruptions.
+async fn wait_for_pdbs(ctx: &TestContext, names: &[&str], allowed: i32) -> Result<()> {
     let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
-    wait_for(
-        &format!("{names:?} allow {allowed} disruptions"),
-        async || {
-            let pdbs = api.list(&Default::default()).await?.items;
-            Ok(pdbs
-                .iter()
-                .filter_map(|pdb| pdb.metadata.name.as_deref())
-                .eq(names.iter().copied())
-                && pdbs
-                    .iter()
-                    .all(|pdb| json!(pdb.status)["disruptionsAllowed"] == allowed))
-        },
-    )
+    let description = format!("{names:?} allow {allowed} disruptions");
+    wait_for(&description, async || {
+        let pdbs = api.list(&Default::default()).await?.items;
+        let actual = pdbs.iter().filter_map(|pdb| pdb.metadata.name.as_deref());
+        let allows = |pdb: &PodDisruptionBudget| json!(pdb.status)["disruptionsAllowed"] == allowed;
+        Ok(actual.eq(names.iter().copied()) && pdbs.iter().all(allows))
+    })
     .await
 }
 
-/// Replays the history of 4 groups. Since `mark`, 3 must have stayed whole, and each must have
-/// moved once, leader first.
-fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, mark: usize) {
+/// Replays the history of 4 groups. After the history position `since`, 3 must have stayed whole,
+/// and each must have moved once, leader first.
+fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, since: usize) {
     let mut serving: BTreeMap<_, BTreeMap<&str, &Object>> = BTreeMap::new();
     let mut uids = BTreeSet::new();
     for (index, change) in state.history().iter().enumerate() {
@@ -106,7 +108,10 @@ fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, ma
             );
         }
         let whole = serving.values().filter(|pods| pods.len() == size).count();
-        assert!(index < mark || whole >= 3, "{lws} had {whole} whole groups");
+        assert!(
+            index < since || whole >= 3,
+            "{lws} had {whole} whole groups"
+        );
     }
     assert_eq!(uids.len(), 2 * 4 * size, "pods of {lws}");
     assert_eq!(
@@ -130,7 +135,7 @@ async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()
         let lws = |name, group| LwsBuilder::new(name, 4, 2).spec(policy()).group(group);
         ctx.create(lws("workers", group(2, "kept", "a"))).await?;
         ctx.create(lws("split", group(3, "b", "a"))).await?;
-        ctx.create(lws("hash", group(2, "b", "b")).spec(json!({"groupIdentity": "Hash"})))
+        ctx.create(lws("hash", group(2, "b", "b")).identity("Hash"))
             .await?;
         let ds = DsBuilder::new("ds", &[("decode", 4), ("prefill", 1)])
             .role("decode", json!({"spec": policy()}))
@@ -145,20 +150,20 @@ async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()
             "split-groups",
             "workers-groups",
         ];
-        wait_for_budgets(ctx, &budgets, 1).await?;
+        wait_for_pdbs(ctx, &budgets, 1).await?;
         add_nodes(ctx, &["a", "b"], "new").await?;
         ctx.wait_for_steady_state().await?;
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         // Otherwise a replacement could land on the node whose drain starts later.
         ctx.kubectl(&["cordon", "a-old", "b-old"]).await?;
         tokio::try_join!(drain(ctx, "a-old"), drain(ctx, "b-old"))?;
-        wait_for_budgets(ctx, &budgets, 1).await?;
+        wait_for_pdbs(ctx, &budgets, 1).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         let decode = state.children_of_role("ds", "decode")[0].name();
         for (lws, size) in [("workers", 2), ("split", 3), ("hash", 2), (decode, 2)] {
-            assert_moved_one_at_a_time(&state, lws, size, mark);
+            assert_moved_one_at_a_time(&state, lws, size, since);
         }
         Ok(())
     })
@@ -173,8 +178,8 @@ async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
             .spec(policy())
             .group(group(2, "a", "a"));
         ctx.create_and_wait(lws).await?;
-        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
-        let first = ctx.state().uids("llm", 0);
+        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
+        let first = ctx.state().group_uids("llm", 0);
 
         assert_eq!(forge_review(ctx, "llm-0-1").await?, "HTTP/1.1 403");
         assert_eq!(
@@ -191,35 +196,27 @@ async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
         let selector = format!("--selector={}=llm", label::NAME);
         ctx.kubectl(&["create", "pdb", "mine", &selector, "--min-available=2"])
             .await?;
-        wait_for_budgets(ctx, &["mine"], 0).await?;
-        ctx.wait_for("the user's budget is reported", |state| {
-            state.has_event("Warning", "DisruptionPolicyIgnored", "mine")
-        })
-        .await?;
+        wait_for_pdbs(ctx, &["mine"], 0).await?;
+        ctx.wait_for_event("Warning", "DisruptionPolicyIgnored", "mine")
+            .await?;
         let status = ctx.plugin(&["status", "llm"]).await?.stdout;
         assert!(status.contains("PodDisruptionBudget mine"), "{status}");
         assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
         ctx.kubectl(&["delete", "pdb", "mine"]).await?;
-        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
+        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().uids("llm", 0), first);
+        assert_eq!(ctx.state().group_uids("llm", 0), first);
 
         assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
-        ctx.wait_for("the group is replaced", |state| {
-            state.is_replaced("llm", 0, &first)
-        })
-        .await?;
-        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
+        ctx.wait_for_replacement("llm", 0, &first).await?;
+        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
         assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 404);
 
         // A drain that starts right after a move must not mistake the group for already moved.
-        let second = ctx.state().uids("llm", 0);
+        let second = ctx.state().group_uids("llm", 0);
         add_nodes(ctx, &["a"], "new").await?;
         drain(ctx, "a-old").await?;
-        ctx.wait_for("the group moves again", |state| {
-            state.is_replaced("llm", 0, &second)
-        })
-        .await?;
+        ctx.wait_for_replacement("llm", 0, &second).await?;
 
         for name in ["up", "llm-7", "down"] {
             ctx.kubectl(&["run", name, "--image=nginx:1.27"]).await?;

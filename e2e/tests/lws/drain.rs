@@ -1,7 +1,9 @@
 //! `kubectl drain` with the PodDisruptionBudget that the documentation recommends.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
-use lws_e2e::{LwsBuilder, RESERVED, on_shared_cluster};
+use lws_e2e::{LwsBuilder, RESERVED_TAINT, on_shared_cluster};
 use serde_json::{Value, json};
 
 const RECIPES: &str = include_str!("../../../docs/tasks/recipes.md");
@@ -23,10 +25,9 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         let [drained, spare] =
             ["drained", "spare"].map(|name| format!("{name}-{}", ctx.namespace()));
         let pool = json!({"type": "kwok", "pool": ctx.namespace()});
-        let tolerations = json!([{"key": RESERVED, "operator": "Exists"}]);
-        let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+        let tolerations = json!([{"key": RESERVED_TAINT, "operator": "Exists"}]);
         let set = LwsBuilder::new("llm", GROUPS, 2)
-            .group(json!({"leaderTemplate": leader}))
+            .default_leader_template()
             .pod(json!({"spec": {"nodeSelector": pool, "tolerations": tolerations}}));
         ctx.add_node(&drained, pool.clone()).await?;
         ctx.create(set).await?;
@@ -35,7 +36,7 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         ctx.add_node(&spare, pool).await?;
         ctx.wait_for_steady_state().await?;
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         // Pods of other tests may tolerate this node.
         let selector = "--pod-selector=leaderworkerset.sigs.k8s.io/name=llm";
         ctx.kubectl(&["drain", &drained, selector, "--timeout=90s"])
@@ -47,7 +48,7 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
             moved.filter(|pod| pod.is_ready()).count() == 4
         })
         .await?;
-        assert_eq!(ctx.state().min_ready_groups("llm", mark), 3);
+        assert_eq!(ctx.state().min_ready_groups("llm", since), 3);
         Ok(())
     })
     .await

@@ -1,4 +1,6 @@
 //! Repair of children that another client deleted or modified.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::label;
@@ -19,9 +21,7 @@ async fn recreates_a_deleted_service() -> Result<()> {
         let uid = ctx.state().get(Kind::Service, "demo").uid().to_owned();
         ctx.delete(Kind::Service, "demo").await?;
         ctx.wait_for("the Service is recreated", |state| {
-            state
-                .find(Kind::Service, "demo")
-                .is_some_and(|service| service.uid() != uid)
+            state.has_new_uid(Kind::Service, "demo", &uid)
         })
         .await?;
         let state = ctx.state();
@@ -40,7 +40,7 @@ async fn recreates_a_deleted_service() -> Result<()> {
 async fn recreates_the_worker_stateful_set_and_keeps_the_leader() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
-        let before = ctx.state().uids("demo", 0);
+        let before = ctx.state().group_uids("demo", 0);
         let uid = ctx.state().stateful_set("demo-0").uid().to_owned();
         ctx.delete(Kind::StatefulSet, "demo-0").await?;
         ctx.wait_for("the StatefulSet and worker are recreated", |state| {
@@ -61,7 +61,7 @@ async fn recreates_the_worker_stateful_set_and_keeps_the_leader() -> Result<()> 
 async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
-        let before = ctx.state().uids("demo", 0);
+        let before = ctx.state().group_uids("demo", 0);
         ctx.patch(Kind::StatefulSet, "demo", json!({"spec": {"replicas": 5}}))
             .await?;
         ctx.wait_for("one group is left", |state| {
@@ -71,7 +71,7 @@ async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
         })
         .await?;
         ctx.wait_for_available("demo").await?;
-        assert_eq!(ctx.state().uids("demo", 0), before);
+        assert_eq!(ctx.state().group_uids("demo", 0), before);
         Ok(())
     })
     .await
@@ -81,7 +81,7 @@ async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
 async fn adopts_an_orphaned_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
-        let before = ctx.state().uids("demo", 0);
+        let before = ctx.state().group_uids("demo", 0);
         let uid = ctx.state().stateful_set("demo").uid().to_owned();
         ctx.patch(
             Kind::StatefulSet,
@@ -102,7 +102,7 @@ async fn adopts_an_orphaned_leader_stateful_set() -> Result<()> {
             .controller()
             .map(|owner| &owner["blockOwnerDeletion"]);
         assert_eq!(owner, Some(&json!(true)));
-        assert_eq!(state.uids("demo", 0), before);
+        assert_eq!(state.group_uids("demo", 0), before);
         Ok(())
     })
     .await

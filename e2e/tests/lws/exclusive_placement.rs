@@ -1,10 +1,12 @@
 //! Exclusive placement of groups.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use k8s_openapi::api::core::v1::{Binding, Node};
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, RESERVED, TestContext, on_shared_cluster};
+use lws_e2e::{Kind, LwsBuilder, RESERVED_TAINT, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// A nonexistent scheduler, which lets the test bind the pods itself.
@@ -13,7 +15,7 @@ const MANUAL_SCHEDULER: &str = "by-hand";
 fn template(scheduler: &str) -> Value {
     json!({"spec": {
         "schedulerName": scheduler,
-        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+        "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
         "containers": [{"name": "c", "image": "nginx:1.27"}],
     }})
 }
@@ -38,13 +40,20 @@ async fn node_without_the_topology_label_blocks_only_its_group() -> Result<()> {
         ctx.add_node(&node, json!({"type": "kwok"})).await?;
         let set = LwsBuilder::new("demo", 2, 2)
             .metadata(json!({"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}))
-            .group(json!({"leaderTemplate": template(MANUAL_SCHEDULER), "workerTemplate": template("default-scheduler")}));
+            .group(json!({
+                "leaderTemplate": template(MANUAL_SCHEDULER),
+                "workerTemplate": template("default-scheduler"),
+            }));
         ctx.create(set).await?;
-        ctx.wait_for("both leaders exist", |state| state.names(Kind::Pod).len() == 2).await?;
+        ctx.wait_for_pods("demo", 2).await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.names(Kind::StatefulSet), ["demo"], "no leader is bound yet");
+            assert_eq!(
+                state.names(Kind::StatefulSet),
+                ["demo"],
+                "no leader is bound yet"
+            );
             let leader = state.pod("demo-0");
             let key = leader.label(label::GROUP_KEY).unwrap_or_default();
             let term = |expressions: Value| {
@@ -68,21 +77,20 @@ async fn node_without_the_topology_label_blocks_only_its_group() -> Result<()> {
         }
         bind(ctx, "demo-0", &node).await?;
         bind(ctx, "demo-1", "fake-1").await?;
-        ctx
-            .wait_for("the other group runs", |state| {
-                state.find(Kind::Pod, "demo-1-1").is_some_and(|pod| pod.is_ready())
-            })
-            .await?;
-        ctx
-            .wait_for("one group is counted", |state| {
-                state.lws("demo").int_at("/status/readyReplicas") == 1
-            })
-            .await?;
+        ctx.wait_for("the other group runs", |state| {
+            state
+                .find(Kind::Pod, "demo-1-1")
+                .is_some_and(|pod| pod.is_ready())
+        })
+        .await?;
+        ctx.wait_for_ready_groups("demo", 1).await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
             assert_eq!(state.names(Kind::StatefulSet), ["demo", "demo-1"]);
-            let selector = state.stateful_set("demo-1").at("/spec/template/spec/nodeSelector");
+            let selector = state
+                .stateful_set("demo-1")
+                .at("/spec/template/spec/nodeSelector");
             assert_eq!(selector, &json!({"rack": "rack-1"}));
         }
 
@@ -91,7 +99,9 @@ async fn node_without_the_topology_label_blocks_only_its_group() -> Result<()> {
         nodes.patch(&node, &PatchParams::default(), &labels).await?;
         ctx.wait_for_available("demo").await?;
         let state = ctx.state();
-        let selector = state.stateful_set("demo-0").at("/spec/template/spec/nodeSelector");
+        let selector = state
+            .stateful_set("demo-0")
+            .at("/spec/template/spec/nodeSelector");
         assert_eq!(selector, &json!({"rack": rack}));
         assert_eq!(state.pod("demo-0-1").str_at("/spec/nodeName"), node);
         Ok(())
@@ -106,7 +116,7 @@ async fn unschedulable_leaders_are_reported_until_a_node_fits() -> Result<()> {
         let identities = [("ordinal", "Ordinal"), ("hash", "Hash")];
         for (name, identity) in identities {
             let set = LwsBuilder::new(name, 2, 1)
-                .spec(json!({"groupIdentity": identity}))
+                .identity(identity)
                 .pod(template("default-scheduler"))
                 .pod(json!({"spec": {"nodeSelector": pool}}));
             ctx.create(set).await?;

@@ -1,4 +1,6 @@
 //! `spec.failurePolicy` and `status.recentFailures`.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
@@ -18,12 +20,8 @@ fn worker(ctx: &TestContext, lws: &str) -> String {
 }
 
 fn reasons<'a>(state: &'a NamespaceState, lws: &str) -> Vec<&'a str> {
-    let entries = state
-        .lws(lws)
-        .at("/status/recentFailures")
-        .as_array()
-        .into_iter()
-        .flatten();
+    let failures = state.lws(lws).at("/status/recentFailures");
+    let entries = failures.as_array().into_iter().flatten();
     entries
         .filter_map(|entry| entry["reason"].as_str())
         .collect()
@@ -35,7 +33,7 @@ async fn recreate(
     lws: &str,
     fail: impl AsyncFnOnce(&str) -> Result<()>,
 ) -> Result<Vec<i64>> {
-    let old: Vec<_> = ctx.state().all_uids(lws).into_values().collect();
+    let old: Vec<_> = ctx.state().pod_uids(lws).into_values().collect();
     fail(&worker(ctx, lws)).await?;
     ctx.wait_for("the group is replaced and its failure is listed", |state| {
         let new = state
@@ -64,16 +62,17 @@ async fn crash_shortens_the_grace_period_and_eviction_uses_no_budget() -> Result
                 "onPodConditions": [{"type": "DisruptionTarget"}],
             }]});
             let lws = with_policy(name, policy)
-                .spec(json!({"groupIdentity": identity}))
+                .identity(identity)
                 .group(json!({"maxGroupRestarts": 1}));
             ctx.create_and_wait(lws).await?;
-            let crash = async |pod: &str| ctx.restart(pod, "c").await;
+            let crash = async |pod: &str| ctx.restart_container(pod, "c").await;
             assert_eq!(recreate(ctx, name, crash).await?, [2; 3]);
             let evict = async |pod: &str| {
                 let pods = Api::<Pod>::namespaced(ctx.client(), ctx.namespace());
                 pods.evict(pod, &EvictParams::default()).await?;
                 Ok(())
             };
+            // All three pods get the default grace period of Kubernetes.
             assert_eq!(recreate(ctx, name, evict).await?, [30; 3]);
             assert_eq!(
                 reasons(&ctx.state(), name),
@@ -100,9 +99,9 @@ async fn ignored_sidecar_replaces_no_pod_even_after_its_rule_is_removed() -> Res
         let containers = ["c", "log"].map(|name| json!({"name": name, "image": "nginx:1.27"}));
         let lws = with_policy("demo", policy).pod(json!({"spec": {"containers": containers}}));
         ctx.create_and_wait(lws).await?;
-        let before = ctx.state().all_uids("demo");
+        let before = ctx.state().pod_uids("demo");
         for count in 1..=5 {
-            ctx.restart("demo-0-1", "log").await?;
+            ctx.restart_container("demo-0-1", "log").await?;
             ctx.wait_for("the restart is ignored", |state| {
                 let record = state
                     .pod("demo-0-1")
@@ -113,21 +112,14 @@ async fn ignored_sidecar_replaces_no_pod_even_after_its_rule_is_removed() -> Res
         }
         let rule =
             json!({"action": "FailGroup", "onExitCodes": {"operator": "In", "values": [137]}});
-        ctx.patch(
-            Kind::Lws,
-            "demo",
-            json!({"spec": {"failurePolicy": {"rules": [rule]}}}),
-        )
-        .await?;
+        ctx.patch_spec("demo", json!({"failurePolicy": {"rules": [rule]}}))
+            .await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().all_uids("demo"), before);
+        assert_eq!(ctx.state().pod_uids("demo"), before);
         assert!(ctx.state().is_available("demo"));
 
-        ctx.restart("demo-0-1", "log").await?;
-        ctx.wait_for("the group is stopped", |state| {
-            state.lws("demo").is("Degraded")
-        })
-        .await
+        ctx.restart_container("demo-0-1", "log").await?;
+        ctx.wait_for_condition("demo", "Degraded").await
     })
     .await
 }
@@ -135,7 +127,7 @@ async fn ignored_sidecar_replaces_no_pod_even_after_its_rule_is_removed() -> Res
 #[tokio::test]
 async fn hung_start_is_recreated_once_per_deadline_and_a_queued_group_never() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let lws = |name| with_policy(name, json!({"startupDeadlineSeconds": 2})).manual();
+        let lws = |name| with_policy(name, json!({"startupDeadlineSeconds": 2})).manual_readiness();
         let leader = lws("queued").json()["spec"]["leaderWorkerTemplate"]["workerTemplate"].take();
         let queued = lws("queued")
             .group(json!({"leaderTemplate": leader}))
@@ -172,18 +164,17 @@ async fn policy_of_a_role_is_changed_without_a_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let ds = |policy: &Value| {
             let spec = json!({"failurePolicy": policy, "leaderWorkerTemplate": {"size": 2}});
-            DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
+            DsBuilder::new("llm", &[("prefill", 2), ("decode", 1)])
                 .role("decode", json!({"spec": spec}))
         };
-        ctx.create(ds(&json!({"terminationGracePeriodSeconds": 2})))
+        ctx.create_ds_and_wait(ds(&json!({"terminationGracePeriodSeconds": 2})))
             .await?;
-        ctx.wait_for_ds_available("pd").await?;
         let table = ctx.kubectl(&["get", "dset", "--no-headers"]).await?;
         let row: Vec<_> = table.split_whitespace().take(5).collect();
-        assert_eq!(row, ["pd", "3", "3", "3", "prefill=2/2,decode=1/1"]);
+        assert_eq!(row, ["llm", "3", "3", "3", "prefill=2/2,decode=1/1"]);
 
-        let before = ctx.state().ds_pod_uids("pd");
-        let child = ctx.state().children_of_role("pd", "decode")[0]
+        let before = ctx.state().ds_pod_uids("llm");
+        let child = ctx.state().children_of_role("llm", "decode")[0]
             .name()
             .to_owned();
         let policy = json!({"unreadyDeadlineSeconds": 2});
@@ -194,7 +185,7 @@ async fn policy_of_a_role_is_changed_without_a_rollout() -> Result<()> {
                 && pods.any(|pod| pod.annotation(annotation::GROUP_WAS_READY).is_some())
         })
         .await?;
-        assert_eq!(ctx.state().ds_pod_uids("pd"), before);
+        assert_eq!(ctx.state().ds_pod_uids("llm"), before);
 
         recreate(ctx, &child, async |pod| {
             ctx.annotate(Kind::Pod, pod, json!({lws_testenv::MANUAL_STATUS: "true"}))

@@ -1,4 +1,6 @@
 //! Objects that the controller does not own, with and without conflicting names.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -112,10 +114,8 @@ async fn waits_while_a_worker_stateful_set_name_is_taken() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let (name, before) = create_foreign(ctx, Kind::StatefulSet, stateful_set("demo-0")).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for("the conflict is reported", |state| {
-            state.has_event("Warning", "FailedCreate", "is not controlled by Pod demo-0")
-        })
-        .await?;
+        ctx.wait_for_event("Warning", "FailedCreate", "is not controlled by Pod demo-0")
+            .await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
@@ -153,13 +153,11 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
         };
         let before = objects(ctx);
         ctx.create(LwsBuilder::new("a-0", 2, 2)).await?;
-        ctx.wait_for("the second LWS reports the conflict", |state| {
-            state.has_event(
-                "Warning",
-                "FailedCreate",
-                "is not controlled by LeaderWorkerSet a-0",
-            )
-        })
+        ctx.wait_for_event(
+            "Warning",
+            "FailedCreate",
+            "is not controlled by LeaderWorkerSet a-0",
+        )
         .await?;
         ctx.sleep(Duration::from_secs(5)).await;
         assert_eq!(objects(ctx), before);
@@ -167,12 +165,9 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
         assert!(!ctx.state().lws("a-0").is("Available"));
 
         // Recreating the group frees its names briefly. The second LWS must not take them.
-        let group = ctx.state().uids("a", 0);
-        ctx.restart("a-0-1", "c").await?;
-        ctx.wait_for("the group is recreated", |state| {
-            state.is_replaced("a", 0, &group)
-        })
-        .await?;
+        let group = ctx.state().group_uids("a", 0);
+        ctx.restart_container("a-0-1", "c").await?;
+        ctx.wait_for_replacement("a", 0, &group).await?;
         ctx.wait_for_available("a").await?;
 
         ctx.delete(Kind::Lws, "a").await?;
@@ -192,10 +187,8 @@ async fn colliding_sets_created_together_keep_stable_ownership() -> Result<()> {
         ctx.create(LwsBuilder::new("a-0", 1, 2)).await?;
         ctx.create(LwsBuilder::new("a", 1, 2)).await?;
         ctx.wait_for_available("a-0").await?;
-        ctx.wait_for("the other one waits for the name", |state| {
-            state.has_event("Warning", "FailedCreate", "statefulset")
-        })
-        .await?;
+        ctx.wait_for_event("Warning", "FailedCreate", "statefulset")
+            .await?;
         let uid = ctx.state().stateful_set("a-0").uid().to_owned();
         ctx.sleep(Duration::from_secs(5)).await;
         {
@@ -241,8 +234,7 @@ async fn pod_with_copied_leader_labels_creates_no_nested_groups() -> Result<()> 
         template["labels"][label::WORKER_INDEX] = "0".into();
         template["annotations"] = json!({annotation::SIZE: "2"});
         ctx.create(impostor).await?;
-        ctx.wait_for("the impostor runs", |state| state.has(Kind::Pod, "other-0"))
-            .await?;
+        ctx.wait_for_object(Kind::Pod, "other-0").await?;
         ctx.sleep(Duration::from_secs(10)).await;
         let state = ctx.state();
         let names = state.names(Kind::StatefulSet);
@@ -252,69 +244,12 @@ async fn pod_with_copied_leader_labels_creates_no_nested_groups() -> Result<()> 
         );
         assert_eq!(
             state
-                .uids("demo", 0)
+                .group_uids("demo", 0)
                 .keys()
                 .filter(|pod| pod.starts_with("demo"))
                 .count(),
             2
         );
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn unrelated_objects_cause_no_requests_warnings_or_events() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let log = ctx.env().audit_log();
-        let position = log.position()?;
-        for index in 0..20 {
-            ctx.create(stateful_set(&format!("set-{index}"))).await?;
-            let mut deployment = stateful_set(&format!("deployment-{index}"));
-            deployment["kind"] = "Deployment".into();
-            deployment["spec"] = json!({
-                "replicas": 0,
-                "selector": deployment["spec"]["selector"],
-                "template": deployment["spec"]["template"],
-            });
-            ctx.create(deployment).await?;
-        }
-        let ghost = json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {
-                "name": "ghost-0",
-                "labels": {label::NAME: "ghost", label::WORKER_INDEX: "0"},
-                "annotations": {annotation::SIZE: "1"},
-            },
-            "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-        });
-        ctx.create(ghost).await?;
-        for round in 0..10 {
-            for index in 0..20 {
-                let note = json!({"round": round.to_string()});
-                ctx.annotate(Kind::StatefulSet, &format!("set-{index}"), note)
-                    .await?;
-            }
-        }
-        ctx.wait_for_steady_state().await?;
-        let requests = log.since(position)?;
-        let manager_requests: Vec<_> = requests
-            .iter()
-            .filter(|request| request.is_from_manager() && request.namespace == ctx.namespace())
-            .collect();
-        assert!(manager_requests.is_empty(), "{manager_requests:?}");
-        let log = ctx.manager_log();
-        let warnings: Vec<_> = log
-            .iter()
-            .filter(|line| line.contains("WARN") || line.contains("ERROR"))
-            .collect();
-        assert!(warnings.is_empty(), "{warnings:?}");
-        let state = ctx.state();
-        let events = state
-            .all(Kind::Event)
-            .filter(|event| event["reportingController"] == "leaderworkerset");
-        assert_eq!(events.count(), 0);
         Ok(())
     })
     .await

@@ -1,4 +1,6 @@
 //! The `group-ready` readiness gate in user templates.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::GROUP_READY;
@@ -47,8 +49,7 @@ async fn gated_roles_roll_out() -> Result<()> {
             .role("prefill", role("Ordinal"))
             .role("decode", role("Hash"))
             .pods(gate());
-        ctx.create(ds.clone()).await?;
-        ctx.wait_for_ds_available("llm").await?;
+        ctx.create_ds_and_wait(ds.clone()).await?;
         ctx.replace_ds_spec(ds.image("nginx:1.28")).await?;
         ctx.wait_for_ds_available("llm").await
     })

@@ -2,16 +2,18 @@
 //!
 //! The fake nodes do not set readiness gate conditions, so a leader becomes Ready only after the
 //! manager marks its group as ready.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
-use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, TestContext, Verb, on_shared_cluster};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster};
 use serde_json::json;
 
 fn hash(replicas: i64, size: i64) -> LwsBuilder {
-    LwsBuilder::new("demo", replicas, size).spec(json!({"groupIdentity": "Hash"}))
+    LwsBuilder::new("demo", replicas, size).identity("Hash")
 }
 
 /// Returns the UIDs of the non-terminating leaders by name.
@@ -52,8 +54,7 @@ fn first_worker_and_leader(ctx: &TestContext) -> Result<(String, String)> {
 #[tokio::test]
 async fn creates_leader_deployment_and_names_workers_by_group_key() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(2, 3)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(2, 3)).await?;
         let state = ctx.state();
         let deployment = state.get(Kind::Deployment, "demo");
         assert!(deployment.is_controlled_by(state.lws("demo")));
@@ -88,8 +89,7 @@ async fn creates_leader_deployment_and_names_workers_by_group_key() -> Result<()
 #[tokio::test]
 async fn scale_down_removes_the_unready_group_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(3, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(3, 2)).await?;
         let (worker, broken) = first_worker_and_leader(ctx)?;
         let mut kept = leaders(&ctx.state());
         kept.remove(&broken);
@@ -110,33 +110,13 @@ async fn scale_down_removes_the_unready_group_first() -> Result<()> {
     .await
 }
 
-/// Returns the minimum number of Ready leaders after the mark `since`.
-fn min_ready_leaders(state: &NamespaceState, since: usize) -> usize {
-    let mut ready: BTreeSet<&str> = BTreeSet::new();
-    let mut min_ready = usize::MAX;
-    for (index, change) in state.history().iter().enumerate() {
-        let pod = &change.object;
-        if change.kind == Kind::Pod && pod.is_leader() {
-            if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
-                ready.insert(pod.name());
-            } else {
-                ready.remove(pod.name());
-            }
-        }
-        if index >= since {
-            min_ready = min_ready.min(ready.len());
-        }
-    }
-    min_ready
-}
-
 #[tokio::test]
 async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(20, 2).budget(json!(1), json!(0))).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(20, 2).surge_one_at_a_time())
+            .await?;
         let before = leaders(&ctx.state());
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
         // The 20 groups are replaced sequentially.
         let limit = std::time::Duration::from_secs(600);
@@ -145,7 +125,7 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
             .await?;
         ctx.sync_watches().await?;
         let state = ctx.state();
-        assert_eq!(min_ready_leaders(&state, mark), 20);
+        assert_eq!(state.min_ready_pods(since, Object::is_leader), 20);
         let after = leaders(&state);
         assert!(
             after.keys().all(|name| !before.contains_key(name)),
@@ -160,8 +140,8 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
 async fn changed_placement_rolls_by_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // Use one group so that the old and new groups each get a rack on the three nodes.
-        ctx.create(hash(1, 2).budget(json!(1), json!(0))).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(1, 2).surge_one_at_a_time())
+            .await?;
         for topology in [json!("rack"), json!(null)] {
             let before = leaders(&ctx.state());
             let annotations = json!({annotation::EXCLUSIVE_TOPOLOGY: topology});
@@ -184,12 +164,11 @@ async fn changed_placement_rolls_by_surge() -> Result<()> {
 #[tokio::test]
 async fn failed_worker_replaces_only_its_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(2, 3)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(2, 3)).await?;
         let (worker, failed) = first_worker_and_leader(ctx)?;
         let mut others = leaders(&ctx.state());
         others.remove(&failed);
-        ctx.restart(&worker, "c").await?;
+        ctx.restart_container(&worker, "c").await?;
         ctx.wait_for("the group is replaced", |state| {
             !state.has(Kind::Pod, &failed) && state.pods_of("demo").count() == 6
         })
@@ -197,10 +176,7 @@ async fn failed_worker_replaces_only_its_group() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         let now = leaders(&ctx.state());
         assert!(others.iter().all(|(name, uid)| now.get(name) == Some(uid)));
-        ctx.wait_for("the cause is reported", |state| {
-            state.has_event("Normal", "RecreateGroup", &worker)
-        })
-        .await
+        ctx.wait_for_event("Normal", "RecreateGroup", &worker).await
     })
     .await
 }
@@ -208,10 +184,9 @@ async fn failed_worker_replaces_only_its_group() -> Result<()> {
 #[tokio::test]
 async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(2, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(hash(2, 2)).await?;
         let (worker, failed) = first_worker_and_leader(ctx)?;
-        ctx.hold(&[&worker]).await?;
+        ctx.hold_termination(&[&worker]).await?;
         ctx.delete(Kind::Pod, &failed).await?;
         ctx.wait_for("the replacement is deferred", |state| {
             // The event can arrive before the status shows the lost group.
@@ -227,7 +202,7 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
         };
         ctx.sync_watches().await?;
         assert_eq!(gated(&ctx.state()), 1);
-        ctx.release(&[&worker]).await?;
+        ctx.finish_termination(&[&worker]).await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(gated(&ctx.state()), 0);
         Ok(())
@@ -238,11 +213,10 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(hash(2, 2).group(json!({"maxGroupRestarts": 0})))
+        ctx.create_and_wait(hash(2, 2).group(json!({"maxGroupRestarts": 0})))
             .await?;
-        ctx.wait_for_available("demo").await?;
         let (worker, failed) = first_worker_and_leader(ctx)?;
-        ctx.restart(&worker, "c").await?;
+        ctx.restart_container(&worker, "c").await?;
         ctx.wait_for(
             "the set is degraded and the replacement is gated",
             |state| {

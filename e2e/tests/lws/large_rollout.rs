@@ -1,4 +1,6 @@
 //! Rollouts of many groups.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -28,10 +30,12 @@ fn is_leader(pod: &str) -> bool {
 #[ignore = "suite scale: 200 groups"]
 async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
     on_own_cluster("large", async |ctx| {
-        let set = LwsBuilder::new("demo", 200, 4).budget(0.into(), "10%".into());
+        let set = LwsBuilder::new("demo", 200, 4)
+            .max_surge(0)
+            .max_unavailable("10%");
         ctx.create(set).await?;
         wait_for_available(ctx).await?;
-        let (log, mark) = (ctx.env().audit_log(), ctx.mark());
+        let (log, since) = (ctx.env().audit_log(), ctx.history_position());
         let position = log.position()?;
         ctx.update_image("demo", "nginx:1.28").await?;
         wait_for_available(ctx).await?;
@@ -47,18 +51,18 @@ async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
         });
         assert_eq!(deletions.count(), 200);
         let state = ctx.state();
-        let min_ready = state.min_ready_groups("demo", mark);
+        let min_ready = state.min_ready_groups("demo", since);
         assert!(
             min_ready >= 180,
             "only {min_ready} groups were ready at some time"
         );
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
-        let created = state.history()[mark..].iter().filter(|change| {
+        let created = state.history()[since..].iter().filter(|change| {
             change.kind == Kind::Pod && change.verb == Verb::Added && change.object.is_leader()
         });
         assert_eq!(created.count(), 200);
         for pod in state.pods_of("demo") {
-            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+            assert_eq!(pod.image(), "nginx:1.28", "{}", pod.name());
             assert_eq!(pod.annotation(annotation::SIZE), Some("4"));
         }
         Ok(())

@@ -1,4 +1,6 @@
 //! Reuse of pod names while the old group is still terminating.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -15,10 +17,10 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 #[tokio::test]
 async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
         let set = LwsBuilder::new("demo", 50, 2)
-            .budget(0.into(), "50%".into())
-            .group(json!({"leaderTemplate": leader}))
+            .max_surge(0)
+            .max_unavailable("50%")
+            .default_leader_template()
             .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "3s"}}}));
         ctx.create(set).await?;
         ctx.wait_for_within(TIMEOUT, "demo is available", |state| {
@@ -36,7 +38,7 @@ async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
         for pod in workers {
             let observed = state.observed_uids(Kind::Pod, pod.name());
             assert_eq!(observed.len(), 2, "{}", pod.name());
-            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+            assert_eq!(pod.image(), "nginx:1.28", "{}", pod.name());
         }
         let log = ctx.env().log_of(Component::ControllerManager);
         let taken = log.lines().find(|line| {

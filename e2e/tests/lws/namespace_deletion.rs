@@ -1,4 +1,6 @@
 //! Namespace deletion. On the shared cluster it would queue behind the cleanup of other tests.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
@@ -10,10 +12,7 @@ async fn exhausted_group_does_not_block_namespace_deletion() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).group(budget))
             .await?;
         ctx.delete(Kind::Pod, "demo-0-1").await?;
-        ctx.wait_for("the group is retained", |state| {
-            state.lws("demo").is("Degraded")
-        })
-        .await?;
+        ctx.wait_for_condition("demo", "Degraded").await?;
         ctx.kubectl(&["delete", "namespace", ctx.namespace(), "--timeout=60s"])
             .await?;
         Ok(())

@@ -1,4 +1,6 @@
 //! Nodes that stop sending heartbeats, as the real node lifecycle controller detects it.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +12,7 @@ use kube::Api;
 use lws_api::names::{GROUP_READY, annotation, label};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster_with, wait_for};
 use lws_testenv::Component;
-use serde_json::{Value, json};
+use serde_json::json;
 
 const FAST_DETECTION: &[(Component, &str)] = &[
     (
@@ -32,10 +34,11 @@ const SETS: [&str; 4] = [
 
 /// Builds one group of two pods. The name selects the identity and the pod that runs in `zone-0`.
 fn set(name: &str, after_seconds: i64) -> LwsBuilder {
-    let template = |is_exposed: bool| {
+    let template = |is_on_lost_node: bool| {
+        let zone = if is_on_lost_node { "zone-0" } else { "zone-1" };
         json!({"spec": {
             "containers": [{"name": "c", "image": "nginx:1.27"}],
-            "nodeSelector": {"topology.kubernetes.io/zone": if is_exposed { "zone-0" } else { "zone-1" }},
+            "nodeSelector": {"topology.kubernetes.io/zone": zone},
             "readinessGates": [{"conditionType": GROUP_READY}],
             "terminationGracePeriodSeconds": 1,
         }})
@@ -45,7 +48,9 @@ fn set(name: &str, after_seconds: i64) -> LwsBuilder {
         .pod(template(!name.ends_with("leader")))
         .spec(json!({
             "groupIdentity": if name.starts_with("hash") { "Hash" } else { "Ordinal" },
-            "failurePolicy": {"nodeLost": {"afterSeconds": after_seconds, "forceDeleteAfterSeconds": 1}},
+            "failurePolicy": {
+                "nodeLost": {"afterSeconds": after_seconds, "forceDeleteAfterSeconds": 1},
+            },
         }))
 }
 
@@ -76,25 +81,16 @@ async fn wait_for_endpoints(ctx: &TestContext, service: &str, expected: usize) -
     let slices: Api<EndpointSlice> = Api::namespaced(ctx.client(), ctx.namespace());
     let params =
         kube::api::ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
-    wait_for(
-        &format!("{service} has {expected} ready endpoints"),
-        async || {
-            let slices: Vec<Value> = slices
-                .list(&params)
-                .await?
-                .iter()
-                .map(|slice| json!(slice))
-                .collect();
-            let endpoints = slices
-                .iter()
-                .filter_map(|slice| slice["endpoints"].as_array())
-                .flatten();
-            Ok(endpoints
-                .filter(|endpoint| endpoint["conditions"]["ready"] == true)
-                .count()
-                == expected)
-        },
-    )
+    let description = format!("{service} has {expected} ready endpoints");
+    wait_for(&description, async || {
+        let mut ready = 0;
+        for slice in slices.list(&params).await? {
+            for endpoint in json!(slice.endpoints).as_array().into_iter().flatten() {
+                ready += usize::from(endpoint["conditions"]["ready"] == true);
+            }
+        }
+        Ok(ready == expected)
+    })
     .await
 }
 
@@ -151,11 +147,15 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         let old = live_pods(ctx);
 
         set_heartbeats(ctx, LOST, false).await?;
-        ctx.wait_for("all groups without an exclusive claim are replaced", |state| {
+        ctx.wait_for("all groups but `exclusive` are replaced", |state| {
             let pods = || state.all(Kind::Pod);
             let stuck = pods().filter(|pod| pod.str_at("/spec/nodeName") == LOST);
-            pods().filter(|pod| pod.is_ready() && !old.contains(pod.uid())).count() == 16
-                && stuck.filter_map(|pod| pod.label(label::NAME)).eq(["exclusive", "hash-unforced"])
+            let new = pods().filter(|pod| pod.is_ready() && !old.contains(pod.uid()));
+            // Eight of the nine groups, with two pods each.
+            new.count() == 16
+                && stuck
+                    .filter_map(|pod| pod.label(label::NAME))
+                    .eq(["exclusive", "hash-unforced"])
                 && state.has_event("Warning", "ForceDeleteSkipped", "claim exclusive")
                 && state.has_event("Warning", "PodForceDeleted", "shared-0-1")
         })
@@ -167,12 +167,13 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         for lws in state.all(Kind::Lws) {
             assert_eq!(lws.annotation(annotation::GROUP_RESTART_COUNTS), None);
         }
-for name in SETS {
-let failure = state.lws(name).at("/status/recentFailures/0");
-assert_eq!((&failure["reason"], &failure["node"]), (&json!("NodeLost"), &json!(LOST)));
-}
-        let mut history = state.history().iter();
-        assert!(history.any(|change| change.kind == Kind::DisaggregatedSet && change.object.is("NodeLost")));
+        for name in SETS {
+            let failure = state.lws(name).at("/status/recentFailures/0");
+            assert_eq!(failure["reason"], "NodeLost");
+            assert_eq!(failure["node"], LOST);
+        }
+        let mut versions = state.versions(Kind::DisaggregatedSet);
+        assert!(versions.any(|ds| ds.is("NodeLost")));
         Ok(())
     })
     .await
@@ -192,10 +193,8 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
         // The headless Service keeps unready addresses, through which the ranks find each other.
         wait_for_endpoints(ctx, "ordinal-worker", 2).await?;
         wait_for_reason(ctx, Some("NodeLost")).await?;
-        ctx.wait_for("the remedy is reported", |state| {
-            state.has_event("Warning", "NodeLost", "out-of-service")
-        })
-        .await?;
+        ctx.wait_for_event("Warning", "NodeLost", "out-of-service")
+            .await?;
         let status = ctx.plugin(&["status", "ordinal-worker"]).await?.stdout;
         assert!(status.contains("out-of-service"), "{status}");
         set_heartbeats(ctx, LOST, true).await?;

@@ -1,4 +1,6 @@
 //! Claim retention, pruning by kubectl, restores from a backup, and orphaning deletions.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 
@@ -45,50 +47,77 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
             let pod = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
             LwsBuilder::new("demo", 2, 2).pod(pod).group(json!({
                 "volumeClaimTemplates": [claim],
-                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": when_scaled},
+                "persistentVolumeClaimRetentionPolicy": {
+                    "whenDeleted": "Delete", "whenScaled": when_scaled,
+                },
             }))
         };
-        ctx.create(manifest("1Gi", "Retain")).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(manifest("1Gi", "Retain")).await?;
         for claim in list(ctx, "pvc").await? {
             assert_eq!(claim["spec"]["dataSource"]["name"], "model");
         }
         let claims = owned_claims(ctx, 4).await?;
         let resized = manifest("2Gi", "Retain").json();
-        ctx.expect_patch_denied(Kind::Lws, "demo", resized).await?
-            .assert_mentions("spec.leaderWorkerTemplate.volumeClaimTemplates", "edit the existing");
+        ctx.expect_patch_denied(Kind::Lws, "demo", resized)
+            .await?
+            .assert_mentions(
+                "spec.leaderWorkerTemplate.volumeClaimTemplates",
+                "edit the existing",
+            );
 
         // Put group 0 into the state that upstream leaves behind.
-        let pods = ctx.state().uids("demo", 0);
-        let policy = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
+        let pods = ctx.state().group_uids("demo", 0);
+        let policy = json!({"spec": {
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+        }});
         let workers = ctx.patch(Kind::StatefulSet, "demo-0", policy).await?;
-        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "demo-0", "uid": workers.uid(), "controller": true});
+        let owner = json!({
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "demo-0",
+            "uid": workers.uid(), "controller": true,
+        });
         let patch = json!({"metadata": {"ownerReferences": [owner]}}).to_string();
-        ctx.kubectl(&["patch", "pvc", "data-demo-0-1", "--type=merge", "-p", &patch]).await?;
+        ctx.kubectl_line(&format!("patch pvc data-demo-0-1 --type=merge -p {patch}"))
+            .await?;
         assert_eq!(owned_claims(ctx, 4).await?, claims);
-        assert_eq!(ctx.state().uids("demo", 0), pods);
+        assert_eq!(ctx.state().group_uids("demo", 0), pods);
 
         ctx.delete(Kind::Pod, "demo-0-1").await?;
-        ctx.wait_for("group 0 is recreated", |state| state.is_replaced("demo", 0, &pods)).await?;
+        ctx.wait_for_replacement("demo", 0, &pods).await?;
         ctx.scale("demo", 1).await?;
-        ctx.wait_for("group 1 is deleted", |state| state.group("demo", 1).is_empty()).await?;
-        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
+        ctx.wait_for("group 1 is deleted", |state| {
+            state.group("demo", 1).is_empty()
+        })
+        .await?;
+        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28"))
+            .await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(owned_claims(ctx, 4).await?, claims);
         assert_eq!(ctx.state().events("ClaimTemplatesOutdated"), [""; 0]);
 
         // The new policy applies although the rest of the template is rejected.
-        let container = json!({"name": "c", "image": "x", "volumeMounts": [{"name": "none", "mountPath": "/x"}]});
-        ctx.replace_spec(manifest("1Gi", "Retain").pod(json!({"spec": {"containers": [container]}}))).await?;
-        ctx.wait_for("the set is stalled", |state| state.lws("demo").is("Stalled")).await?;
+        let container = json!({
+            "name": "c", "image": "x", "volumeMounts": [{"name": "none", "mountPath": "/x"}],
+        });
+        ctx.replace_spec(
+            manifest("1Gi", "Retain").pod(json!({"spec": {"containers": [container]}})),
+        )
+        .await?;
+        ctx.wait_for_condition("demo", "Stalled").await?;
         ctx.scale("demo", 1).await?;
-        ctx.wait_for("group 1 is deleted", |state| state.group("demo", 1).is_empty()).await?;
-        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
+        ctx.wait_for("group 1 is deleted", |state| {
+            state.group("demo", 1).is_empty()
+        })
+        .await?;
+        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28"))
+            .await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(owned_claims(ctx, 4).await?, claims);
 
         ctx.scale("demo", 1).await?;
-        assert_eq!(owned_claims(ctx, 2).await?, claims.into_iter().take(2).collect());
+        assert_eq!(
+            owned_claims(ctx, 2).await?,
+            claims.into_iter().take(2).collect()
+        );
         ctx.delete(Kind::Lws, "demo").await?;
         owned_claims(ctx, 0).await.map(drop)
     })
@@ -100,31 +129,48 @@ async fn apply_set_does_not_prune_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // kubectl prunes only the kinds that occur in the ApplySet.
         let workload = |kind| {
-            let pod = json!({"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "c", "image": "db"}]}});
+            let pod = json!({
+                "metadata": {"labels": {"app": "db"}},
+                "spec": {"containers": [{"name": "c", "image": "db"}]},
+            });
             json!({
                 "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "db"},
-                "spec": {"replicas": 0, "selector": {"matchLabels": {"app": "db"}}, "template": pod},
+                "spec": {
+                    "replicas": 0, "selector": {"matchLabels": {"app": "db"}}, "template": pod,
+                },
             })
         };
         let items = [
             LwsBuilder::new("ordinal", 1, 2).json(),
-            LwsBuilder::new("hash", 1, 2).spec(json!({"groupIdentity": "Hash"})).json(),
+            LwsBuilder::new("hash", 1, 2).identity("Hash").json(),
             workload("StatefulSet"),
             workload("Deployment"),
         ];
         let target = ctx.env().target();
         let file = target.dir().join(format!("{}.json", ctx.namespace()));
-        std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())?;
+        std::fs::write(
+            &file,
+            json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string(),
+        )?;
         for _ in 0..2 {
-            let mut kubectl = target.command(&["apply", "-n", ctx.namespace(), "--prune", "--validate=false", "--applyset=release", "-f"]);
+            let mut kubectl = target.command(&["apply", "-n", ctx.namespace(), "--validate=false"]);
+            kubectl.args(["--prune", "--applyset=release", "-f"]);
             kubectl.arg(&file).env("KUBECTL_APPLYSET", "true");
             let output = tokio::task::spawn_blocking(move || kubectl.output()).await??;
             ensure!(output.status.success(), "{output:?}");
-            ensure!(!String::from_utf8_lossy(&output.stdout).contains("pruned"), "{output:?}");
+            ensure!(
+                !String::from_utf8_lossy(&output.stdout).contains("pruned"),
+                "{output:?}"
+            );
             ctx.wait_for_available("ordinal").await?;
             ctx.wait_for_available("hash").await?;
         }
-        assert!(ctx.state().lws("hash").label("applyset.kubernetes.io/part-of").is_some());
+        assert!(
+            ctx.state()
+                .lws("hash")
+                .label("applyset.kubernetes.io/part-of")
+                .is_some()
+        );
         Ok(())
     })
     .await
@@ -137,7 +183,7 @@ async fn create_sets(ctx: &TestContext) -> Result<()> {
     let unique = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     ctx.create(LwsBuilder::new("ordinal", 2, 2).spec(unique))
         .await?;
-    ctx.create(LwsBuilder::new("hash", 2, 2).spec(json!({"groupIdentity": "Hash"})))
+    ctx.create(LwsBuilder::new("hash", 2, 2).identity("Hash"))
         .await?;
     ctx.create(
         DsBuilder::new("roles", &[("a", 1), ("b", 1)])
@@ -166,13 +212,9 @@ fn has_converged(state: &NamespaceState) -> bool {
 }
 
 async fn delete_sets(ctx: &TestContext, cascade: &str) -> Result<()> {
-    ctx.kubectl(&[
-        "delete",
-        "lws/ordinal",
-        "lws/hash",
-        "disaggregatedset/roles",
-        cascade,
-    ])
+    ctx.kubectl_line(&format!(
+        "delete lws/ordinal lws/hash disaggregatedset/roles {cascade}"
+    ))
     .await
     .map(drop)
 }
@@ -185,17 +227,13 @@ async fn reapplied_sets_adopt_their_orphans() -> Result<()> {
         delete_sets(ctx, "--cascade=orphan").await?;
         create_sets(ctx).await?;
         let state = ctx.state();
-        assert!(
-            state
-                .history()
-                .iter()
-                .all(|change| change.kind != Kind::Pod || !change.object.is_terminating())
-        );
+        assert!(state.versions(Kind::Pod).all(|pod| !pod.is_terminating()));
         Ok(())
     })
     .await
 }
 
+/// Backs up, deletes and restores `kinds` in order. With `keeps_nodes`, pods keep their `nodeName`.
 async fn restore_in_order(kinds: &str, keeps_nodes: bool) -> Result<()> {
     on_shared_cluster(async |ctx| {
         create_sets(ctx).await?;
@@ -226,10 +264,9 @@ async fn restore_in_order(kinds: &str, keeps_nodes: bool) -> Result<()> {
         // Renaming the container has to remove a field that the restore has set.
         let pod = json!({"spec": {"containers": [{"name": "new", "image": "nginx:1.28"}]}});
         for set in SETS {
-            ctx.patch(
-                Kind::Lws,
+            ctx.patch_spec(
                 set,
-                json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}}),
+                json!({"leaderWorkerTemplate": {"workerTemplate": pod}}),
             )
             .await?;
         }

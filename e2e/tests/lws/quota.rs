@@ -2,6 +2,8 @@
 //!
 //! The manager learns of rejected pods from the StatefulSet controller's events. On the shared
 //! cluster, those queue behind the events of other tests.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use futures::future::try_join_all;

@@ -1,26 +1,25 @@
 //! Group recreation after a pod failure.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 
 use anyhow::Result;
 use lws_api::names::{BUDGET_FINALIZER, annotation};
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// UIDs by pod name.
 type Uids = BTreeMap<String, String>;
 
 fn uids(ctx: &TestContext) -> [Uids; 2] {
     let state = ctx.state();
-    [state.uids("demo", 0), state.uids("demo", 1)]
+    [state.group_uids("demo", 0), state.group_uids("demo", 1)]
 }
 
 /// Waits until group 0 is recreated and asserts that group 1 is unchanged.
 async fn wait_for_recreation(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
-    ctx.wait_for("group 0 is recreated", |state| {
-        state.is_replaced("demo", 0, &before[0])
-    })
-    .await?;
+    ctx.wait_for_replacement("demo", 0, &before[0]).await?;
     ctx.wait_for_available("demo").await?;
     ctx.wait_for("the recreation is reported", |state| {
         !state.events("RecreateGroup").is_empty()
@@ -33,7 +32,11 @@ async fn wait_for_recreation(ctx: &TestContext, before: &[Uids; 2]) -> Result<()
         let now = state.pod(pod).uid();
         assert!(now != uid && observed.contains(now), "{pod}");
     }
-    assert_eq!(state.uids("demo", 1), before[1], "group 1 must not change");
+    assert_eq!(
+        state.group_uids("demo", 1),
+        before[1],
+        "group 1 must not change"
+    );
     Ok(())
 }
 
@@ -47,24 +50,19 @@ fn uid_counts(state: &NamespaceState) -> Vec<usize> {
 
 #[tokio::test]
 async fn deleted_worker_recreates_the_group() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
-        let before = uids(ctx);
-        ctx.kubectl(&["delete", "pod", "demo-0-1"]).await?;
-        wait_for_recreation(ctx, &before).await?;
-        assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
-        Ok(())
-    })
-    .await
+    kubectl_recreates("delete pod demo-0-1").await
 }
 
 #[tokio::test]
 async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
+    kubectl_recreates("delete pod demo-0-1 --force --grace-period=0").await
+}
+
+async fn kubectl_recreates(line: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
-        ctx.kubectl(&["delete", "pod", "demo-0-1", "--force", "--grace-period=0"])
-            .await?;
+        ctx.kubectl_line(line).await?;
         wait_for_recreation(ctx, &before).await?;
         assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
         Ok(())
@@ -87,7 +85,7 @@ async fn restart_recreates(pod: &str) -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3).init_container())
             .await?;
         let before = uids(ctx);
-        ctx.restart(pod, "c").await?;
+        ctx.restart_container(pod, "c").await?;
         wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         assert_eq!(uid_counts(&state), [2, 2, 2]);
@@ -109,20 +107,16 @@ async fn restart_recreates(pod: &str) -> Result<()> {
 #[tokio::test]
 async fn restarted_init_container_recreates_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 3).init_container().manual())
-            .await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 6)
-            .await?;
+        let lws = LwsBuilder::new("demo", 2, 3).init_container();
+        ctx.create(lws.manual_readiness()).await?;
+        ctx.wait_for_pods("demo", 6).await?;
         for pod in ["demo-0", "demo-0-2", "demo-1", "demo-1-1", "demo-1-2"] {
             ctx.make_ready(pod).await?;
         }
         ctx.wait_for_steady_state().await?;
         let before = uids(ctx);
-        ctx.restart("demo-0-1", "i").await?;
-        ctx.wait_for("group 0 is recreated", |state| {
-            state.is_replaced("demo", 0, &before[0])
-        })
-        .await?;
+        ctx.restart_container("demo-0-1", "i").await?;
+        ctx.wait_for_replacement("demo", 0, &before[0]).await?;
         ctx.drive_rollout("demo").await?;
         wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
@@ -145,7 +139,7 @@ async fn restart_policy_none_does_not_recreate_the_group() -> Result<()> {
         ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
             .await?;
         let before = uids(ctx);
-        ctx.restart("demo-0-2", "c").await?;
+        ctx.restart_container("demo-0-2", "c").await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(uids(ctx), before);
         assert_eq!(ctx.state().events("RecreateGroup"), Vec::<&str>::new());
@@ -158,11 +152,11 @@ async fn restart_policy_none_does_not_recreate_the_group() -> Result<()> {
 async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-        let before = ctx.state().uids("demo", 0);
-        ctx.hold(&["demo-0", "demo-0-1"]).await?;
+        let before = ctx.state().group_uids("demo", 0);
+        ctx.hold_termination(&["demo-0", "demo-0-1"]).await?;
         ctx.delete(Kind::Pod, "demo-0").await?;
         ctx.wait_for_steady_state().await?;
-        ctx.release(&["demo-0"]).await?;
+        ctx.finish_termination(&["demo-0"]).await?;
         ctx.wait_for(
             "the new leader exists and the old worker is terminating",
             |state| {
@@ -181,11 +175,8 @@ async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
         .await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().pod("demo-0").str_at("/spec/nodeName"), "");
-        ctx.release(&["demo-0-1"]).await?;
-        ctx.wait_for("the group is recreated", |state| {
-            state.is_replaced("demo", 0, &before)
-        })
-        .await?;
+        ctx.finish_termination(&["demo-0-1"]).await?;
+        ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
@@ -205,7 +196,7 @@ async fn update_replaces_each_pod_once() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(uid_counts(&state), [2, 2]);
-        assert_eq!(state.pod("demo-0-1").container("c")["image"], "nginx:1.28");
+        assert_eq!(state.pod("demo-0-1").image(), "nginx:1.28");
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
         Ok(())
     })
@@ -217,7 +208,7 @@ async fn evicted_worker_recreates_the_group_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
-        ctx.fail("demo-0-1").await?;
+        ctx.fail_pod("demo-0-1").await?;
         wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         let events = state.events("RecreateGroup");
@@ -234,7 +225,7 @@ async fn evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
         let set = LwsBuilder::new("demo", 2, 3).group(json!({"restartPolicy": "None"}));
         ctx.create_and_wait(set).await?;
         let before = uids(ctx);
-        ctx.fail("demo-0-1").await?;
+        ctx.fail_pod("demo-0-1").await?;
         ctx.wait_for("the worker is replaced", |state| {
             let worker = state.find(Kind::Pod, "demo-0-1");
             worker.is_some_and(|worker| worker.uid() != before[0]["demo-0-1"])
@@ -271,30 +262,26 @@ async fn recreate_after_start_annotation_behaves_like_the_policy() -> Result<()>
 
 async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(set.manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 3)
-            .await?;
+        ctx.create(set.manual_readiness()).await?;
+        ctx.wait_for_pods("demo", 3).await?;
         for pod in ["demo-0", "demo-0-1"] {
             ctx.make_ready(pod).await?;
         }
-        let before = ctx.state().uids("demo", 0);
-        ctx.restart("demo-0-1", "c").await?;
+        let before = ctx.state().group_uids("demo", 0);
+        ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for_idle(std::time::Duration::from_secs(12))
             .await?;
         assert_eq!(
-            ctx.state().uids("demo", 0),
+            ctx.state().group_uids("demo", 0),
             before,
             "one pod is still Pending"
         );
 
         ctx.make_ready("demo-0-2").await?;
-        ctx.restart("demo-0", "c").await?;
-        ctx.wait_for("the group is recreated", |state| {
-            state.is_replaced("demo", 0, &before)
-        })
-        .await?;
+        ctx.restart_container("demo-0", "c").await?;
+        ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.drive_rollout("demo").await?;
-        let other = ctx.state().uids("demo", 1);
+        let other = ctx.state().group_uids("demo", 1);
         wait_for_recreation(ctx, &[before, other]).await?;
         let state = ctx.state();
         assert_eq!(uid_counts(&state), [2, 2, 2]);
@@ -311,12 +298,12 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         ctx.create_and_wait(set.group(json!({"maxGroupRestarts": 1})))
             .await?;
         let before = uids(ctx);
-        ctx.restart("demo-0-1", "c").await?;
+        ctx.restart_container("demo-0-1", "c").await?;
         wait_for_recreation(ctx, &before).await?;
         let second = uids(ctx);
         // A recovery requested before the budget is exhausted must have no effect.
         recover(ctx).await?;
-        ctx.restart("demo-0-1", "c").await?;
+        ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for("the restart budget is exhausted", |state| {
             let pods = state.group("demo", 0);
             state.lws("demo").is("Degraded") && pods.iter().all(|pod| pod.is_terminating())
@@ -325,15 +312,13 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         for pod in ["demo-0", "demo-0-1"] {
             ctx.stop_containers(pod).await?;
         }
-        ctx.wait_for("the group no longer counts as ready", |state| {
-            state.lws("demo").int_at("/status/readyReplicas") == 1
-        })
-        .await?;
+        ctx.wait_for_ready_groups("demo", 1).await?;
         ctx.wait_for_steady_state().await?;
         assert_retained(ctx, &second);
 
         // Raising the limit does not recover a group that is already exhausted.
-        ctx.patch(Kind::Lws, "demo", limit(5)).await?;
+        let raised = json!({"leaderWorkerTemplate": {"maxGroupRestarts": 5}});
+        ctx.patch_spec("demo", raised).await?;
         ctx.wait_for_steady_state().await?;
         assert_retained(ctx, &second);
 
@@ -343,7 +328,7 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         let set = state.lws("demo");
         assert_eq!(set.condition("Degraded"), Some("False"));
         assert_eq!(set.annotation(annotation::GROUP_RESTART_COUNTS), None);
-        assert_eq!(state.uids("demo", 1), before[1]);
+        assert_eq!(state.group_uids("demo", 1), before[1]);
         assert_eq!(state.revisions_of("demo").len(), 1);
         assert_eq!(state.events("RecreateGroup").len(), 1);
         Ok(())
@@ -356,10 +341,6 @@ async fn recover(ctx: &TestContext) -> Result<()> {
     ctx.annotate(Kind::Pod, "demo-0", json!({annotation::RECOVER: "true"}))
         .await?;
     Ok(())
-}
-
-fn limit(restarts: i64) -> Value {
-    json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": restarts}}})
 }
 
 /// Asserts that a finalizer retains the pods of group 0, that the LWS reports it, and that group 1
@@ -388,7 +369,7 @@ async fn restarts_are_unlimited_by_default() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         for _ in 0..3 {
             let before = uids(ctx);
-            ctx.restart("demo-0-1", "c").await?;
+            ctx.restart_container("demo-0-1", "c").await?;
             wait_for_recreation(ctx, &before).await?;
         }
         assert!(!ctx.state().lws("demo").is("Degraded"));
@@ -404,7 +385,7 @@ async fn restart_backoff_delays_the_recreation() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).group(backoff))
             .await?;
         let before = uids(ctx);
-        ctx.restart("demo-0-1", "c").await?;
+        ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for("the backoff is reported", |state| {
             !state.events("GroupRestartBackoff").is_empty()
         })

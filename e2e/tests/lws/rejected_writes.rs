@@ -1,4 +1,6 @@
 //! Recovery after the API server temporarily rejects the controller's writes.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -89,17 +91,9 @@ impl<'a> DenyPolicy<'a> {
     }
 }
 
-/// Asserts that the revision, pods and Service of an LWS exist.
-fn assert_complete(ctx: &TestContext, set: &str) {
-    let state = ctx.state();
-    assert_eq!(state.revisions_of(set).len(), 1, "{set}");
-    assert_eq!(state.pods_of(set).count(), 4, "{set}");
-    assert!(state.has(Kind::Service, set), "{set}");
-}
-
 /// Checks that the controller backs off and reports the error while creates of `resource` are
 /// denied, and converges once they are allowed.
-async fn check_recovery(group: &str, resource: &str, noun: &str) -> Result<()> {
+async fn check_recovery(group: &str, resource: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let block = DenyPolicy::install(ctx, group, resource).await?;
         let log = ctx.env().audit_log();
@@ -125,10 +119,13 @@ async fn check_recovery(group: &str, resource: &str, noun: &str) -> Result<()> {
             .state()
             .has_event("Warning", "FailedCreate", "blocked by the test");
         block.remove().await?;
-        assert!(has_event, "no event reports the rejected {noun}");
+        assert!(has_event, "no event reports the rejected {resource}");
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        assert_complete(ctx, "demo");
+        let state = ctx.state();
+        assert_eq!(state.revisions_of("demo").len(), 1);
+        assert_eq!(state.pods_of("demo").count(), 4);
+        assert!(state.has(Kind::Service, "demo"));
         Ok(())
     })
     .await
@@ -136,15 +133,15 @@ async fn check_recovery(group: &str, resource: &str, noun: &str) -> Result<()> {
 
 #[tokio::test]
 async fn recovers_from_rejected_revisions() -> Result<()> {
-    check_recovery("apps", "controllerrevisions", "revision").await
+    check_recovery("apps", "controllerrevisions").await
 }
 
 #[tokio::test]
 async fn recovers_from_rejected_services() -> Result<()> {
-    check_recovery("", "services", "service").await
+    check_recovery("", "services").await
 }
 
 #[tokio::test]
 async fn recovers_from_rejected_stateful_sets() -> Result<()> {
-    check_recovery("apps", "statefulsets", "statefulset").await
+    check_recovery("apps", "statefulsets").await
 }

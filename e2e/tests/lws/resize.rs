@@ -1,4 +1,6 @@
 //! Changes to the group size.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -17,19 +19,13 @@ async fn old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
                 .map(str::to_owned)
         };
         let old = key("demo-0");
-        ctx.replace_spec(LwsBuilder::new("demo", 2, 3).manual().image("nginx:1.28"))
-            .await?;
-        ctx.wait_for("group 1 is updated", |state| {
-            state.has(Kind::Pod, "demo-1-2")
-        })
-        .await?;
+        let lws = LwsBuilder::new("demo", 2, 3).manual_readiness();
+        ctx.replace_spec(lws.image("nginx:1.28")).await?;
+        ctx.wait_for_object(Kind::Pod, "demo-1-2").await?;
         ctx.wait_for_steady_state().await?;
-        let group = ctx.state().uids("demo", 0);
+        let group = ctx.state().group_uids("demo", 0);
         ctx.delete(Kind::Pod, "demo-0").await?;
-        ctx.wait_for("group 0 is recreated", |state| {
-            state.is_replaced("demo", 0, &group)
-        })
-        .await?;
+        ctx.wait_for_replacement("demo", 0, &group).await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
@@ -41,18 +37,17 @@ async fn old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
             assert_eq!(workers.label(label::REVISION).map(str::to_owned), old);
             assert_eq!(workers.template_container("c")["image"], "nginx:1.27");
             for pod in state.group("demo", 0) {
-                assert_eq!(pod.container("c")["image"], "nginx:1.27");
+                assert_eq!(pod.image(), "nginx:1.27");
                 assert_eq!(pod.env_vars("c")[1], "LWS_GROUP_SIZE=2");
             }
             assert!(!state.has(Kind::Pod, "demo-0-2"));
             assert_eq!(state.stateful_set("demo-1").at("/spec/replicas"), 2);
             for pod in state.group("demo", 1) {
-                assert_eq!(pod.container("c")["image"], "nginx:1.28");
+                assert_eq!(pod.image(), "nginx:1.28");
                 assert_eq!(pod.env_vars("c")[1], "LWS_GROUP_SIZE=3");
             }
         }
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().pods_of("demo").count(), 6);
         ctx.state().assert_converged("demo", 2);
@@ -74,12 +69,9 @@ async fn resize_rolls_group_by_group() -> Result<()> {
                 .await?;
             denial.assert_mentions("spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize", "");
         }
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.patch(Kind::Lws, "demo", size(7)).await?;
-        ctx.wait_for("group 1 is updated", |state| {
-            state.has(Kind::Pod, "demo-1-6")
-        })
-        .await?;
+        ctx.wait_for_object(Kind::Pod, "demo-1-6").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
@@ -88,12 +80,12 @@ async fn resize_rolls_group_by_group() -> Result<()> {
             assert_eq!(state.stateful_set("demo-0").at("/spec/replicas"), 5);
             assert_eq!(state.pod("demo-0").env_vars("c")[1], "LWS_GROUP_SIZE=6");
         }
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), [(2, 2), (2, 1), (2, 0)]);
+            let steps = state.replicas_and_partitions("demo", since);
+            assert_eq!(steps, [(2, 2), (2, 1), (2, 0)]);
             for set in ["demo-0", "demo-1"] {
                 assert_eq!(
                     state.observed_uids(Kind::StatefulSet, set).len(),
@@ -122,8 +114,7 @@ async fn resize_to_one_leaves_no_workers() -> Result<()> {
             .await?;
         let size = json!({"spec": {"leaderWorkerTemplate": {"size": 1}}});
         ctx.patch(Kind::Lws, "solo", size).await?;
-        ctx.drive_rollout("solo").await?;
-        ctx.wait_for_available("solo").await?;
+        ctx.drive_until_available("solo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(state.names(Kind::StatefulSet), ["solo"]);

@@ -1,4 +1,6 @@
 //! Changes that must not create a revision, and metadata propagation.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,7 @@ struct RevisionState {
 
 fn revision_state(ctx: &TestContext) -> RevisionState {
     let state = ctx.state();
-    let groups = [state.uids("demo", 0), state.uids("demo", 1)];
+    let groups = [state.group_uids("demo", 0), state.group_uids("demo", 1)];
     RevisionState {
         uids: groups.into_iter().flatten().collect(),
         template: state.stateful_set("demo").at("/spec/template").clone(),
@@ -56,10 +58,8 @@ async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
         let state = ctx.state();
         assert_eq!(state.stateful_set("demo").label("team"), Some("y"));
         assert_eq!(state.events("CreatingRevision").len(), 1);
-        let updating = state
-            .history()
-            .iter()
-            .any(|change| change.kind == Kind::Lws && change.object.is("UpdateInProgress"));
+        let mut versions = state.versions(Kind::Lws);
+        let updating = versions.any(|lws| lws.is("UpdateInProgress"));
         assert!(!updating, "UpdateInProgress is never True");
         for name in state.names(Kind::StatefulSet) {
             let object = state.stateful_set(name);
@@ -97,7 +97,10 @@ async fn reapplying_a_manifest_starts_no_rollout() -> Result<()> {
 async fn controller_metadata_overrides_user_metadata() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).metadata(json!({
-            "labels": {label::NAME: "evil", label::REVISION: "evil", label::GROUP_INDEX: "7", "team": "x"},
+            "labels": {
+                label::NAME: "evil", label::REVISION: "evil", label::GROUP_INDEX: "7",
+                "team": "x",
+            },
             "annotations": {annotation::REPLICAS: "9", "note": "a", annotation::LAST_APPLIED: "{}"},
         }));
         ctx.create_and_wait(set).await?;
@@ -110,8 +113,14 @@ async fn controller_metadata_overrides_user_metadata() -> Result<()> {
             assert_eq!(object.annotation("note"), Some("a"), "{name}");
             assert_eq!(object.annotation(annotation::LAST_APPLIED), None, "{name}");
         }
-        assert_eq!(state.stateful_set("demo").annotation(annotation::REPLICAS), Some("1"));
-        assert_eq!(state.stateful_set("demo-0").label(label::GROUP_INDEX), Some("0"));
+        assert_eq!(
+            state.stateful_set("demo").annotation(annotation::REPLICAS),
+            Some("1")
+        );
+        assert_eq!(
+            state.stateful_set("demo-0").label(label::GROUP_INDEX),
+            Some("0")
+        );
         for pod in ["demo-0", "demo-0-1"] {
             assert_eq!(state.pod(pod).label(label::NAME), Some("demo"), "{pod}");
             assert_eq!(state.pod(pod).label("team"), None, "{pod}");

@@ -2,11 +2,13 @@
 //!
 //! Most tests mark groups ready one at a time, highest index first, so that the sequence of updates
 //! to the leader StatefulSet is deterministic.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, RESERVED, TestContext, on_shared_cluster,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, RESERVED_TAINT, TestContext, on_shared_cluster,
     stored_max_unavailable,
 };
 use serde_json::{Value, json};
@@ -24,24 +26,24 @@ struct Case {
 async fn check(case: Case) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", case.replicas, 2);
-        ctx.create_and_make_ready(set.budget(case.max_surge.into(), case.max_unavailable.into()))
-            .await?;
-        let mark = ctx.mark();
+        ctx.create_and_make_ready(
+            set.max_surge(case.max_surge)
+                .max_unavailable(case.max_unavailable),
+        )
+        .await?;
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), case.sequence);
-            let min_ready = state.min_ready_groups("demo", mark);
+            assert_eq!(state.replicas_and_partitions("demo", since), case.sequence);
+            let min_ready = state.min_ready_groups("demo", since);
             // Without the MaxUnavailableStatefulSet feature gate, Kubernetes deletes one leader at
             // a time, so more groups may stay ready.
             let is_sequential = stored_max_unavailable(1).is_null() && min_ready > case.min_ready;
             assert!(min_ready == case.min_ready || is_sequential, "{min_ready}");
-            for pod in state.pods_of("demo") {
-                assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
-            }
+            state.assert_image("demo", "nginx:1.28");
             let budget = (case.max_surge + case.max_unavailable).max(1);
             let leaders = state.stateful_set("demo");
             assert_eq!(
@@ -124,8 +126,7 @@ async fn emits_an_event_for_each_updated_group() -> Result<()> {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 1))
             .await?;
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for("both steps are reported", |state| {
             ["Updating replica 1", "Updating replica 0"]
                 .iter()
@@ -137,20 +138,19 @@ async fn emits_an_event_for_each_updated_group() -> Result<()> {
 }
 
 /// Checks the (replicas, partition) sequence of a rollout whose old groups were never ready.
-async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> Result<()> {
+async fn check_never_ready(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 4, 2).manual();
-        ctx.create(set.budget(surge.into(), unavailable.into()))
+        let set = LwsBuilder::new("demo", 4, 2).manual_readiness();
+        ctx.create(set.max_surge(surge).max_unavailable(unavailable))
             .await?;
-        ctx.wait_for("all pods exist", |state| state.pods_of("demo").count() == 8)
-            .await?;
+        ctx.wait_for_pods("demo", 8).await?;
         ctx.wait_for_steady_state().await?;
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
         make_updated_groups_ready(ctx).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().rollout("demo", mark), sequence);
+        assert_eq!(ctx.state().replicas_and_partitions("demo", since), sequence);
         ctx.state().assert_converged("demo", 4);
         Ok(())
     })
@@ -168,9 +168,7 @@ async fn make_updated_groups_ready(ctx: &TestContext) -> Result<()> {
             groups.find(|group| {
                 let pods = state.group("demo", *group);
                 pods.iter().any(|pod| !pod.is_ready())
-                    && pods
-                        .iter()
-                        .all(|pod| pod.container("c")["image"] == "nginx:1.28")
+                    && pods.iter().all(|pod| pod.image() == "nginx:1.28")
             })
         };
         if let Some(group) = highest {
@@ -184,12 +182,12 @@ async fn make_updated_groups_ready(ctx: &TestContext) -> Result<()> {
 
 #[tokio::test]
 async fn replaces_unready_groups_with_max_surge() -> Result<()> {
-    check_broken(1, 0, &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]).await
+    check_never_ready(1, 0, &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]).await
 }
 
 #[tokio::test]
 async fn replaces_unready_groups_with_max_unavailable() -> Result<()> {
-    check_broken(0, 1, &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]).await
+    check_never_ready(0, 1, &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]).await
 }
 
 fn partition(value: i64) -> Value {
@@ -204,19 +202,18 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
             "rollingUpdateConfiguration": {"maxUnavailable": 1, "partition": 2},
         });
         let set = LwsBuilder::new("demo", 4, 2).spec(json!({"rolloutStrategy": strategy}));
-        ctx.create(set.manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.pods_of("demo").count() == 8)
-            .await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
-        let before = ctx.state().all_uids("demo");
-        let mark = ctx.mark();
+        ctx.create(set.manual_readiness()).await?;
+        ctx.wait_for_pods("demo", 8).await?;
+        ctx.drive_until_available("demo").await?;
+        let before = ctx.state().pod_uids("demo");
+        let since = ctx.history_position();
 
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.drive_rollout("demo").await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), [(4, 4), (4, 3), (4, 2)]);
+            let steps = state.replicas_and_partitions("demo", since);
+            assert_eq!(steps, [(4, 4), (4, 3), (4, 2)]);
             for (group, image) in [
                 (0, "nginx:1.27"),
                 (1, "nginx:1.27"),
@@ -224,7 +221,7 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
                 (3, "nginx:1.28"),
             ] {
                 for pod in state.group("demo", group) {
-                    assert_eq!(pod.container("c")["image"], image, "{}", pod.name());
+                    assert_eq!(pod.image(), image, "{}", pod.name());
                     let same = before[pod.name()] == pod.uid();
                     assert_eq!(same, group < 2, "{}", pod.name());
                 }
@@ -235,26 +232,21 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
             assert_eq!(state.revisions_of("demo").len(), 2);
         }
 
-        let group = ctx.state().uids("demo", 0);
-        ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("group 0 is recreated", |state| {
-            state.is_replaced("demo", 0, &group)
-        })
-        .await?;
+        let group = ctx.state().group_uids("demo", 0);
+        ctx.restart_container("demo-0-1", "c").await?;
+        ctx.wait_for_replacement("demo", 0, &group).await?;
         ctx.drive_rollout("demo").await?;
         for pod in ctx.state().group("demo", 0) {
-            assert_eq!(pod.container("c")["image"], "nginx:1.27", "{}", pod.name());
+            assert_eq!(pod.image(), "nginx:1.27", "{}", pod.name());
         }
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.patch(Kind::Lws, "demo", partition(0)).await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().rollout("demo", mark), [(4, 1), (4, 0)]);
-        for pod in ctx.state().pods_of("demo") {
-            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
-        }
+        let steps = ctx.state().replicas_and_partitions("demo", since);
+        assert_eq!(steps, [(4, 1), (4, 0)]);
+        ctx.state().assert_image("demo", "nginx:1.28");
         ctx.state().assert_converged("demo", 4);
         Ok(())
     })
@@ -264,33 +256,29 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
 #[tokio::test]
 async fn scaling_does_not_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into());
+        let set = LwsBuilder::new("demo", 2, 2).surge_one_at_a_time();
         ctx.create_and_make_ready(set).await?;
-        let before = ctx.state().all_uids("demo");
-        let mark = ctx.mark();
+        let before = ctx.state().pod_uids("demo");
+        let since = ctx.history_position();
         ctx.scale("demo", 3).await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), [(3, 0)]);
+            assert_eq!(state.replicas_and_partitions("demo", since), [(3, 0)]);
             for (pod, uid) in &before {
                 assert_eq!(state.pod(pod).uid(), uid);
             }
             assert_eq!(state.revisions_of("demo").len(), 1);
         }
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.scale("demo", 1).await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("two groups are deleted", |state| {
-            state.pods_of("demo").count() == 2
-        })
-        .await?;
+        ctx.wait_for_pods("demo", 2).await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().rollout("demo", mark), [(1, 0)]);
-        let now = ctx.state().all_uids("demo");
+        assert_eq!(ctx.state().replicas_and_partitions("demo", since), [(1, 0)]);
+        let now = ctx.state().pod_uids("demo");
         assert!(
             now.iter().all(|(pod, uid)| before.get(pod) == Some(uid)),
             "group 0 stays"
@@ -304,22 +292,21 @@ async fn scaling_does_not_surge() -> Result<()> {
 #[tokio::test]
 async fn scale_up_with_an_update_adds_groups_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into()))
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2).surge_one_at_a_time())
             .await?;
-        let mark = ctx.mark();
-        let manifest = LwsBuilder::new("demo", 3, 2).budget(1.into(), 0.into());
-        ctx.replace_spec(manifest.manual().image("nginx:1.28"))
+        let since = ctx.history_position();
+        let manifest = LwsBuilder::new("demo", 3, 2).surge_one_at_a_time();
+        ctx.replace_spec(manifest.manual_readiness().image("nginx:1.28"))
             .await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
             assert_eq!(
-                state.rollout("demo", mark),
+                state.replicas_and_partitions("demo", since),
                 [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]
             );
-            assert_eq!(state.min_ready_groups("demo", mark), 2);
+            assert_eq!(state.min_ready_groups("demo", since), 2);
             assert_eq!(
                 state.observed_uids(Kind::Pod, "demo-2").len(),
                 1,
@@ -337,27 +324,28 @@ async fn fixed_image_resumes_a_stuck_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
             .await?;
-        let group = ctx.state().uids("demo", 0);
-        let mark = ctx.mark();
+        let group = ctx.state().group_uids("demo", 0);
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:broken").await?;
         ctx.wait_for("group 1 is updated", |state| {
             let leader = state.find(Kind::Pod, "demo-1");
-            leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:broken")
+            leader.is_some_and(|pod| pod.image() == "nginx:broken")
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().rollout("demo", mark), [(2, 2), (2, 1)]);
-        assert_eq!(ctx.state().uids("demo", 0), group);
+        let steps = ctx.state().replicas_and_partitions("demo", since);
+        assert_eq!(steps, [(2, 2), (2, 1)]);
+        assert_eq!(ctx.state().group_uids("demo", 0), group);
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), [(2, 2), (2, 1), (2, 0)]);
-            assert_eq!(state.min_ready_groups("demo", mark), 1);
+            let steps = state.replicas_and_partitions("demo", since);
+            assert_eq!(steps, [(2, 2), (2, 1), (2, 0)]);
+            assert_eq!(state.min_ready_groups("demo", since), 1);
         }
         ctx.state().assert_converged("demo", 2);
         Ok(())
@@ -372,11 +360,11 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 4, 2))
             .await?;
-        let original_uids = ctx.state().uids("demo", 0);
+        let original_uids = ctx.state().group_uids("demo", 0);
         ctx.update_image("demo", "nginx:bad").await?;
         let is_bad = |state: &NamespaceState, leader: &str| {
             let leader = state.find(Kind::Pod, leader);
-            leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:bad")
+            leader.is_some_and(|pod| pod.image() == "nginx:bad")
         };
         ctx.wait_for("group 3 is updated", |state| is_bad(state, "demo-3"))
             .await?;
@@ -386,14 +374,13 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
             .await?;
         ctx.wait_for_steady_state().await?;
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.27").await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(state.uids("demo", 0), original_uids);
-        assert_eq!(state.min_ready_groups("demo", mark), 3);
+        assert_eq!(state.group_uids("demo", 0), original_uids);
+        assert_eq!(state.min_ready_groups("demo", since), 3);
         state.assert_converged("demo", 4);
         Ok(())
     })
@@ -403,7 +390,9 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
 #[tokio::test]
 async fn rollout_completes_when_max_unavailable_rounds_to_zero() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 20, 1).budget(0.into(), "10%".into());
+        let set = LwsBuilder::new("demo", 20, 1)
+            .max_surge(0)
+            .max_unavailable("10%");
         ctx.create_and_wait(set).await?;
         // The scale subresource bypasses the webhook, which would reject 10% of 5 replicas.
         ctx.scale("demo", 5).await?;
@@ -417,9 +406,7 @@ async fn rollout_completes_when_max_unavailable_rounds_to_zero() -> Result<()> {
             leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
             &stored_max_unavailable(1)
         );
-        for pod in state.pods_of("demo") {
-            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
-        }
+        state.assert_image("demo", "nginx:1.28");
         Ok(())
     })
     .await
@@ -446,7 +433,7 @@ async fn removed_fields_are_removed_from_children() -> Result<()> {
         ctx.apply(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         let state = ctx.state();
         let leaders = state.stateful_set("demo");
         assert_eq!(leaders.label("team"), None);
@@ -479,7 +466,7 @@ async fn removed_fields_are_removed_from_children() -> Result<()> {
             2,
             "one rollout"
         );
-        assert_eq!(state.rollout("demo", mark), []);
+        assert_eq!(state.replicas_and_partitions("demo", since), []);
         Ok(())
     })
     .await
@@ -496,18 +483,20 @@ async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
             ctx.add_node_with(&node, labels, json!({GPU: "8"})).await?;
             let set = |replicas, gpus_per_pod: &str| {
                 let resources = json!({"limits": {GPU: gpus_per_pod}});
-                LwsBuilder::new(name, replicas, 2).spec(json!({"groupIdentity": identity})).pod(json!({"spec": {
-                        "nodeSelector": {"pool": node},
-                        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
-                        "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
-                    }}))
+                let lws = LwsBuilder::new(name, replicas, 2).identity(identity);
+                lws.pod(json!({"spec": {
+                    "nodeSelector": {"pool": node},
+                    "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
+                    "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
+                }}))
             };
             ctx.apply(set(1, "4")).await?;
             ctx.wait_for_available(name).await?;
 
             let arguments = ["preview", "-f", "-", "-o", "json"];
             let preview = ctx.plugin_json(&arguments, &set(2, "2").json()).await?;
-            assert!(preview[0]["warnings"].to_string().contains("gap in serving"), "{preview}");
+            let warnings = preview[0]["warnings"].to_string();
+            assert!(warnings.contains("gap in serving"), "{preview}");
 
             ctx.apply(set(2, "2")).await?;
             ctx.wait_for("two small groups serve", |state| {
@@ -515,7 +504,8 @@ async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
                     pod.is_ready() && pod.container("c")["resources"]["limits"][GPU] == "2"
                 });
                 small.count() == 4 && state.is_available(name)
-            }).await?;
+            })
+            .await?;
         }
         Ok(())
     })
@@ -526,19 +516,18 @@ async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
 async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
     for (surge, unavailable) in [(0, 1), (1, 0)] {
         on_shared_cluster(async |ctx| {
-            let set = LwsBuilder::new("demo", 3, 2).budget(surge.into(), unavailable.into());
+            let set = LwsBuilder::new("demo", 3, 2)
+                .max_surge(surge)
+                .max_unavailable(unavailable);
             ctx.create_and_make_ready(set).await?;
             ctx.make_unready("demo-0-1").await?;
-            ctx.wait_for("group 0 is unready", |state| {
-                state.lws("demo").int_at("/status/readyReplicas") == 2
-            })
-            .await?;
-            let mark = ctx.mark();
+            ctx.wait_for_ready_groups("demo", 2).await?;
+            let since = ctx.history_position();
             ctx.update_image("demo", "nginx:1.28").await?;
             make_updated_groups_ready(ctx).await?;
             ctx.wait_for_available("demo").await?;
             let state = ctx.state();
-            assert_eq!(state.min_ready_groups("demo", mark), 2);
+            assert_eq!(state.min_ready_groups("demo", since), 2);
             assert_eq!(state.observed_uids(Kind::Pod, "demo-0").len(), 2);
             let leaders = state.stateful_set("demo");
             assert_eq!(leaders.at("/spec/updateStrategy/type"), "RollingUpdate");
@@ -552,20 +541,18 @@ async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
 
 #[tokio::test]
 async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
-    for (surge, unavailable, floor) in [(0, 1, 2), (1, 0, 3)] {
+    for (surge, unavailable, min_ready) in [(0, 1, 2), (1, 0, 3)] {
         on_shared_cluster(async |ctx| {
             // Leaders become ready automatically. The test controls the readiness of workers.
-            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
-            let set = LwsBuilder::new("demo", 3, 2).group(json!({"leaderTemplate": leader}));
-            ctx.create_and_make_ready(set.budget(surge.into(), unavailable.into()))
+            let set = LwsBuilder::new("demo", 3, 2).default_leader_template();
+            ctx.create_and_make_ready(set.max_surge(surge).max_unavailable(unavailable))
                 .await?;
-            let (mark, before) = (ctx.mark(), ctx.state().all_uids("demo"));
+            let (since, before) = (ctx.history_position(), ctx.state().pod_uids("demo"));
             ctx.kubectl(&["rollout", "restart", "statefulset/demo"])
                 .await?;
-            ctx.drive_rollout("demo").await?;
-            ctx.wait_for_available("demo").await?;
+            ctx.drive_until_available("demo").await?;
             let state = ctx.state();
-            assert_eq!(state.min_ready_groups("demo", mark), floor);
+            assert_eq!(state.min_ready_groups("demo", since), min_ready);
             for (pod, uid) in &before {
                 assert_ne!(state.pod(pod).uid(), uid, "{pod}");
             }
@@ -597,13 +584,12 @@ async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str
 async fn rejected_template_deletes_no_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
-            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
             let set = LwsBuilder::new(name, 1, 2)
-                .spec(json!({"groupIdentity": identity}))
-                .group(json!({"leaderTemplate": leader}));
+                .identity(identity)
+                .default_leader_template();
             ctx.apply(set.clone()).await?;
             ctx.wait_for_available(name).await?;
-            let before = ctx.state().all_uids(name);
+            let before = ctx.state().pod_uids(name);
             for (worker, part) in [
                 (mounting("missing"), "volumeMounts"),
                 (json!({"spec": {"restartPolicy": "Never"}}), "restartPolicy"),
@@ -616,7 +602,7 @@ async fn rejected_template_deletes_no_group() -> Result<()> {
                 wait_for_rejected(ctx, Kind::Lws, name, part).await?;
             }
             ctx.wait_for_steady_state().await?;
-            assert_eq!(ctx.state().all_uids(name), before);
+            assert_eq!(ctx.state().pod_uids(name), before);
             assert_eq!(ctx.state().lws(name).int_at("/status/updatedReplicas"), 0);
 
             ctx.apply(set.image("nginx:1.28")).await?;
@@ -632,8 +618,7 @@ async fn rejected_template_deletes_no_group() -> Result<()> {
 async fn rejected_template_drains_no_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("demo", &[("prefill", 1), ("decode", 2)]);
-        ctx.create(set.clone()).await?;
-        ctx.wait_for_ds_available("demo").await?;
+        ctx.create_ds_and_wait(set.clone()).await?;
         let before = ctx.state().ds_pod_uids("demo");
         let group = json!({"leaderWorkerTemplate": {"workerTemplate": mounting("missing")}});
         ctx.replace_ds_spec(set.clone().role("decode", json!({"spec": group})))

@@ -1,4 +1,6 @@
 //! Scaling through the scale subresource.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use kube::api::{Patch, PatchParams};
@@ -22,7 +24,7 @@ async fn kubectl_scales_up_then_to_zero_and_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
         wait_for_groups(ctx, 2).await?;
-        let first = ctx.state().all_uids("demo");
+        let first = ctx.state().pod_uids("demo");
         for replicas in [5, 0, 2] {
             let argument = format!("--replicas={replicas}");
             ctx.kubectl(&["scale", "lws", "demo", &argument]).await?;
@@ -32,7 +34,7 @@ async fn kubectl_scales_up_then_to_zero_and_back() -> Result<()> {
             .await?;
             wait_for_groups(ctx, replicas).await?;
             if replicas == 5 {
-                let now = ctx.state().all_uids("demo");
+                let now = ctx.state().pod_uids("demo");
                 assert!(
                     first.iter().all(|pod| now.get(pod.0) == Some(pod.1)),
                     "old groups stay"
@@ -49,7 +51,7 @@ async fn kubectl_scales_up_then_to_zero_and_back() -> Result<()> {
 #[tokio::test]
 async fn scale_subresource_counts_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 2, 3).manual();
+        let set = LwsBuilder::new("demo", 2, 3).manual_readiness();
         ctx.apply(set.clone()).await?;
         ctx.wait_for("both leaders exist", |state| {
             state.lws("demo").int_at("/status/replicas") == 2
@@ -92,8 +94,7 @@ async fn scale_subresource_counts_groups() -> Result<()> {
         assert_eq!(ctx.state().lws("demo").at("/spec/replicas"), 3);
         assert_eq!(ctx.state().revisions_of("demo").len(), 1);
 
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         let table = ctx.kubectl(&["get", "lws", "demo", "--no-headers"]).await?;
         let columns: Vec<&str> = table.split_whitespace().collect();
         assert_eq!(columns[..4], ["demo", "3", "3", "3"]);

@@ -1,4 +1,6 @@
 //! The CRDs on a real API server.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use kube::api::{Patch, PatchParams};
@@ -9,9 +11,7 @@ const CONTAINER: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containe
 
 fn container(fields: Value) -> LwsBuilder {
     let mut container = json!({"name": "c", "image": "nginx:1.27"});
-    if let (Some(container), Some(fields)) = (container.as_object_mut(), fields.as_object()) {
-        container.extend(fields.clone());
-    }
+    json_patch::merge(&mut container, &fields);
     LwsBuilder::new("demo", 0, 1).pod(json!({"spec": {"containers": [container]}}))
 }
 

@@ -1,4 +1,6 @@
 //! Status conditions, replica counts and events.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -57,18 +59,15 @@ fn conditions(set: &Object) -> &[serde_json::Value] {
 #[tokio::test]
 async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 2).manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 4)
+        ctx.create(LwsBuilder::new("demo", 2, 2).manual_readiness())
             .await?;
+        ctx.wait_for_pods("demo", 4).await?;
         wait_for_current_status(ctx).await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         ctx.scale("demo", 4).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 8)
-            .await?;
+        ctx.wait_for_pods("demo", 8).await?;
         wait_for_current_status(ctx).await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         assert_eq!(
             sequence(ctx, 0),
             [
@@ -79,7 +78,7 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
             ]
         );
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
         loop {
             wait_for_current_status(ctx).await?;
@@ -95,14 +94,14 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
             ctx.make_group_ready("demo", group).await?;
         }
         ctx.wait_for_available("demo").await?;
-        let states = sequence(ctx, mark);
+        let states = sequence(ctx, since);
         let last = states.iter().skip_while(|state| *state == &["Available"]);
         assert_eq!(
             last.collect::<Vec<_>>(),
             [
-                &vec!["Progressing".to_owned(), "UpdateInProgress".to_owned()],
-                &vec!["Progressing".to_owned()],
-                &vec!["Available".to_owned()]
+                &vec!["Progressing", "UpdateInProgress"],
+                &vec!["Progressing"],
+                &vec!["Available"]
             ]
         );
         let state = ctx.state();
@@ -135,12 +134,8 @@ async fn last_transition_time_changes_only_with_the_status() -> Result<()> {
             entry.map(|entry| entry["lastTransitionTime"].clone())
         };
         let before = time(ctx);
-        ctx.patch(
-            Kind::Lws,
-            "demo",
-            json!({"spec": {"startupPolicy": "LeaderReady"}}),
-        )
-        .await?;
+        ctx.patch_spec("demo", json!({"startupPolicy": "LeaderReady"}))
+            .await?;
         ctx.wait_for_available("demo").await?;
         wait_for_current_status(ctx).await?;
         assert_eq!(time(ctx), before);
@@ -153,28 +148,22 @@ async fn last_transition_time_changes_only_with_the_status() -> Result<()> {
 async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).group(json!({"maxGroupRestarts": 0}));
-        ctx.create(set.manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 2)
-            .await?;
+        ctx.create(set.manual_readiness()).await?;
+        ctx.wait_for_pods("demo", 2).await?;
         assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Progressing");
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Healthy");
-        ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("the restart budget is exhausted", |state| {
-            state.lws("demo").is("Degraded")
-        })
-        .await?;
+        ctx.restart_container("demo-0-1", "c").await?;
+        ctx.wait_for_condition("demo", "Degraded").await?;
         assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Degraded");
 
-        let roles = DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]);
+        let roles = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
         ctx.create(roles).await?;
         let kind = Kind::DisaggregatedSet;
-        ctx.wait_for("the set is seen", |state| state.find(kind, "pd").is_some())
-            .await?;
-        assert_eq!(ctx.health(kind, "pd").await?, "Progressing");
-        ctx.wait_for_ds_available("pd").await?;
-        assert_eq!(ctx.health(kind, "pd").await?, "Healthy");
+        ctx.wait_for_object(kind, "llm").await?;
+        assert_eq!(ctx.health(kind, "llm").await?, "Progressing");
+        ctx.wait_for_ds_available("llm").await?;
+        assert_eq!(ctx.health(kind, "llm").await?, "Healthy");
         Ok(())
     })
     .await
@@ -183,7 +172,7 @@ async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
 #[tokio::test]
 async fn new_objects_have_an_unobserved_generation() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let roles = DsBuilder::new("pd", &[("prefill", 0), ("decode", 0)]);
+        let roles = DsBuilder::new("llm", &[("prefill", 0), ("decode", 0)]);
         for object in [LwsBuilder::new("demo", 0, 1).json(), roles.into()] {
             let created = ctx.create(object).await?;
             assert_eq!(created.at("/status/observedGeneration"), &json!(0));
@@ -196,9 +185,9 @@ async fn new_objects_have_an_unobserved_generation() -> Result<()> {
 #[tokio::test]
 async fn counts_follow_each_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 3, 1).manual()).await?;
-        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 3)
+        ctx.create(LwsBuilder::new("demo", 3, 1).manual_readiness())
             .await?;
+        ctx.wait_for_pods("demo", 3).await?;
         for group in 0..3 {
             ctx.make_group_ready("demo", group).await?;
             // The margin is for busy machines. The benchmark measures the lag.
@@ -217,7 +206,7 @@ async fn ten_failed_groups_have_ten_events() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 10, 1)).await?;
         let pods: Vec<_> = (0..10).map(|group| format!("demo-{group}")).collect();
-        try_join_all(pods.iter().map(|pod| ctx.restart(pod, "c"))).await?;
+        try_join_all(pods.iter().map(|pod| ctx.restart_container(pod, "c"))).await?;
         ctx.wait_for("each group has its event", |state| {
             let events = state.events("RecreateGroup");
             let is_named = |pod: &String| events.iter().any(|event| event.contains(pod));

@@ -1,4 +1,6 @@
 //! Subgroups and TPU variables of pods.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -9,47 +11,24 @@ use serde_json::{Value, json};
 async fn create_and_wait_for_pods(ctx: &TestContext, set: LwsBuilder, count: usize) -> Result<()> {
     let name = set.name().to_owned();
     ctx.create(set).await?;
-    let description = format!("all pods of {name} exist");
-    ctx.wait_for(&description, |state| state.pods_of(&name).count() == count)
-        .await
-}
-
-/// A subgroup policy and the expected subgroup indexes of the leader and workers.
-struct SubgroupCase {
-    size: i64,
-    subgroup: i64,
-    policy: &'static str,
-    leader: Option<&'static str>,
-    workers: &'static [&'static str],
+    ctx.wait_for_pods(&name, count).await
 }
 
 #[tokio::test]
 async fn labels_pods_with_their_subgroup_index() -> Result<()> {
-    let case = |size, subgroup, policy, leader, workers| SubgroupCase {
-        size,
-        subgroup,
-        policy,
-        leader,
-        workers,
-    };
+    // Group size, subgroup size, policy, and the subgroup indexes of the leader and the workers.
     let table = [
-        case(4, 2, "LeaderWorker", Some("0"), &["0", "1", "1"]),
-        case(5, 2, "LeaderWorker", Some("0"), &["0", "0", "1", "1"]),
-        case(4, 3, "LeaderWorker", Some("0"), &["0", "0", "0"]),
-        case(3, 3, "LeaderWorker", Some("0"), &["0", "0"]),
-        case(3, 1, "LeaderWorker", Some("0"), &["1", "2"]),
-        case(5, 2, "LeaderExcluded", None, &["0", "0", "1", "1"]),
-        case(5, 4, "LeaderExcluded", None, &["0", "0", "0", "0"]),
+        (4, 2, "LeaderWorker", Some("0"), vec!["0", "1", "1"]),
+        (5, 2, "LeaderWorker", Some("0"), vec!["0", "0", "1", "1"]),
+        (4, 3, "LeaderWorker", Some("0"), vec!["0", "0", "0"]),
+        (3, 3, "LeaderWorker", Some("0"), vec!["0", "0"]),
+        (3, 1, "LeaderWorker", Some("0"), vec!["1", "2"]),
+        (5, 2, "LeaderExcluded", None, vec!["0", "0", "1", "1"]),
+        (5, 4, "LeaderExcluded", None, vec!["0", "0", "0", "0"]),
     ];
     on_shared_cluster(async |ctx| {
         for (number, case) in table.into_iter().enumerate() {
-            let SubgroupCase {
-                size,
-                subgroup,
-                policy,
-                leader,
-                workers,
-            } = case;
+            let (size, subgroup, policy, leader, workers) = case;
             let name = format!("row-{number}");
             let group = json!({"subGroupPolicy": {
                 "subGroupSize": subgroup,
@@ -113,6 +92,7 @@ async fn subgroup_keys_differ_between_groups() -> Result<()> {
     .await
 }
 
+const DEFAULT_TPU_PORT: i64 = 8476;
 const TPU_VARIABLES: [&str; 5] = [
     "TPU_WORKER_HOSTNAMES",
     "TPU_WORKER_ID",
@@ -153,10 +133,6 @@ fn expected_tpu_env_vars(hosts: &[&str], id: i64, port: i64) -> Vec<String> {
         .collect()
 }
 
-fn plain_leader() -> Value {
-    json!({"leaderTemplate": {"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}}})
-}
-
 #[tokio::test]
 async fn each_subgroup_of_one_is_its_own_tpu_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -169,7 +145,7 @@ async fn each_subgroup_of_one_is_its_own_tpu_slice() -> Result<()> {
             let host = format!("{pod}.demo");
             assert_eq!(
                 tpu_env_vars(state.pod(pod)),
-                expected_tpu_env_vars(&[&host], 0, 8476),
+                expected_tpu_env_vars(&[&host], 0, DEFAULT_TPU_PORT),
                 "{pod}"
             );
             let variables = state.pod(pod).env_vars("c");
@@ -193,17 +169,17 @@ async fn leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(json!([]))}))
-            .group(plain_leader());
+            .default_leader_template();
         create_and_wait_for_pods(ctx, set, 3).await?;
         let state = ctx.state();
         assert_eq!(tpu_env_vars(state.pod("demo-0")), Vec::<String>::new());
         assert_eq!(
             tpu_env_vars(state.pod("demo-0-1")),
-            expected_tpu_env_vars(&hosts, 0, 8476)
+            expected_tpu_env_vars(&hosts, 0, DEFAULT_TPU_PORT)
         );
         assert_eq!(
             tpu_env_vars(state.pod("demo-0-2")),
-            expected_tpu_env_vars(&hosts, 1, 8476)
+            expected_tpu_env_vars(&hosts, 1, DEFAULT_TPU_PORT)
         );
         let value = state
             .pod("demo-0-1")
@@ -220,12 +196,12 @@ async fn respects_user_defined_tpu_port_and_worker_id() -> Result<()> {
         let port = json!([{"name": "TPU_PROCESS_PORT", "value": "9000"}]);
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(port)}))
-            .group(plain_leader());
+            .default_leader_template();
         create_and_wait_for_pods(ctx, set, 3).await?;
         let id = json!([{"name": "TPU_WORKER_ID", "value": "7"}]);
         let set = LwsBuilder::new("own-id", 1, 3)
             .pod(json!({"spec": tpu_container(id)}))
-            .group(plain_leader());
+            .default_leader_template();
         create_and_wait_for_pods(ctx, set, 3).await?;
         let state = ctx.state();
         let variables = tpu_env_vars(state.pod("demo-0-2"));

@@ -1,4 +1,6 @@
 //! CRD validation and reconciliation without admission webhooks.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, on_own_cluster};

@@ -1,4 +1,6 @@
 //! Generation, rotation and CA injection of the webhook certificates.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -121,7 +123,7 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         assert!(standby.is_running() && standby.is_ready());
 
         let before = stored(ctx).await?;
-        reset_bundles(ctx).await?;
+        replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await?;
         wait_for("drift is repaired", async || {
             let injected = ca_bundles(ctx).await?;
             Ok(injected
@@ -148,10 +150,6 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         env.terminate_manager()
     })
     .await
-}
-
-async fn reset_bundles(ctx: &TestContext) -> Result<()> {
-    replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await
 }
 
 /// Replaces the `clientConfig` of the first mutating webhook and returns the previous one.

@@ -1,4 +1,6 @@
 //! The plugin and the manager behind an HTTP proxy, and the plugin without a manager.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
 use std::path::PathBuf;
@@ -98,33 +100,28 @@ async fn plugin_and_manager_use_a_proxy_when_kubectl_does() -> Result<()> {
 async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
     on_own_cluster("stale", async |ctx| {
         ctx.create(LwsBuilder::new("demo", 3, 2)).await?;
-        ctx.create(DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]))
+        ctx.create(DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]))
             .await?;
         let status = async |name| {
             ctx.plugin(&["rollout", "status", name, "--timeout=90s"])
                 .await
         };
-        for name in ["demo", "dset/pd"] {
+        for name in ["demo", "dset/llm"] {
             let output = status(name).await?;
             assert!(output.success, "{output:?}");
         }
         ctx.env().kill_manager()?;
         let role_pod = ctx
             .state()
-            .ds_pod_uids("pd")
+            .ds_pod_uids("llm")
             .into_keys()
             .next()
             .context("no pods")?;
-        ctx.kubectl(&[
-            "delete",
-            "pod",
-            "--wait=false",
-            "demo-0-1",
-            "demo-1-1",
-            &role_pod,
-        ])
+        ctx.kubectl_line(&format!(
+            "delete pod --wait=false demo-0-1 demo-1-1 {role_pod}"
+        ))
         .await?;
-        let (set, roles) = tokio::try_join!(status("demo"), status("dset/pd"))?;
+        let (set, roles) = tokio::try_join!(status("demo"), status("dset/llm"))?;
         for (output, count) in [(set, "only 1 of 3"), (roles, "only 0 of 1")] {
             assert!(
                 !output.success && !output.stdout.contains("rolled out"),

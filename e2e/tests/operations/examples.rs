@@ -1,4 +1,6 @@
 //! Applies every manifest in `examples/` and checks its groups and launch commands.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -44,38 +46,23 @@ const WITH_DISKS: [(&str, &str, usize); 2] = [
     ("llamacpp/lws.yaml", "llamacpp-llama3-8b", 5),
     ("volume-claims/lws.yaml", "with-disks", 4),
 ];
+const TWO_ROLES: &[&str] = &["decode", "prefill"];
 /// DisaggregatedSets with their roles.
 const DISAGGREGATED: [(&str, &str, &[&str]); 6] = [
-    (
-        "vllm/prefill-decode.yaml",
-        "vllm-pd",
-        &["decode", "prefill"],
-    ),
+    ("vllm/prefill-decode.yaml", "vllm-pd", TWO_ROLES),
     (
         "disaggregated/external-scaling.yaml",
         "autoscaled",
-        &["decode", "prefill"],
+        TWO_ROLES,
     ),
-    (
-        "disaggregated/slices.yaml",
-        "sliced",
-        &["decode", "prefill"],
-    ),
-    (
-        "disaggregated/sub-roles.yaml",
-        "divided",
-        &["decode", "prefill"],
-    ),
+    ("disaggregated/slices.yaml", "sliced", TWO_ROLES),
+    ("disaggregated/sub-roles.yaml", "divided", TWO_ROLES),
     (
         "disaggregated/three-roles.yaml",
         "epd",
         &["decode", "encode", "prefill"],
     ),
-    (
-        "disaggregated/two-roles.yaml",
-        "nginx-disagg",
-        &["decode", "prefill"],
-    ),
+    ("disaggregated/two-roles.yaml", "nginx-disagg", TWO_ROLES),
 ];
 
 fn examples_dir() -> PathBuf {
@@ -113,21 +100,12 @@ fn every_example_is_covered() {
     for entry in fs::read_dir(examples_dir()).unwrap() {
         let entry = entry.unwrap().path();
         let files = fs::read_dir(&entry).into_iter().flatten();
-        let files = files.map(|file| file.unwrap().path());
-        on_disk.extend(
-            files
-                .filter(|file| {
-                    file.extension()
-                        .is_some_and(|extension| extension == "yaml")
-                })
-                .map(|file| {
-                    file.strip_prefix(examples_dir())
-                        .unwrap()
-                        .display()
-                        .to_string()
-                }),
-        );
+        for file in files.map(|file| file.unwrap().path()) {
+            let name = file.strip_prefix(examples_dir()).unwrap();
+            on_disk.insert(name.display().to_string());
+        }
     }
+    on_disk.retain(|name| name.ends_with(".yaml"));
     assert_eq!(listed, on_disk);
 }
 
@@ -295,10 +273,8 @@ async fn lws_examples_become_available() -> Result<()> {
         }
         apply(ctx, ONE_RACK).await?;
         let gate = "the Kubernetes feature gate TopologyAwareWorkloadScheduling is off";
-        ctx.wait_for("the disabled feature gate is reported", |state| {
-            state.has_event("Warning", "InvalidSchedulingConfiguration", gate)
-        })
-        .await
+        ctx.wait_for_event("Warning", "InvalidSchedulingConfiguration", gate)
+            .await
     })
     .await
 }
@@ -350,14 +326,10 @@ async fn ds_examples_become_available() -> Result<()> {
             ctx.wait_for_ds_available(set).await?;
             check_roles(&ctx.state(), set, roles)?;
         }
-        let scaler = [
-            "scale",
-            "disaggregatedsetrolescaler/autoscaled-decode",
-            "--replicas=3",
-        ];
-        ctx.kubectl(&scaler).await?;
+        ctx.kubectl_line("scale disaggregatedsetrolescaler/autoscaled-decode --replicas=3")
+            .await?;
         ctx.wait_for("decode follows its scaler", |state| {
-            state.role_status("autoscaled", "decode") == [3, 3, 3, 3]
+            state.is_role_ready("autoscaled", "decode", 3)
         })
         .await
     })

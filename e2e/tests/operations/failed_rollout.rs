@@ -1,4 +1,6 @@
 //! A revision that fails soon after it is ready is contained, reported and undone.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeSet;
 
@@ -21,7 +23,7 @@ fn pod(image: &str) -> Value {
 fn lws(identity: &str, image: &str) -> Value {
     LwsBuilder::new("demo", 3, 2)
         .spec(settings())
-        .spec(json!({"groupIdentity": identity}))
+        .identity(identity)
         .pod(pod(image))
         .into()
 }
@@ -38,7 +40,7 @@ fn ds(image: &str) -> Value {
 
 fn pods<'a>(state: &'a NamespaceState, image: &'a str) -> impl Iterator<Item = &'a Object> {
     let all = state.all(Kind::Pod);
-    all.filter(move |pod| pod.container("c")["image"] == image && !pod.is_terminating())
+    all.filter(move |pod| pod.image() == image && !pod.is_terminating())
 }
 
 fn good_pods(ctx: &TestContext) -> BTreeSet<String> {
@@ -151,9 +153,7 @@ async fn fail_new_groups(ctx: &TestContext, groups: usize) -> Result<()> {
     for worker in workers {
         ctx.make_unready(worker.name()).await?;
     }
-    ctx.env().terminate_manager()?;
-    ctx.env().start_manager()?;
-    Ok(())
+    ctx.restart_manager()
 }
 
 #[tokio::test]

@@ -14,19 +14,8 @@ async fn kwok_can_delete_only_terminating_pods() -> Result<()> {
             "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
         });
         ctx.create(pod).await?;
-        let late = [
-            "delete",
-            "pod",
-            "new",
-            "--as=kwok",
-            "--as-group=system:masters",
-        ];
-        let denial = format!(
-            "{:#}",
-            ctx.kubectl(&late)
-                .await
-                .expect_err("the deletion is denied")
-        );
+        let as_kwok = "delete pod new --as=kwok --as-group=system:masters";
+        let denial = format!("{:#}", ctx.kubectl_line(as_kwok).await.unwrap_err());
         assert!(denial.contains("the pod is not terminating"), "{denial}");
         ctx.kubectl(&["delete", "pod", "new"]).await?;
         Ok(())

@@ -1,7 +1,7 @@
 //! Runs the commands of the README and `docs/getting-started/first-steps.md`, and compares their
 //! output with the pages.
 //!
-//! The info string of a code block determines how it is used:
+//! The word `walk` in the info string of a code block makes it a step of this walkthrough:
 //!
 //! - `sh walk` must succeed, `sh walk fails` must fail, and `sh walk may fail` may do either.
 //! - `sh walk demo` runs in the background.

@@ -1,4 +1,6 @@
 //! Helm 4 waits for both kinds and rolls back a release that does not become ready.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_shared_cluster};
@@ -40,7 +42,7 @@ async fn waits_and_rolls_back(
 async fn waits_for_a_leader_worker_set_and_rolls_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2);
-        waits_and_rolls_back(ctx, Kind::Lws, set.json(), set.manual().json()).await?;
+        waits_and_rolls_back(ctx, Kind::Lws, set.json(), set.manual_readiness().json()).await?;
         ctx.wait_for_available("demo").await
     })
     .await
@@ -50,7 +52,7 @@ async fn waits_for_a_leader_worker_set_and_rolls_back() -> Result<()> {
 async fn waits_for_a_disaggregated_set_and_rolls_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("demo", &[("prefill", 1), ("decode", 1)]);
-        let (good, broken) = (set.clone().into(), set.manual().into());
+        let (good, broken) = (set.clone().into(), set.manual_readiness().into());
         waits_and_rolls_back(ctx, Kind::DisaggregatedSet, good, broken).await?;
         ctx.wait_for_ds_available("demo").await
     })

@@ -1,4 +1,6 @@
 //! Leader election and failover between two managers.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use lws_e2e::{Kind, LwsBuilder, NamespaceState, Request, TestContext, on_own_clu
 use lws_testenv::{Component, Manager, ManagerOptions, free_port};
 use serde_json::{Value, json};
 
+/// The default name of the leader election Lease, which is the same as upstream's.
 const LEASE: &str = "b8b2488c.x-k8s.io";
 const NAMESPACE: &str = "lws-system";
 const GROUPS: i64 = 50;
@@ -91,14 +94,13 @@ async fn wait_for_takeover_after_expiry(ctx: &TestContext, from: &str) -> Result
 /// Counts the pods with the new image.
 fn updated(state: &NamespaceState) -> usize {
     let pods = state.pods_of("demo");
-    pods.filter(|pod| pod.container("c")["image"] == NEW_IMAGE)
-        .count()
+    pods.filter(|pod| pod.image() == NEW_IMAGE).count()
 }
 
 /// Starts a large rollout and waits until it is in progress.
 async fn start_rollout(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", GROUPS, SIZE);
-    ctx.create_and_wait(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
+    ctx.create_and_wait(set.max_surge(0).max_unavailable(MAX_UNAVAILABLE))
         .await?;
     ctx.update_image("demo", NEW_IMAGE).await?;
     wait_for_progress(ctx, 0).await
@@ -268,10 +270,7 @@ async fn disabled_servers_do_not_listen() -> Result<()> {
         })?;
         wait_for_takeover(ctx, &before).await?;
         ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
-        ctx.wait_for("reconcilers run", |state| {
-            state.has(Kind::StatefulSet, "demo")
-        })
-        .await?;
+        ctx.wait_for_object(Kind::StatefulSet, "demo").await?;
         for port in [
             env.installation().webhook_port(),
             manager.health_port(),

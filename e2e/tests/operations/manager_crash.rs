@@ -1,4 +1,6 @@
 //! Kills the manager repeatedly during rollouts.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster, wait_for};
@@ -38,13 +40,6 @@ fn no_election() -> Value {
     json!({"leaderElection": {"leaderElect": false}})
 }
 
-async fn update_all(ctx: &TestContext) -> Result<()> {
-    for set in SETS {
-        ctx.update_image(set, "nginx:1.28").await?;
-    }
-    Ok(())
-}
-
 #[tokio::test]
 async fn rollouts_finish_although_the_manager_keeps_crashing() -> Result<()> {
     on_own_cluster("crash", async |ctx| {
@@ -54,7 +49,9 @@ async fn rollouts_finish_although_the_manager_keeps_crashing() -> Result<()> {
         for set in SETS {
             ctx.wait_for_available(set).await?;
         }
-        update_all(ctx).await?;
+        for set in SETS {
+            ctx.update_image(set, "nginx:1.28").await?;
+        }
         ctx.env().kill_manager()?;
         let crashes = crash_during_rollouts(ctx).await?;
         assert!(crashes >= 3, "only {crashes} crashes hit a rollout");
@@ -73,9 +70,7 @@ async fn rollouts_finish_although_the_manager_keeps_crashing() -> Result<()> {
             let revisions = state.revisions_of(set);
             assert_eq!(revisions.len(), 1, "{set}");
             assert_eq!(state.pods_of(set).count(), 4, "{set}");
-            for pod in state.pods_of(set) {
-                assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
-            }
+            state.assert_image(set, "nginx:1.28");
             assert!(state.stateful_set(set).is_controlled_by(owner));
             assert!(state.get(Kind::Service, set).is_controlled_by(owner));
             for group in 0..2 {

@@ -1,4 +1,6 @@
 //! A restarted manager keeps healthy groups and handles failures that happened while it was down.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
 use kube::api::{DynamicObject, PostParams};
@@ -10,18 +12,17 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
     on_own_cluster("restart", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
-        let before = ctx.state().all_uids("demo");
+        let before = ctx.state().pod_uids("demo");
         let template = ctx
             .state()
             .stateful_set("demo")
             .at("/spec/template")
             .clone();
 
-        ctx.env().terminate_manager()?;
-        ctx.env().start_manager()?;
+        ctx.restart_manager()?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(
-            ctx.state().all_uids("demo"),
+            ctx.state().pod_uids("demo"),
             before,
             "a restart changes nothing"
         );
@@ -30,10 +31,8 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         let revision = ctx.state().revisions_of("demo")[0].clone();
         let reencoded = reencoded(revision.json())?;
         ctx.delete(Kind::Revision, revision.name()).await?;
-        ctx.wait_for("the revision is gone", |state| {
-            !state.has(Kind::Revision, revision.name())
-        })
-        .await?;
+        ctx.wait_for_removal(Kind::Revision, revision.name())
+            .await?;
         ctx.api(Kind::Revision)
             .create(&PostParams::default(), &reencoded)
             .await?;
@@ -41,7 +40,7 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(
-            state.all_uids("demo"),
+            state.pod_uids("demo"),
             before,
             "another encoding changes nothing"
         );
@@ -80,7 +79,7 @@ async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() ->
     on_own_cluster("lost-worker", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
-        let before = [0, 1].map(|group| ctx.state().uids("demo", group));
+        let before = [0, 1].map(|group| ctx.state().group_uids("demo", group));
         ctx.env().terminate_manager()?;
         ctx.force_delete(Kind::Pod, "demo-0-1").await?;
         ctx.env().start_manager()?;
@@ -93,7 +92,7 @@ async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() ->
         let state = ctx.state();
         assert_eq!(state.observed_uids(Kind::Pod, "demo-0").len(), 2);
         assert_eq!(state.events("RecreateGroup").len(), 1);
-        assert_eq!(state.uids("demo", 1), before[1]);
+        assert_eq!(state.group_uids("demo", 1), before[1]);
         Ok(())
     })
     .await
@@ -104,13 +103,10 @@ async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
     on_own_cluster("takeover", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.env().kill_manager()?;
-        ctx.restart("demo-0-1", "c").await?;
-        let before = ctx.state().uids("demo", 0);
+        ctx.restart_container("demo-0-1", "c").await?;
+        let before = ctx.state().group_uids("demo", 0);
         ctx.env().start_manager()?;
-        ctx.wait_for("the group is recreated", |state| {
-            state.is_replaced("demo", 0, &before)
-        })
-        .await?;
+        ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.wait_for_available("demo").await
     })
     .await

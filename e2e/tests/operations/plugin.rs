@@ -1,4 +1,6 @@
 //! Runs `kubectl lws` against a real cluster.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
 use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
@@ -7,26 +9,44 @@ use serde_json::{Value, json};
 #[tokio::test]
 async fn status_explains_why_groups_are_not_ready() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let nowhere = LwsBuilder::new("nowhere", 1, 2).pod(json!({"spec": {"nodeSelector": {"no": "such-node"}}}));
+        let nowhere = LwsBuilder::new("nowhere", 1, 2)
+            .pod(json!({"spec": {"nodeSelector": {"no": "such-node"}}}));
         ctx.create(nowhere).await?;
-        let blocked = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "blocked"}, "spec": {"ports": [{"port": 80}]}});
+        let blocked = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "blocked"},
+            "spec": {"ports": [{"port": 80}]},
+        });
         ctx.create(blocked).await?;
         ctx.create(LwsBuilder::new("blocked", 1, 1)).await?;
-        ctx
-            .wait_for("the pods are unschedulable", |state| {
-                state.pods_of("nowhere").count() == 2
-                    && state.pods_of("nowhere").all(|pod| pod.json()["status"]["conditions"].to_string().contains("didn't match"))
-            })
-            .await?;
+        ctx.wait_for("the pods are unschedulable", |state| {
+            state.pods_of("nowhere").count() == 2
+                && state.pods_of("nowhere").all(|pod| {
+                    pod.json()["status"]["conditions"]
+                        .to_string()
+                        .contains("didn't match")
+                })
+        })
+        .await?;
         let output = ctx.plugin(&["status", "nowhere"]).await?;
-        assert!(output.stdout.contains("! not scheduled: 0/"), "{}{}", output.stdout, output.stderr);
-        assert!(output.stdout.contains("0 of 1 groups ready"), "{}", output.stdout);
+        assert!(output.stdout.contains("! not scheduled: 0/"), "{output:?}");
+        assert!(output.stdout.contains("0 of 1 groups ready"), "{output:?}");
         let output = ctx.plugin(&["status", "blocked"]).await?;
-        assert!(output.stdout.contains("! Service blocked already exists and has no controller"), "{}{}", output.stdout, output.stderr);
+        assert!(
+            output
+                .stdout
+                .contains("! Service blocked already exists and has no controller"),
+            "{output:?}"
+        );
         let output = ctx.plugin(&["status", "nothing"]).await?;
-        assert!(!output.success && output.stderr.ends_with("\"nothing\" not found\n"), "{}", output.stderr);
+        assert!(
+            !output.success && output.stderr.ends_with("\"nothing\" not found\n"),
+            "{output:?}"
+        );
         let output = ctx.plugin(&["status"]).await?;
-        assert!(output.stdout.starts_with("NAME ") && output.stdout.contains("\nnowhere "), "{}", output.stdout);
+        assert!(
+            output.stdout.starts_with("NAME ") && output.stdout.contains("\nnowhere "),
+            "{output:?}"
+        );
         Ok(())
     })
     .await
@@ -37,33 +57,35 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 3, 1))
             .await?;
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for("group 2 is new", |state| {
-            state.rollout("demo", mark).contains(&(3, 2))
+            state
+                .replicas_and_partitions("demo", since)
+                .contains(&(3, 2))
         })
         .await?;
         ctx.wait_for_steady_state().await?;
         let output = ctx.plugin(&["rollout", "pause", "demo"]).await?;
         assert_eq!(
             output.stdout, "leaderworkerset/demo paused: partition 0 -> 2\n",
-            "{}",
-            output.stderr
+            "{output:?}"
         );
         ctx.drive_rollout("demo").await?;
-        assert_eq!(ctx.state().rollout("demo", mark), [(3, 3), (3, 2)]);
+        let steps = ctx.state().replicas_and_partitions("demo", since);
+        assert_eq!(steps, [(3, 3), (3, 2)]);
         let output = ctx.plugin(&["rollout", "resume", "demo"]).await?;
         assert_eq!(
             output.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
-            "{}",
-            output.stderr
+            "{output:?}"
         );
         ctx.wait_for("group 1 is new", |state| {
-            state.rollout("demo", mark).contains(&(3, 1))
+            state
+                .replicas_and_partitions("demo", since)
+                .contains(&(3, 1))
         })
         .await?;
-        ctx.drive_rollout("demo").await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.drive_until_available("demo").await?;
         let output = ctx
             .plugin(&["rollout", "status", "demo", "--timeout", "60s"])
             .await?;
@@ -72,19 +94,14 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
                 && output
                     .stdout
                     .ends_with("demo is rolled out: 3 groups are ready\n"),
-            "{}{}",
-            output.stdout,
-            output.stderr
+            "{output:?}"
         );
-        assert_eq!(
-            ctx.state().rollout("demo", mark),
-            [(3, 3), (3, 2), (3, 1), (3, 0)]
-        );
+        let steps = ctx.state().replicas_and_partitions("demo", since);
+        assert_eq!(steps, [(3, 3), (3, 2), (3, 1), (3, 0)]);
         let output = ctx.plugin(&["rollout", "resume", "demo"]).await?;
         assert!(
             !output.success && output.stderr.contains("demo is not paused"),
-            "{}",
-            output.stderr
+            "{output:?}"
         );
         Ok(())
     })
@@ -96,8 +113,8 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 1).group(json!({"maxGroupRestarts": 0}));
         ctx.create_and_make_ready(set).await?;
-        let before = ctx.state().uids("demo", 1);
-        ctx.restart("demo-1", "c").await?;
+        let before = ctx.state().group_uids("demo", 1);
+        ctx.restart_container("demo-1", "c").await?;
         ctx.wait_for("group 1 is stopped", |state| {
             state
                 .find(Kind::Pod, "demo-1")
@@ -110,27 +127,20 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
                 "kubectl lws recover demo 1 -n {}",
                 ctx.namespace()
             )),
-            "{}{}",
-            output.stdout,
-            output.stderr
+            "{output:?}"
         );
         let output = ctx.plugin(&["recover", "demo", "0"]).await?;
         assert!(
             !output.success && output.stderr.contains("is not exhausted"),
-            "{}",
-            output.stderr
+            "{output:?}"
         );
         ctx.stop_containers("demo-1").await?;
         let output = ctx.plugin(&["recover", "demo"]).await?;
         assert_eq!(
             output.stdout, "group 1 of demo is recovered\n",
-            "{}",
-            output.stderr
+            "{output:?}"
         );
-        ctx.wait_for("group 1 is recreated", |state| {
-            state.is_replaced("demo", 1, &before)
-        })
-        .await
+        ctx.wait_for_replacement("demo", 1, &before).await
     })
     .await
 }

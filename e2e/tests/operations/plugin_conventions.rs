@@ -1,4 +1,6 @@
 //! The parts of `kubectl lws` that mirror kubectl: names, selectors, watches, history and undo.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Result, ensure};
 use lws_e2e::{
@@ -83,7 +85,7 @@ async fn check_history_and_undo(
 #[tokio::test]
 async fn undo_restores_a_listed_lws_revision() -> Result<()> {
     for identity in ["Ordinal", "Hash"] {
-        let lws = LwsBuilder::new("demo", 1, 1).spec(json!({"groupIdentity": identity}));
+        let lws = LwsBuilder::new("demo", 1, 1).identity(identity);
         let manifest = |image: &str| lws.clone().image(image).json();
         on_shared_cluster(async |ctx| check_history_and_undo(ctx, Kind::Lws, manifest).await)
             .await?;
@@ -103,44 +105,43 @@ async fn undo_restores_a_listed_ds_revision() -> Result<()> {
 #[tokio::test]
 async fn names_and_selectors_find_both_kinds() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(ds("pd")).await?;
-        ctx.wait_for_ds_available("pd").await?;
-        succeeds(ctx, "status pd", "DisaggregatedSet ").await?;
-        fails(ctx, "status ds/pd", "use dset/").await?;
-        let args = format!("dset/pd -n {}", ctx.namespace());
-        let child = ctx.state().child_names("pd")[0].to_owned();
+        ctx.create_ds_and_wait(ds("llm")).await?;
+        succeeds(ctx, "status llm", "DisaggregatedSet ").await?;
+        fails(ctx, "status ds/llm", "use dset/").await?;
+        let args = format!("dset/llm -n {}", ctx.namespace());
+        let child = ctx.state().child_names("llm")[0].to_owned();
         fails(ctx, &format!("rollout undo {child}"), &args).await?;
-        fails(ctx, "logs pd 7", "group 7 not found").await?;
-        fails(ctx, "logs pd 0 -c other", "choose from c").await?;
-        fails(ctx, "logs pd -f --max-log-requests=1", "2 containers").await?;
+        fails(ctx, "logs llm 7", "group 7 not found").await?;
+        fails(ctx, "logs llm 0 -c other", "choose from c").await?;
+        fails(ctx, "logs llm -f --max-log-requests=1", "2 containers").await?;
 
-        for name in ["pd", "other"] {
+        for name in ["llm", "other"] {
             ctx.create_and_wait(LwsBuilder::new(name, 1, 1)).await?;
         }
-        fails(ctx, "rollout restart pd", "use lws/pd or dset/pd").await?;
+        fails(ctx, "rollout restart llm", "use lws/llm or dset/llm").await?;
         assert!(
             ctx.completions(&["logs", "dset/"])
                 .await?
-                .starts_with("dset/pd\n")
+                .starts_with("dset/llm\n")
         );
         let names = ctx
-            .kubectl(&["label", "lws/pd", "dset/pd", "a=b", "-oname"])
+            .kubectl(&["label", "lws/llm", "dset/llm", "a=b", "-oname"])
             .await?;
         let output = succeeds(ctx, &format!("rollout status {names}"), "prefill").await?;
         assert_eq!(output.matches("is rolled out").count(), 2, "{output}");
         let output = succeeds(ctx, "status -l a=b", &child).await?;
         assert!(
-            output.contains("\npd ") && !output.contains("other"),
+            output.contains("\nllm ") && !output.contains("other"),
             "{output}"
         );
         fails(ctx, "rollout restart -l a=c", "nothing matches").await?;
         fails(ctx, "rollout restart -l a=(", "unable to parse").await?;
 
-        succeeds(ctx, "rollout pause pd", "paused").await?;
+        succeeds(ctx, "rollout pause llm", "paused").await?;
         let before = spec(ctx, Kind::Lws, "other").await?;
-        fails(ctx, "rollout restart other lws/pd", "is paused").await?;
+        fails(ctx, "rollout restart other lws/llm", "is paused").await?;
         succeeds(ctx, "rollout resume -l a=b", "resumed").await?;
-        let expected = "leaderworkerset/pd restarted\ndisaggregatedset/pd restarted\n";
+        let expected = "leaderworkerset/llm restarted\ndisaggregatedset/llm restarted\n";
         succeeds(ctx, "rollout restart -l a=b", expected).await?;
         assert_eq!(spec(ctx, Kind::Lws, "other").await?, before);
         Ok(())
@@ -182,7 +183,7 @@ async fn denial_for_one_object_changes_none() -> Result<()> {
             "create rolebinding a --role=a --user=jo",
             "create rolebinding view --clusterrole=lws-leaderworkerset-viewer-role --user=jo",
         ] {
-            ctx.kubectl(&Vec::from_iter(line.split(' '))).await?;
+            ctx.kubectl_line(line).await?;
         }
         let before = spec(ctx, Kind::Lws, "a").await?;
         wait_for("only the second object is denied", async || {

@@ -2,6 +2,8 @@
 //!
 //! A LeaderWorkerSet must match step by step. A DisaggregatedSet must reach the predicted state and
 //! keep the predicted availability, but a write conflict can change its intermediate steps.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,35 +33,35 @@ fn random_resize(rng: &mut Rng, replicas: i64) -> i64 {
     }
 }
 
-/// `[replicas, size]` before and after, whether the image changes,
-/// `[maxSurge, maxUnavailable, partition]`, and a group that is initially unready.
-type Case = ([i64; 2], [i64; 2], bool, [i64; 3], Option<i64>);
-
-const CASES: [Case; 20] = [
-    ([4, 2], [4, 2], true, [2, 2, 0], None),
-    ([4, 2], [4, 2], true, [2, 2, 1], None),
-    ([3, 2], [4, 2], true, [2, 2, 0], None),
-    ([2, 2], [2, 2], true, [2, 2, 0], None),
-    ([3, 2], [4, 2], true, [2, 1, 0], None),
-    ([2, 1], [2, 1], true, [1, 0, 0], Some(0)),
-    ([3, 2], [3, 1], false, [0, 1, 0], Some(1)),
-    ([1, 1], [1, 1], true, [0, 1, 0], Some(0)),
-    ([1, 1], [1, 2], false, [0, 1, 0], None),
-    ([1, 2], [1, 1], false, [1, 1, 0], Some(0)),
-    ([3, 1], [3, 2], false, [2, 1, 0], None),
-    ([1, 2], [1, 2], false, [1, 1, 0], Some(0)),
-    ([2, 1], [2, 2], false, [1, 1, 1], None),
-    ([1, 2], [2, 2], true, [1, 0, 0], None),
-    ([1, 1], [2, 1], true, [1, 1, 0], Some(0)),
-    ([3, 1], [3, 1], false, [1, 0, 0], Some(1)),
-    ([3, 2], [3, 2], false, [0, 1, 0], None),
-    ([2, 2], [2, 2], true, [0, 1, 2], None),
-    ([2, 1], [1, 1], false, [1, 2, 0], Some(1)),
-    ([2, 1], [2, 1], true, [1, 0, 0], Some(1)),
-];
+/// One update per row. `unready` is the index of a group that is not ready before the update.
+const UPDATES: &str = "
+    replicas  size    image  maxSurge  maxUnavailable  partition  unready
+    4 -> 4    2 -> 2  new    2         2               0          none
+    4 -> 4    2 -> 2  new    2         2               1          none
+    3 -> 4    2 -> 2  new    2         2               0          none
+    2 -> 2    2 -> 2  new    2         2               0          none
+    3 -> 4    2 -> 2  new    2         1               0          none
+    2 -> 2    1 -> 1  new    1         0               0          0
+    3 -> 3    2 -> 1  same   0         1               0          1
+    1 -> 1    1 -> 1  new    0         1               0          0
+    1 -> 1    1 -> 2  same   0         1               0          none
+    1 -> 1    2 -> 1  same   1         1               0          0
+    3 -> 3    1 -> 2  same   2         1               0          none
+    1 -> 1    2 -> 2  same   1         1               0          0
+    2 -> 2    1 -> 2  same   1         1               1          none
+    1 -> 2    2 -> 2  new    1         0               0          none
+    1 -> 2    1 -> 1  new    1         1               0          0
+    3 -> 3    1 -> 1  same   1         0               0          1
+    3 -> 3    2 -> 2  same   0         1               0          none
+    2 -> 2    2 -> 2  new    0         1               2          none
+    2 -> 1    1 -> 1  same   1         2               0          1
+    2 -> 2    1 -> 1  new    1         0               0          1";
+const SURGE_WITH_SCALE_UP: &str = "
+    replicas  size    image  maxSurge  maxUnavailable  partition  unready
+    3 -> 4    1 -> 1  new    1         0               0          none";
 
 /// A LeaderWorkerSet before and after an update.
-struct Change {
+struct Update {
     name: String,
     before: LwsBuilder,
     after: LwsBuilder,
@@ -67,15 +69,24 @@ struct Change {
     broken: Option<i64>,
 }
 
-impl Change {
-    fn new((index, case): (usize, &Case)) -> Self {
-        let (before, after, new_image, [surge, unavailable, partition], broken) = *case;
+impl Update {
+    /// Parses a row of [`UPDATES`].
+    fn parse((index, row): (usize, &str)) -> Self {
+        let cells: Vec<&str> = row
+            .split_whitespace()
+            .filter(|cell| *cell != "->")
+            .collect();
+        let number = |column: usize| cells[column].parse::<i64>().expect("a number");
+        let (before, after) = ([0, 2].map(number), [1, 3].map(number));
+        let [surge, unavailable, partition] = [5, 6, 7].map(number);
+        let (new_image, broken) = (cells[4] == "new", cells[8].parse::<i64>().ok());
         let name = format!("s{index}");
         let [before, after] = [before, after].map(|[replicas, size]| {
             let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
             LwsBuilder::new(&name, replicas, size)
-                .manual()
-                .budget(surge.into(), unavailable.into())
+                .manual_readiness()
+                .max_surge(surge)
+                .max_unavailable(unavailable)
                 .spec(json!({"rolloutStrategy": strategy}))
         });
         let after = if new_image { after.image(IMAGE) } else { after };
@@ -89,7 +100,7 @@ impl Change {
 }
 
 /// Creates the objects and marks all groups ready, except the broken ones.
-async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
+async fn start_all(ctx: &TestContext, sets: &[Update]) -> Result<()> {
     for set in sets {
         ctx.create(set.before.clone()).await?;
     }
@@ -107,16 +118,16 @@ async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
 /// preview assumes. Returns the history positions at which it was idle.
 async fn drive_lws_rollouts(
     ctx: &TestContext,
-    sets: &[Change],
-    broken: impl Fn(&Change) -> Option<i64>,
+    sets: &[Update],
+    broken: impl Fn(&Update) -> Option<i64>,
 ) -> Result<Vec<usize>> {
     let mut points = Vec::new();
     while points.len() < MAX_ROUNDS {
         ctx.wait_for_steady_state().await?;
-        points.push(ctx.mark());
+        points.push(ctx.history_position());
         let unready: Vec<(&str, i64)> = {
             let state = ctx.state();
-            let highest = |set: &'_ Change| {
+            let highest = |set: &'_ Update| {
                 let unready = state.unready_groups(&set.name);
                 unready.filter(|group| Some(*group) != broken(set)).max()
             };
@@ -163,16 +174,16 @@ fn predicted_steps(report: &Value) -> Result<Vec<GroupStep>> {
     Ok(steps.iter().map(step).collect())
 }
 
-/// Merges the steps that `like` took without waiting for a group in between.
-fn merge_steps(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
+/// Merges the steps that `observed` took without waiting for a group in between.
+fn merge_steps(steps: Vec<GroupStep>, observed: &[GroupStep]) -> Vec<GroupStep> {
     let mut steps = steps.into_iter();
-    let mut all: Vec<GroupStep> = like
+    let mut all: Vec<GroupStep> = observed
         .iter()
         .filter_map(|other| {
             steps
                 .by_ref()
                 .take(other.pairs.len())
-                .reduce(GroupStep::and)
+                .reduce(GroupStep::merge)
         })
         .collect();
     all.extend(steps);
@@ -181,19 +192,21 @@ fn merge_steps(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
 
 #[tokio::test]
 async fn lws_preview_matches_the_rollout_step_by_step() -> Result<()> {
-    compare_with_preview(&CASES, 51).await
+    compare_with_preview(UPDATES, 51).await
 }
 
 #[tokio::test]
 async fn preview_matches_a_surge_rollout_that_also_scales_up() -> Result<()> {
-    compare_with_preview(&[([3, 1], [4, 1], true, [1, 0, 0], None)], 6).await
+    compare_with_preview(SURGE_WITH_SCALE_UP, 6).await
 }
 
-async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
+/// Previews and applies the updates in `table`, which must take at least `min_steps` in total.
+async fn compare_with_preview(table: &str, min_steps: usize) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let sets: Vec<Change> = cases.iter().enumerate().map(Change::new).collect();
+        let rows = table.trim().lines().skip(1);
+        let sets: Vec<Update> = rows.enumerate().map(Update::parse).collect();
         start_all(ctx, &sets).await?;
-        let (mark, before) = (ctx.mark(), generations(ctx));
+        let (since, before) = (ctx.history_position(), generations(ctx));
         let mut previews = Vec::new();
         for set in &sets {
             let report = ctx.plugin_json(&ARGUMENTS, &set.after.json()).await?;
@@ -214,7 +227,7 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
         let state = ctx.state();
         let mut steps = 0;
         for (set, preview) in sets.iter().zip(previews) {
-            let observed = state.group_steps(&set.name, mark, &points);
+            let observed = state.group_steps(&set.name, since, &points);
             let manifest = set.after.json();
             steps += preview.len();
             assert_eq!(
@@ -243,13 +256,15 @@ fn random_ds(rng: &mut Rng, index: u64) -> (DsBuilder, DsBuilder) {
     let mut after = before.clone();
     for (role, replicas) in roles {
         let (surge, unavailable) = random_limits(rng, replicas);
-        before = before.budget(role, surge.into(), unavailable.into());
+        let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
+        before = before.rolling_update(role, &limits);
         let replicas = json!({"spec": {"replicas": random_resize(rng, replicas)}});
-        after = after
-            .budget(role, surge.into(), unavailable.into())
-            .role(role, replicas);
+        after = after.rolling_update(role, &limits).role(role, replicas);
     }
-    (before.manual(), after.manual().image(IMAGE))
+    (
+        before.manual_readiness(),
+        after.manual_readiness().image(IMAGE),
+    )
 }
 
 /// Marks all pods ready whenever the cluster is idle, until all sets are available.
@@ -333,7 +348,7 @@ async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()
             ctx.wait_for_ds_available(before.name()).await?;
         }
         ctx.wait_for_steady_state().await?;
-        let (mark, generations_before) = (ctx.mark(), generations(ctx));
+        let (since, generations_before) = (ctx.history_position(), generations(ctx));
         let mut previews = Vec::new();
         for (_, after) in &sets {
             let report = ctx.plugin_json(&ARGUMENTS, &after.clone().into()).await?;
@@ -356,8 +371,8 @@ async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()
         for ((before, _), (steps, minimum)) in sets.iter().zip(&previews) {
             let name = before.name();
             predicted += steps.len() - 1;
-            matched += count_matching_steps(name, &state.role_counts(name, mark), steps);
-            for (role, serving) in state.min_serving(name, mark) {
+            matched += count_matching_steps(name, &state.role_counts(name, since), steps);
+            for (role, serving) in state.min_serving(name, since) {
                 let predicted = minimum[&role];
                 assert!(serving >= predicted, "{name}: {serving} of {role}");
             }

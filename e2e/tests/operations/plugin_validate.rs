@@ -1,4 +1,6 @@
 //! Checks that the plugin and the API server accept and reject the same manifests.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
 
@@ -161,8 +163,8 @@ async fn preview_reports_rejected_pod_templates() -> Result<()> {
             .await?;
         let set = LwsBuilder::new("demo", 1, 2);
         ctx.create_and_wait(set.clone()).await?;
-        let hash = LwsBuilder::new("hash", 1, 2).spec(json!({"groupIdentity": "Hash"}));
-        let roles = DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]);
+        let hash = LwsBuilder::new("hash", 1, 2).identity("Hash");
+        let roles = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
         let mounts = json!([{"name": "missing", "mountPath": "/m"}]);
         let container = json!({"name": "c", "image": "i", "volumeMounts": mounts});
         for (spec, is_valid, expected) in [

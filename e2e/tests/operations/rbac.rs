@@ -1,4 +1,6 @@
 //! A missing RBAC permission is logged and blocks only the work that needs it, until it is granted.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
@@ -100,15 +102,18 @@ impl Permission {
             "namespace": ctx.namespace(), "group": self.group, "resource": resource,
             "subresource": subresource, "verb": self.verb,
         });
-        let review = json!({
-            "metadata": {}, "spec": {"user": MANAGER_USER, "resourceAttributes": attributes},
-        });
-        let reviews: Api<SubjectAccessReview> = Api::all(ctx.client());
-        let review = reviews
-            .create(&PostParams::default(), &serde_json::from_value(review)?)
-            .await?;
-        Ok(review.status.context("the review has no status")?.allowed)
+        manager_is_allowed(ctx, attributes).await
     }
+}
+
+/// Sends a SubjectAccessReview for the manager with these `resourceAttributes`.
+async fn manager_is_allowed(ctx: &TestContext, attributes: Value) -> Result<bool> {
+    let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": attributes}});
+    let reviews: Api<SubjectAccessReview> = Api::all(ctx.client());
+    let review = reviews
+        .create(&PostParams::default(), &serde_json::from_value(review)?)
+        .await?;
+    Ok(review.status.context("the review has no status")?.allowed)
 }
 
 /// Replaces the rules of the manager's ClusterRole.
@@ -161,23 +166,18 @@ async fn create_without_permission(
 async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
     on_own_cluster("rbac", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("before", 1, 2)).await?;
-        let before = ctx.state().all_uids("before");
-        for (number, revoked) in ORDINAL.iter().enumerate() {
-            let name = format!("ordinal-{number}");
-            create_without_permission(ctx, revoked, LwsBuilder::new(&name, 1, 2).json()).await?;
-            ctx.wait_for_available(&name).await?;
-        }
-        for (number, revoked) in HASH.iter().enumerate() {
-            let name = format!("hash-{number}");
-            let set = LwsBuilder::new(&name, 1, 2).spec(json!({"groupIdentity": "Hash"}));
-            create_without_permission(ctx, revoked, set.json()).await?;
-            ctx.wait_for_available(&name).await?;
-        }
-        for (number, revoked) in GANG.iter().enumerate() {
-            let name = format!("gang-{number}");
-            let set = LwsBuilder::new(&name, 1, 2).spec(json!({"scheduling": {}}));
-            create_without_permission(ctx, revoked, set.json()).await?;
-            ctx.wait_for_available(&name).await?;
+        let before = ctx.state().pod_uids("before");
+        for (prefix, permissions, spec) in [
+            ("ordinal", &ORDINAL[..], json!({})),
+            ("hash", &HASH[..], json!({"groupIdentity": "Hash"})),
+            ("gang", &GANG[..], json!({"scheduling": {}})),
+        ] {
+            for (number, revoked) in permissions.iter().enumerate() {
+                let name = format!("{prefix}-{number}");
+                let lws = LwsBuilder::new(&name, 1, 2).spec(spec.clone());
+                create_without_permission(ctx, revoked, lws.json()).await?;
+                ctx.wait_for_available(&name).await?;
+            }
         }
         for (number, revoked) in DISAGGREGATED.iter().enumerate() {
             let name = format!("roles-{number}");
@@ -185,11 +185,9 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
             let roles = DsBuilder::new(&name, &[("prefill", 1), ("decode", 1)]);
             let roles = roles.role("prefill", external);
             create_without_permission(ctx, revoked, roles.into()).await?;
-            let message = format!("{name} is available");
-            ctx.wait_for(&message, |state| state.is_ds_available(&name))
-                .await?;
+            ctx.wait_for_ds_available(&name).await?;
         }
-        assert_eq!(ctx.state().all_uids("before"), before);
+        assert_eq!(ctx.state().pod_uids("before"), before);
         Ok(())
     })
     .await
@@ -207,7 +205,7 @@ async fn blocked_work_resumes_when_the_permission_is_granted() -> Result<()> {
 async fn failed_group_is_recreated(ctx: &TestContext) -> Result<()> {
     let revoked = permission("", "pods", "delete");
     ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-    let old = ctx.state().uids("demo", 0);
+    let old = ctx.state().group_uids("demo", 0);
     let rules = revoke(ctx, &revoked).await?;
     ctx.delete(Kind::Pod, "demo-0-1").await?;
     wait_for("the denial is logged", async || {
@@ -216,10 +214,7 @@ async fn failed_group_is_recreated(ctx: &TestContext) -> Result<()> {
     })
     .await?;
     set_rules(ctx, &rules).await?;
-    ctx.wait_for("the group is recreated", |state| {
-        state.is_replaced("demo", 0, &old)
-    })
-    .await?;
+    ctx.wait_for_replacement("demo", 0, &old).await?;
     ctx.wait_for_available("demo").await
 }
 
@@ -244,7 +239,6 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
 async fn manager_can_update_only_its_own_lease_and_webhook_configurations() -> Result<()> {
     on_own_cluster("named-rbac", async |ctx| {
         let admission = "admissionregistration.k8s.io";
-        let reviews: Api<SubjectAccessReview> = Api::all(ctx.client());
         for (group, resource, namespace, own) in [
             (
                 admission,
@@ -265,16 +259,13 @@ async fn manager_can_update_only_its_own_lease_and_webhook_configurations() -> R
                 "b8b2488c.x-k8s.io",
             ),
         ] {
-            for name in [own, "other"] {
-                let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": {
-                    "verb": "update", "group": group, "resource": resource,
+            for (verb, name) in [("update", own), ("update", "other"), ("patch", "other")] {
+                let attributes = json!({
+                    "verb": verb, "group": group, "resource": resource,
                     "namespace": namespace, "name": name,
-                }}});
-                let review = reviews
-                    .create(&PostParams::default(), &serde_json::from_value(review)?)
-                    .await?;
-                let status = review.status.context("the review has no status")?;
-                assert_eq!(status.allowed, name == own, "{resource}/{name}");
+                });
+                let is_allowed = manager_is_allowed(ctx, attributes).await?;
+                assert_eq!(is_allowed, name == own, "{verb} {resource}/{name}");
             }
         }
         Ok(())

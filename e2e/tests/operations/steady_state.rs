@@ -1,4 +1,6 @@
 //! The manager sends no requests for converged objects, and few for stuck ones.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::time::Duration;
 
@@ -72,13 +74,11 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
         let position = log.position()?;
         let pod = json!({"spec": {"priorityClassName": "missing"}});
         ctx.create(LwsBuilder::new(&name, 1, 2).pod(pod)).await?;
-        ctx.wait_for("the API server rejects the leader", |state| {
-            state.has_event(
-                "Warning",
-                "FailedCreate",
-                "no PriorityClass with name missing",
-            )
-        })
+        ctx.wait_for_event(
+            "Warning",
+            "FailedCreate",
+            "no PriorityClass with name missing",
+        )
         .await?;
         ctx.sleep(Duration::from_secs(20)).await;
         {

@@ -1,4 +1,6 @@
 //! Objects stored by upstream v1.0.0, and by versions with fields and values that we do not know.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
 use lws_api::names::ds_label;
@@ -45,13 +47,6 @@ fn assert_kept(ctx: &TestContext, objects: &[Value], status: &str) {
     }
 }
 
-pub async fn set_field(ctx: &TestContext, object: &str, path: &str, value: Value) -> Result<()> {
-    let patch = json!([{"op": "add", "path": path, "value": value}]).to_string();
-    ctx.kubectl(&["patch", object, "--type=json", "-p", &patch])
-        .await?;
-    Ok(())
-}
-
 /// Waits until the Service `decode` has exactly the three pods of the current decode child.
 async fn wait_for_decode_endpoints(ctx: &TestContext) -> Result<()> {
     let child = ctx.state().children_of_role("nginx-disagg", "decode")[0]
@@ -82,7 +77,7 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         assert_kept(ctx, &objects, "/status");
 
-        let mark = ctx.mark();
+        let since = ctx.history_position();
         ctx.env().installation().add_webhooks()?;
         ctx.env().start_manager()?;
         ctx.wait_for("all sets are available", |state| {
@@ -94,13 +89,13 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
         })
         .await?;
         assert_kept(ctx, &objects, "/status/roleStatuses");
-        for change in &ctx.state().history()[mark..] {
+        for change in &ctx.state().history()[since..] {
             if matches!(change.kind, Kind::Lws | Kind::Scaler) {
                 assert_eq!(change.verb, Verb::Modified, "{}", change.object.name());
             }
         }
 
-        let failed = ctx.state().uids("plain", 0);
+        let failed = ctx.state().group_uids("plain", 0);
         ctx.delete(Kind::Pod, "plain-0-1").await?;
         ctx.scale("plain", 3).await?;
         ctx.patch(
@@ -109,18 +104,13 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
             json!({"spec": {"replicas": 2}}),
         )
         .await?;
-        set_field(
-            ctx,
-            "dset/nginx-disagg",
-            "/spec/roles/1/spec/replicas",
-            json!(3),
-        )
-        .await?;
+        ctx.set_field("dset/nginx-disagg", "/spec/roles/1/spec/replicas", json!(3))
+            .await?;
         ctx.wait_for("the sets are scaled and the group is recreated", |state| {
             state.is_replaced("plain", 0, &failed)
                 && state.lws("plain").int_at("/status/readyReplicas") == 3
-                && state.role_status("pools", "model") == [4; 4]
-                && state.role_status("nginx-disagg", "decode") == [3; 4]
+                && state.is_role_ready("pools", "model", 4)
+                && state.is_role_ready("nginx-disagg", "decode", 3)
         })
         .await?;
         let variables = ctx
@@ -147,7 +137,7 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
         let image =
             "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
         for set in ["disaggset/nginx-disagg", "disaggset/pools"] {
-            set_field(ctx, set, image, json!("nginx:1.28")).await?;
+            ctx.set_field(set, image, json!("nginx:1.28")).await?;
         }
         ctx.wait_for("all sets are rolled out", |state| {
             let mut revisions = state
@@ -171,12 +161,12 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
         ctx.create(LwsBuilder::new("demo", 1, 2).spec(network("UniquePerReplica")))
             .await?;
         ctx.create(
-            DsBuilder::new("pd", &[("a", 1)]).role("a", json!({"scaling": {"mode": "External"}})),
+            DsBuilder::new("llm", &[("a", 1)]).role("a", json!({"scaling": {"mode": "External"}})),
         )
         .await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for_ds_available("pd").await?;
-        let before = ctx.state().uids("demo", 0);
+        ctx.wait_for_ds_available("llm").await?;
+        let before = ctx.state().group_uids("demo", 0);
 
         // Newer CRDs: each has one more field, and two enums have one more value.
         let lws = "crd/leaderworkersets.leaderworkerset.x-k8s.io";
@@ -187,21 +177,17 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
             (lws, "networkConfig/properties/subdomainPolicy"),
             (ds, "roles/items/properties/spec/properties/startupPolicy"),
         ] {
-            set_field(ctx, crd, &format!("{spec}/{field}/enum/-"), json!("Future")).await?;
+            ctx.set_field(crd, &format!("{spec}/{field}/enum/-"), json!("Future"))
+                .await?;
         }
         let objects = [
             (lws, Kind::Lws, "demo"),
-            (ds, Kind::DisaggregatedSet, "pd"),
-            (scaler, Kind::Scaler, "pd-a"),
+            (ds, Kind::DisaggregatedSet, "llm"),
+            (scaler, Kind::Scaler, "llm-a"),
         ];
         for (crd, kind, name) in objects {
-            set_field(
-                ctx,
-                crd,
-                &format!("{spec}/future"),
-                json!({"type": "integer"}),
-            )
-            .await?;
+            ctx.set_field(crd, &format!("{spec}/future"), json!({"type": "integer"}))
+                .await?;
             wait_for("the new field is stored", async || {
                 let patched = ctx.patch(kind, name, json!({"spec": {"future": 7}})).await;
                 Ok(patched.is_ok_and(|object| object.int_at("/spec/future") == 7))
@@ -210,18 +196,16 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
         }
         // Watches that were opened before a CRD changed briefly keep pruning by the old schema, and
         // the API server never sends those events again. A new list has the field.
-        ctx.env().terminate_manager()?;
-        ctx.env().start_manager()?;
+        ctx.restart_manager()?;
         ctx.patch(Kind::Lws, "demo", json!({"spec": network("Future")}))
             .await?;
-        set_field(
-            ctx,
-            "dset/pd",
+        ctx.set_field(
+            "dset/llm",
             "/spec/roles/0/spec/startupPolicy",
             json!("Future"),
         )
         .await?;
-        for (kind, name) in [(Kind::Lws, "demo"), (Kind::Scaler, "pd-a")] {
+        for (kind, name) in [(Kind::Lws, "demo"), (Kind::Scaler, "llm-a")] {
             ctx.patch(kind, name, json!({"spec": {"replicas": 2}}))
                 .await?;
         }
@@ -232,13 +216,13 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
                 })
             };
             state.lws("demo").int_at("/status/readyReplicas") == 2
-                && state.role_status("pd", "a") == [2; 4]
+                && state.is_role_ready("llm", "a", 2)
                 && objects.iter().all(|&(_, kind, name)| {
                     state.get(kind, name).is(UNSUPPORTED) && has_event(name)
                 })
         })
         .await?;
-        assert_eq!(ctx.state().uids("demo", 0), before);
+        assert_eq!(ctx.state().group_uids("demo", 0), before);
 
         let output = ctx.plugin(&["doctor", "-o", "json"]).await?;
         let checks: Vec<Value> = serde_json::from_str(&output.stdout).context(output.stderr)?;
@@ -259,7 +243,7 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().lws("demo").condition(UNSUPPORTED), None);
-        assert_eq!(ctx.state().uids("demo", 0), before);
+        assert_eq!(ctx.state().group_uids("demo", 0), before);
         Ok(())
     })
     .await

@@ -2,6 +2,8 @@
 //!
 //! The namespace of the test context belongs to a bystander. Quotas and an address-space limit
 //! protect the test machine if the manager regresses.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::process::Command;
 use std::sync::Arc;
@@ -9,16 +11,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
+use kube::Client;
 use kube::api::{Patch, PostParams};
-use kube::config::Kubeconfig;
 use kube::core::Request;
-use kube::{Client, Config};
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, TestContext, build_plugin, connect_insecure, on_own_cluster,
     wait_for,
 };
-use lws_testenv::{MANAGER_USER, Manager};
+use lws_testenv::Manager;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
@@ -40,11 +41,11 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
     on_own_cluster("tenant", async |ctx| {
         let tenant = create_tenant(ctx).await?;
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-        let members = start_tenant_groups(&tenant).await?;
+        let original_uids = start_tenant_groups(&tenant).await?;
 
         monitor_manager(ctx, async {
-            alongside_bystander(ctx, "forged", forge_members(&tenant)).await?;
-            check_forgeries_are_ignored(&tenant, &members).await?;
+            alongside_bystander(ctx, "forged", forge_pods(&tenant)).await?;
+            check_forgeries_are_ignored(&tenant, &original_uids).await?;
             alongside_bystander(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
             alongside_bystander(ctx, "replicas", request_huge_sets(ctx, &tenant)).await?;
             alongside_bystander(ctx, "pods", submit_huge_pods(&tenant)).await?;
@@ -53,12 +54,11 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
         })
         .await?;
 
-        ctx.env().terminate_manager()?;
-        ctx.env().start_manager()?;
+        ctx.restart_manager()?;
         monitor_manager(ctx, alongside_bystander(ctx, "restart", check_plugin(ctx))).await?;
-        check_forgeries_are_ignored(&tenant, &members).await?;
+        check_forgeries_are_ignored(&tenant, &original_uids).await?;
         ensure!(!ctx.env().manager_log().contains("panicked"));
-        check_manager_permissions(ctx).await
+        Ok(())
     })
     .await
 }
@@ -125,17 +125,16 @@ impl User {
 async fn create_tenant(ctx: &TestContext) -> Result<User> {
     ctx.kubectl(&["create", "namespace", "tenant"]).await?;
     let binding = "-n tenant create rolebinding edit --clusterrole=edit --user=tenant";
-    ctx.kubectl(&Vec::from_iter(binding.split(' '))).await?;
+    ctx.kubectl_line(binding).await?;
     let limits = json!({"pods": "12", "count/leaderworkersets.leaderworkerset.x-k8s.io": "12"});
     create_quota(ctx, "objects", limits).await?;
 
-    let kubeconfig = Kubeconfig::read_from(ctx.env().target().kubeconfig())?;
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await?;
+    let mut config = lws_e2e::client_config(ctx.env().target().kubeconfig()).await?;
     config.auth_info.impersonate = Some("tenant".to_owned());
     let tenant = User(Client::try_from(config)?);
     wait_for("the edit role covers LeaderWorkerSets", async || {
         Ok(tenant
-            .denial(LWS, LwsBuilder::new("v", 1, 1).json())
+            .denial(LWS, LwsBuilder::new("healthy", 1, 1).json())
             .await
             .is_empty())
     })
@@ -228,60 +227,59 @@ async fn alongside_bystander(
 /// Fails the bystander's group and then updates it, and waits for new ready pods each time.
 async fn recreate_and_roll_out(ctx: &TestContext, phase: &str) -> Result<()> {
     println!("{:.0} phase {phase}", jiff::Timestamp::now());
-    let old = ctx.state().uids("demo", 0);
+    let old = ctx.state().group_uids("demo", 0);
     ctx.delete(Kind::Pod, "demo-0-1").await?;
-    ctx.wait_for("the group is recreated", |state| {
-        state.is_replaced("demo", 0, &old)
-    })
-    .await?;
-    let old = ctx.state().uids("demo", 0);
+    ctx.wait_for_replacement("demo", 0, &old).await?;
+    let old = ctx.state().group_uids("demo", 0);
     ctx.update_image("demo", &format!("nginx:{phase}")).await?;
-    ctx.wait_for("the group is updated", |state| {
-        state.is_replaced("demo", 0, &old)
-    })
-    .await?;
+    ctx.wait_for_replacement("demo", 0, &old).await?;
     ctx.wait_for_available("demo").await
 }
 
-/// Starts the tenant's healthy LeaderWorkerSet `v`, and returns the UIDs of its pods.
+/// Starts the tenant's LeaderWorkerSet `healthy`, and returns the UIDs of its pods.
 async fn start_tenant_groups(tenant: &User) -> Result<Vec<Value>> {
     let network = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     tenant
-        .create(LWS, LwsBuilder::new("v", 2, 2).spec(network))
+        .create(LWS, LwsBuilder::new("healthy", 2, 2).spec(network))
         .await?;
-    tenant.wait_for_condition(LWS, "v", "Available", "").await?;
-    member_uids(tenant).await
+    tenant
+        .wait_for_condition(LWS, "healthy", "Available", "")
+        .await?;
+    pod_uids(tenant).await
 }
 
-async fn member_uids(tenant: &User) -> Result<Vec<Value>> {
+async fn pod_uids(tenant: &User) -> Result<Vec<Value>> {
     let mut uids = Vec::new();
-    for name in ["v-0", "v-0-1", "v-1", "v-1-1"] {
+    for name in ["healthy-0", "healthy-0-1", "healthy-1", "healthy-1-1"] {
         uids.push(tenant.get(PODS, name).await?["metadata"]["uid"].take());
     }
     Ok(uids)
 }
 
 /// Creates pods with the labels, annotations and owner of a real leader and a real worker.
-async fn forge_members(tenant: &User) -> Result<()> {
-    for (original, name) in [("v-0", "forged-0"), ("v-0-1", "v-0-9")] {
+async fn forge_pods(tenant: &User) -> Result<()> {
+    for (original, name) in [("healthy-0", "forged-0"), ("healthy-0-1", "healthy-0-9")] {
         let metadata = &tenant.get(PODS, original).await?["metadata"];
         let pod = json!({
             "metadata": {
                 "name": name, "labels": metadata["labels"], "annotations": metadata["annotations"],
                 "ownerReferences": metadata["ownerReferences"],
             },
-            "spec": {"hostname": name, "subdomain": name, "containers": [{"name": "c", "image": "i"}]},
+            "spec": {
+                "hostname": name, "subdomain": name,
+                "containers": [{"name": "c", "image": "i"}],
+            },
         });
         tenant.create(PODS, pod).await?;
     }
     // The StatefulSet deletes its surplus pod, which must not count as a failure of the group.
     wait_for("the forged worker is deleted", async || {
-        Ok(tenant.get(PODS, "v-0-9").await.is_err())
+        Ok(tenant.get(PODS, "healthy-0-9").await.is_err())
     })
     .await
 }
 
-async fn check_forgeries_are_ignored(tenant: &User, members: &[Value]) -> Result<()> {
+async fn check_forgeries_are_ignored(tenant: &User, original_uids: &[Value]) -> Result<()> {
     for path in [STATEFUL_SETS, SERVICES] {
         ensure!(
             tenant.get(path, "forged-0").await.is_err(),
@@ -289,10 +287,10 @@ async fn check_forgeries_are_ignored(tenant: &User, members: &[Value]) -> Result
         );
     }
     ensure!(
-        member_uids(tenant).await? == members,
+        pod_uids(tenant).await? == original_uids,
         "a healthy group was recreated"
     );
-    let status = &tenant.get(LWS, "v").await?["status"];
+    let status = &tenant.get(LWS, "healthy").await?["status"];
     ensure!(status["readyReplicas"] == 2, "{status}");
     Ok(())
 }
@@ -300,7 +298,9 @@ async fn check_forgeries_are_ignored(tenant: &User, members: &[Value]) -> Result
 /// Stores a time that the API server accepts and that kube's metadata type cannot decode.
 async fn store_extreme_timestamps(tenant: &User) -> Result<()> {
     const TIME: &str = "9999-12-31T00:00:00Z";
-    let metadata = json!({"name": "late", "labels": {label::NAME: "v"}, "annotations": {"a": "b"}});
+    let metadata = json!({
+        "name": "late", "labels": {label::NAME: "healthy"}, "annotations": {"a": "b"},
+    });
     let service = json!({"metadata": metadata, "spec": {"clusterIP": "None"}});
     let lws = LwsBuilder::new("future", 0, 1).metadata(json!({"annotations": {"a": "b"}}));
     for (path, name, object) in [(SERVICES, "late", service), (LWS, "future", lws.json())] {
@@ -327,7 +327,7 @@ async fn request_huge_sets(ctx: &TestContext, tenant: &User) -> Result<()> {
     // Kubernetes' own StatefulSet controller allocates memory for every requested replica.
     let limits = json!({"count/statefulsets.apps": "0", "count/deployments.apps": "0"});
     create_quota(ctx, "workloads", limits).await?;
-    let spec = &tenant.get(STATEFUL_SETS, "v").await?["spec"];
+    let spec = &tenant.get(STATEFUL_SETS, "healthy").await?["spec"];
     wait_for("the quota is enforced", async || {
         let probe = json!({"metadata": {"name": "probe"}, "spec": spec});
         Ok(tenant
@@ -344,7 +344,7 @@ async fn request_huge_sets(ctx: &TestContext, tenant: &User) -> Result<()> {
             json!({"subRoles": [{"name": "s", "replicas": MILLION}]}),
         );
     }
-    let hash = LwsBuilder::new("hash", MILLION, 1).spec(json!({"groupIdentity": "Hash"}));
+    let hash = LwsBuilder::new("hash", MILLION, 1).identity("Hash");
     for (path, name, object) in [
         (
             LWS,
@@ -434,21 +434,6 @@ async fn check_plugin(ctx: &TestContext) -> Result<()> {
         let stdout = String::from_utf8_lossy(&output.stdout);
         ensure!(stdout.lines().count() < 1_000);
         ensure!(stdout.contains(expected), "{arguments:?}: {output:?}");
-    }
-    Ok(())
-}
-
-async fn check_manager_permissions(ctx: &TestContext) -> Result<()> {
-    for kind in ["mutating", "validating"] {
-        for verb in ["update", "patch"] {
-            let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": {
-                "verb": verb, "group": "admissionregistration.k8s.io",
-                "resource": format!("{kind}webhookconfigurations"), "name": "other",
-            }}});
-            let path = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
-            let review = User(ctx.client()).create(path, review).await?;
-            ensure!(review["status"]["allowed"] == false, "{review}");
-        }
     }
     Ok(())
 }

@@ -1,4 +1,6 @@
 //! The manager ignores objects that belong to no LeaderWorkerSet.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -46,10 +48,8 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for_steady_state().await?;
         let before = scraper.samples(port).await?;
-        let (log, position) = (
-            ctx.env().manager_log().len(),
-            ctx.env().audit_log().position()?,
-        );
+        let log = ctx.env().manager_log().len();
+        let position = ctx.env().audit_log().position()?;
 
         let names: Vec<String> = (0..OTHERS).map(|index| format!("other-{index}")).collect();
         for name in &names {
@@ -84,10 +84,9 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
         }
         for request in ctx.env().audit_log().since(position)? {
             let is_allowed = request.resource == "leases" || request.resource.ends_with("reviews");
-            assert!(
-                !request.is_from_manager() || !request.is_write() || is_allowed,
-                "{request:?}"
-            );
+            let is_unexpected =
+                request.namespace == ctx.namespace() || (request.is_write() && !is_allowed);
+            assert!(!(request.is_from_manager() && is_unexpected), "{request:?}");
         }
         Ok(())
     })

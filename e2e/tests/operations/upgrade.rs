@@ -1,4 +1,6 @@
 //! Upgrades from earlier releases of this controller while their workloads run.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
 
@@ -6,7 +8,6 @@ use anyhow::{Context, Result};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in};
 use serde_json::json;
 
-use super::stored_objects::set_field;
 use super::upstream_takeover::{preserved_state, restore};
 
 /// The objects of each release, as recorded by `record_golden_objects`.
@@ -14,6 +15,7 @@ const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.
 /// Fixed, because the recorded pods have it in their DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
+/// Short for prefill and decode, its roles.
 const DS_NAME: &str = "pd";
 
 fn manifests() -> [LwsBuilder; 4] {
@@ -22,9 +24,9 @@ fn manifests() -> [LwsBuilder; 4] {
         plain.metadata(json!({"labels": {"team": "a"}})),
         unique
             .spec(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}))
-            .budget(json!(1), json!(0)),
+            .surge_one_at_a_time(),
         subgroups.group(json!({"size": 4, "subGroupPolicy": {"subGroupSize": 2}})),
-        hash.spec(json!({"groupIdentity": "Hash"})),
+        hash.identity("Hash"),
     ]
 }
 
@@ -63,7 +65,7 @@ async fn allow_termination_policies(ctx: &TestContext, values: &[&str]) -> Resul
         ),
     ] {
         let path = format!("{spec}{role}/properties/podTerminationPolicy/enum");
-        set_field(ctx, crd, &path, json!(values)).await?;
+        ctx.set_field(crd, &path, json!(values)).await?;
     }
     Ok(())
 }
@@ -76,7 +78,8 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             allow_termination_policies(ctx, &["Default", "Sequential", "Parallel"]).await?;
             restore(ctx, recorded).await?;
             allow_termination_policies(ctx, &["Sequential", "Parallel"]).await?;
-            let (before, mark) = (preserved_state(ctx), ctx.mark());
+            let (before, since) = (preserved_state(ctx), ctx.history_position());
+            // Three sets of four pods, eight pods in subgroups, and the DisaggregatedSet.
             assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
             ctx.env().installation().add_webhooks()?;
             ctx.env().start_manager()?;
@@ -102,7 +105,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
                 .await?;
             let state = ctx.state();
             let mut created = Vec::new();
-            for change in &state.history()[mark..] {
+            for change in &state.history()[since..] {
                 let name = change.object.name();
                 let is_pod = change.kind == Kind::Pod;
                 assert!(

@@ -1,4 +1,6 @@
 //! Takes over running workloads that the upstream controller created.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +76,7 @@ pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
 async fn lws_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade", async |ctx| {
         restore(ctx, RECORDED_LWS).await?;
-        let (before, mark) = (preserved_state(ctx), ctx.mark());
+        let (before, since) = (preserved_state(ctx), ctx.history_position());
         assert_eq!((before.pods.len(), before.templates.len()), (22, 13));
 
         ctx.env().installation().add_webhooks()?;
@@ -89,7 +91,7 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
         assert_eq!(preserved_state(ctx), before);
         {
             let state = ctx.state();
-            for change in state.history()[mark..]
+            for change in state.history()[since..]
                 .iter()
                 .filter(|change| change.kind == Kind::Pod)
             {
@@ -124,7 +126,7 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
 /// Moves the topology key of an adopted set to the field, which restarts nothing, then removes it.
 async fn change_placement(ctx: &TestContext) -> Result<()> {
     let key = annotation::EXCLUSIVE_TOPOLOGY;
-    let before = ctx.state().all_uids("subgroups");
+    let before = ctx.state().pod_uids("subgroups");
     let moved = json!({
         "metadata": {"annotations": {key: null}},
         "spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}},
@@ -132,7 +134,7 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
     ctx.patch(Kind::Lws, "subgroups", moved).await?;
     ctx.wait_for_available("subgroups").await?;
     ctx.wait_for_steady_state().await?;
-    assert_eq!(ctx.state().all_uids("subgroups"), before);
+    assert_eq!(ctx.state().pod_uids("subgroups"), before);
 
     let removed = json!({"spec": {"placementPolicy": null}});
     ctx.patch(Kind::Lws, "subgroups", removed).await?;
@@ -147,29 +149,24 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
 
 /// Checks that label removal, recreation, scaling and rollouts work after the takeover.
 async fn check_still_managed(ctx: &TestContext) -> Result<()> {
-    let before = ctx.state().uids("plain", 1);
+    let before = ctx.state().group_uids("plain", 1);
     let unlabeled = json!({"metadata": {"labels": {"team": null}}});
     ctx.patch(Kind::Lws, "plain", unlabeled).await?;
     ctx.wait_for("the leader StatefulSet loses the label", |state| {
         state.stateful_set("plain").label("team").is_none()
     })
     .await?;
-    let failing = ctx.state().uids("plain", 0);
-    ctx.restart("plain-0-1", "worker").await?;
-    ctx.wait_for("the group is recreated", |state| {
-        state.is_replaced("plain", 0, &failing)
-    })
-    .await?;
+    let failing = ctx.state().group_uids("plain", 0);
+    ctx.restart_container("plain-0-1", "worker").await?;
+    ctx.wait_for_replacement("plain", 0, &failing).await?;
     ctx.wait_for_available("plain").await?;
     ctx.scale("plain", 3).await?;
     ctx.wait_for_available("plain").await?;
-    assert_eq!(ctx.state().uids("plain", 1), before);
+    assert_eq!(ctx.state().group_uids("plain", 1), before);
 
     ctx.update_image("perreplica", "nginx:1.28").await?;
     ctx.wait_for_available("perreplica").await?;
-    for pod in ctx.state().pods_of("perreplica") {
-        assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
-    }
+    ctx.state().assert_image("perreplica", "nginx:1.28");
     Ok(())
 }
 
@@ -178,7 +175,7 @@ async fn check_still_managed(ctx: &TestContext) -> Result<()> {
 async fn ds_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade-roles", async |ctx| {
         restore(ctx, RECORDED_DS).await?;
-        let (before, mark) = (preserved_state(ctx), ctx.mark());
+        let (before, since) = (preserved_state(ctx), ctx.history_position());
         assert_eq!(before.pods.len(), 5);
         let children = [
             "nginx-disagg-0-59e828fe-decode",
@@ -186,36 +183,48 @@ async fn ds_takeover_restarts_no_pod() -> Result<()> {
         ];
         ctx.env().installation().add_webhooks()?;
         ctx.env().start_manager()?;
-        ctx
-            .wait_for("the children are annotated", |state| {
-                state.child_names("nginx-disagg") == children
-                    && state.children("nginx-disagg").iter().all(|child| {
-                        child.annotation(ds_annotation::CONTENT_HASH).is_some()
-                            && child.annotation(ds_annotation::INITIAL_REPLICAS).is_some()
-                    })
-                    && state.is_ds_available("nginx-disagg")
-            })
-            .await?;
+        ctx.wait_for("the children are annotated", |state| {
+            state.child_names("nginx-disagg") == children
+                && state.children("nginx-disagg").iter().all(|child| {
+                    child.annotation(ds_annotation::CONTENT_HASH).is_some()
+                        && child.annotation(ds_annotation::INITIAL_REPLICAS).is_some()
+                })
+                && state.is_ds_available("nginx-disagg")
+        })
+        .await?;
         ctx.wait_for_idle(OBSERVATION_PERIOD).await?;
         assert_eq!(preserved_state(ctx), before);
         {
             let state = ctx.state();
             let set = state.get(Kind::DisaggregatedSet, "nginx-disagg");
-            assert_eq!(set.annotation(ds_annotation::REVISION_HASH_VERSION), None, "the takeover set a hash version");
-            for change in state.history()[mark..].iter() {
+            assert_eq!(
+                set.annotation(ds_annotation::REVISION_HASH_VERSION),
+                None,
+                "the takeover set a hash version"
+            );
+            for change in state.history()[since..].iter() {
                 let is_child = change.kind == Kind::Lws;
-                assert!(!(is_child && change.verb == Verb::Added), "{}", change.object.name());
-                assert!(!is_child || change.object.int_at("/metadata/generation") == 1, "a child's spec changed");
+                assert!(
+                    !(is_child && change.verb == Verb::Added),
+                    "{}",
+                    change.object.name()
+                );
+                assert!(
+                    !is_child || change.object.int_at("/metadata/generation") == 1,
+                    "a child's spec changed"
+                );
             }
         }
-        let image = json!([{"op": "replace", "path": "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image", "value": "nginx:1.28"}]);
-        ctx.kubectl(&["patch", "disaggregatedset", "nginx-disagg", "--type=json", "-p", &image.to_string()]).await?;
-        ctx
-            .wait_for("the update is rolled out", |state| {
-                let is_new = |name: &&str| !children.contains(name);
-                state.child_names("nginx-disagg").iter().all(is_new) && state.is_ds_available("nginx-disagg")
-            })
-            .await
+        let template = "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate";
+        let image = format!("{template}/spec/containers/0/image");
+        ctx.set_field("dset/nginx-disagg", &image, json!("nginx:1.28"))
+            .await?;
+        ctx.wait_for("the update is rolled out", |state| {
+            let is_new = |name: &&str| !children.contains(name);
+            state.child_names("nginx-disagg").iter().all(is_new)
+                && state.is_ds_available("nginx-disagg")
+        })
+        .await
     })
     .await
 }

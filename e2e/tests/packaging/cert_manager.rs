@@ -1,6 +1,8 @@
 //! Runs the chart's and the kustomization's cert-manager option against cert-manager's controllers.
 //!
 //! The manager is a local process, so the test mounts the Secret in place of a kubelet.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +19,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::json;
 
-use crate::documents::{Documents, tool, with};
+use crate::documents::{Documents, chart_with, tool};
 use crate::kustomize::with_cert_manager;
 
 const NAMESPACE: &str = "lws-system";
@@ -187,7 +189,7 @@ async fn install_and_renew(ctx: &TestContext, documents: &Documents) -> Result<(
 #[tokio::test]
 #[ignore = "suite cert-manager: builds cert-manager"]
 async fn chart_admits_requests_throughout_a_renewal() -> Result<()> {
-    let documents = with("enableCertManager=true");
+    let documents = chart_with("enableCertManager=true");
     on_new_installation("cm-chart", async |ctx| {
         install_and_renew(ctx, &documents).await
     })

@@ -3,7 +3,7 @@
 use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, default, template, with};
+use crate::documents::{Documents, chart_with, default_chart, read_yaml, template};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DEPLOYMENT: &str = "lws-controller-manager";
@@ -15,6 +15,7 @@ fn deployment(documents: &Documents) -> &Value {
 #[test]
 fn names_follow_the_release_and_overrides() {
     let long = "x".repeat(80);
+    // Helm arguments, release name, and the expected prefix of object names.
     let table = [
         (vec![], "lws", "lws"),
         (vec![], "my-lws-2", "my-lws-2"),
@@ -47,12 +48,9 @@ fn names_follow_the_release_and_overrides() {
 
 #[test]
 fn chart_contains_the_generated_crds() {
-    let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
-    let chart: Value = serde_saphyr::from_str(&chart).unwrap();
-    assert_eq!(
-        (&chart["name"], &chart["type"]),
-        (&json!("lws"), &json!("application"))
-    );
+    let chart = read_yaml("charts/lws/Chart.yaml");
+    assert_eq!(chart["name"], "lws");
+    assert_eq!(chart["type"], "application");
     let dir = |path: &str| {
         let mut files: Vec<_> = std::fs::read_dir(workspace_root().join(path))
             .unwrap()
@@ -62,9 +60,9 @@ fn chart_contains_the_generated_crds() {
         files.sort();
         files
     };
-    let (tree, copies) = (dir("crds"), dir("charts/lws/crds"));
-    assert_eq!((tree.len(), copies.len()), (3, 3));
-    for (one, other) in tree.iter().zip(&copies) {
+    let (generated, copies) = (dir("crds"), dir("charts/lws/crds"));
+    assert_eq!((generated.len(), copies.len()), (3, 3));
+    for (one, other) in generated.iter().zip(&copies) {
         assert_eq!(one.file_name(), other.file_name());
         assert!(
             std::fs::read(one).unwrap() == std::fs::read(other).unwrap(),
@@ -76,7 +74,7 @@ fn chart_contains_the_generated_crds() {
 #[test]
 fn renders_the_default_configuration() {
     assert_eq!(
-        default().config(),
+        default_chart().config(),
         json!({
             "apiVersion": "config.lws.x-k8s.io/v1",
             "kind": "Configuration",
@@ -111,14 +109,8 @@ fn sets_standard_labels_and_keeps_fixed_names() {
     );
     documents.get("Service", "lws-webhook-service");
     documents.get("Secret", "lws-webhook-server-cert");
-    documents.get(
-        "MutatingWebhookConfiguration",
-        "lws-mutating-webhook-configuration",
-    );
-    documents.get(
-        "ValidatingWebhookConfiguration",
-        "lws-validating-webhook-configuration",
-    );
+    documents.webhook_configuration("Mutating");
+    documents.webhook_configuration("Validating");
     let documents = template("serving", &["--set=enableCertManager=true"]);
     documents.get("Issuer", "lws-selfsigned-issuer");
     let certificate = documents.get("Certificate", "lws-serving-cert");
@@ -132,7 +124,10 @@ fn ds_webhook_and_roles_can_be_disabled() {
     let configuration = "lws-validating-webhook-configuration";
     let roles =
         ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
-    for (documents, entries) in [(default(), 3), (&with("enableDisaggregatedSet=false"), 2)] {
+    for (documents, entries) in [
+        (default_chart(), 3),
+        (&chart_with("enableDisaggregatedSet=false"), 2),
+    ] {
         let hooks = &documents.get("ValidatingWebhookConfiguration", configuration)["webhooks"];
         assert_eq!(hooks.as_array().unwrap().len(), entries);
         for role in &roles {
@@ -150,7 +145,7 @@ fn ds_webhook_and_roles_can_be_disabled() {
 #[test]
 fn service_monitor_verifies_tls_with_cert_manager() {
     let monitor = "lws-controller-manager-metrics-monitor";
-    let documents = with("enablePrometheus=true");
+    let documents = chart_with("enablePrometheus=true");
     let endpoint = &documents.get("ServiceMonitor", monitor)["spec"]["endpoints"][0];
     assert_eq!(endpoint["tlsConfig"], json!({"insecureSkipVerify": true}));
     let documents = template(
@@ -176,7 +171,7 @@ fn enable_prometheus_adds_monitoring_objects() {
         "Role/lws-system/lws-prometheus-k8s",
         "RoleBinding/lws-system/lws-prometheus-k8s",
     ];
-    let (on, off) = (with("enablePrometheus=true"), default());
+    let (on, off) = (chart_with("enablePrometheus=true"), default_chart());
     let added: Vec<_> = on.names().difference(&off.names()).cloned().collect();
     let mut expected = kinds.map(str::to_owned);
     expected.sort();
@@ -203,7 +198,7 @@ fn service_monitor_accepts_extra_labels() {
 
 #[test]
 fn cert_manager_replaces_internal_certificates() {
-    let documents = with("enableCertManager=true");
+    let documents = chart_with("enableCertManager=true");
     assert_eq!(
         documents.config()["internalCertManagement"],
         json!({"enable": false})
@@ -213,8 +208,7 @@ fn cert_manager_replaces_internal_certificates() {
     let secret = documents.get("Secret", "lws-webhook-server-cert");
     assert_eq!(secret.get("data"), None);
     for kind in ["Mutating", "Validating"] {
-        let name = format!("lws-{}-webhook-configuration", kind.to_lowercase());
-        let configuration = documents.get(&format!("{kind}WebhookConfiguration"), &name);
+        let configuration = documents.webhook_configuration(kind);
         let annotation =
             &configuration["metadata"]["annotations"]["cert-manager.io/inject-ca-from"];
         assert_eq!(annotation, "lws-system/lws-serving-cert");
@@ -325,12 +319,12 @@ fn values_reach_the_deployment() {
     ];
     for (value, pointer, expected) in table {
         assert_ne!(
-            deployment(default()).pointer(pointer),
+            deployment(default_chart()).pointer(pointer),
             Some(&expected),
             "{value} is the default"
         );
         assert_eq!(
-            deployment(&with(value)).pointer(pointer),
+            deployment(&chart_with(value)).pointer(pointer),
             Some(&expected),
             "{value}"
         );
@@ -339,7 +333,7 @@ fn values_reach_the_deployment() {
 
 #[test]
 fn pod_annotations_are_merged_with_the_defaults() {
-    let documents = with(r#"podAnnotations={"a":"b"}"#);
+    let documents = chart_with(r#"podAnnotations={"a":"b"}"#);
     let annotations = &documents.pod()["metadata"]["annotations"];
     assert_eq!(
         annotations["kubectl.kubernetes.io/default-container"],
@@ -368,17 +362,17 @@ fn configures_gang_scheduling_and_feature_gates() {
         let role = documents.get("ClusterRole", "lws-manager-role");
         role["rules"].to_string().contains("scheduling.volcano.sh")
     };
-    assert!(!rule(default()));
+    assert!(!rule(default_chart()));
     for (provider, has_rule) in [("volcano", true), ("kubernetes", false)] {
         let value = format!(r#"gangSchedulingManagement={{"schedulerProvider":"{provider}"}}"#);
-        let documents = with(&value);
+        let documents = chart_with(&value);
         assert_eq!(
             documents.config()["gangSchedulingManagement"],
             json!({"schedulerProvider": provider})
         );
         assert_eq!(rule(&documents), has_rule, "{provider}");
     }
-    let documents = with(r#"featureGates={"WorkloadAwareScheduling":true}"#);
+    let documents = chart_with(r#"featureGates={"WorkloadAwareScheduling":true}"#);
     assert_eq!(
         documents.config()["featureGates"],
         json!({"WorkloadAwareScheduling": true})
@@ -388,7 +382,7 @@ fn configures_gang_scheduling_and_feature_gates() {
 #[test]
 fn config_value_is_merged_over_the_defaults() {
     let documents =
-        with(r#"config={"webhook":{"port":9444},"leaderElection":{"leaseDuration":"30s"}}"#);
+        chart_with(r#"config={"webhook":{"port":9444},"leaderElection":{"leaseDuration":"30s"}}"#);
     let config = documents.config();
     assert_eq!(
         config["leaderElection"],
@@ -405,10 +399,13 @@ fn changed_configuration_restarts_pods() {
     let checksum = |documents: &Documents| {
         documents.pod()["metadata"]["annotations"]["checksum/config"].clone()
     };
-    assert!(checksum(default()).is_string());
-    assert_eq!(checksum(default()), checksum(&with("logLevel=3")));
-    let changed = with(r#"config={"clientConnection":{"qps":50}}"#);
-    assert_ne!(checksum(default()), checksum(&changed));
+    assert!(checksum(default_chart()).is_string());
+    assert_eq!(
+        checksum(default_chart()),
+        checksum(&chart_with("logLevel=3"))
+    );
+    let changed = chart_with(r#"config={"clientConnection":{"qps":50}}"#);
+    assert_ne!(checksum(default_chart()), checksum(&changed));
 }
 
 #[test]
@@ -430,10 +427,13 @@ fn disruption_budget_requires_multiple_replicas() {
 
 #[test]
 fn configures_service_account_annotations_and_webhook_timeout() {
-    let documents = with(r#"serviceAccount.annotations={"a":"b"}"#);
+    let documents = chart_with(r#"serviceAccount.annotations={"a":"b"}"#);
     let account = documents.get("ServiceAccount", DEPLOYMENT);
     assert_eq!(account["metadata"]["annotations"], json!({"a": "b"}));
-    for (documents, seconds) in [(default(), 10), (&with("webhook.timeoutSeconds=7"), 7)] {
+    for (documents, seconds) in [
+        (default_chart(), 10),
+        (&chart_with("webhook.timeoutSeconds=7"), 7),
+    ] {
         let hooks = documents
             .0
             .iter()
@@ -456,7 +456,7 @@ fn role_follows_a_renamed_lease() {
         r#"extraArgs=["--leader-elect-resource-name=custom"]"#,
         r#"extraArgs=["--leader-elect-resource-name","custom","--pod-concurrency=2"]"#,
     ] {
-        let documents = with(value);
+        let documents = chart_with(value);
         let role = documents.get("Role", "lws-leader-election-role");
         assert_eq!(
             role["rules"][1]["resourceNames"],

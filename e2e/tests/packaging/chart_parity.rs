@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, kustomize, template};
+use crate::documents::{Documents, kustomize, read, read_yaml, template};
 
 /// Renders the chart with the metrics Service, which the kustomization always includes.
 fn chart() -> Documents {
@@ -65,19 +65,19 @@ fn strip_defaults(mut document: Value) -> Value {
 
 #[test]
 fn chart_kustomization_and_manifests_are_equivalent() {
-    let file = std::fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap();
+    let file = read("manifests.yaml");
     let file = normalize(&Documents::parse(&file));
-    let tree = normalize(&kustomize(&workspace_root().join("config/default")));
-    assert!(file == tree, "manifests.yaml is not config/default");
+    let kustomized = normalize(&kustomize(&workspace_root().join("config/default")));
+    assert!(file == kustomized, "manifests.yaml is not config/default");
     let mut chart = normalize(&chart());
     // The chart has no Namespace, because Helm creates it with `--create-namespace`.
     let namespace = ("Namespace".to_owned(), "lws-system".to_owned());
-    chart.insert(namespace.clone(), tree[&namespace].clone());
+    chart.insert(namespace.clone(), kustomized[&namespace].clone());
     assert_eq!(
         chart.keys().collect::<Vec<_>>(),
-        tree.keys().collect::<Vec<_>>()
+        kustomized.keys().collect::<Vec<_>>()
     );
-    for (key, document) in &tree {
+    for (key, document) in &kustomized {
         assert_eq!(&chart[key], document, "{key:?}");
     }
 }
@@ -85,12 +85,11 @@ fn chart_kustomization_and_manifests_are_equivalent() {
 #[test]
 fn chart_and_image_versions_match_the_workspace() {
     let version = env!("CARGO_PKG_VERSION");
-    let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
-    let chart: Value = serde_saphyr::from_str(&chart).unwrap();
+    let chart = read_yaml("charts/lws/Chart.yaml");
     assert_eq!(chart["version"], version);
     assert_eq!(chart["appVersion"], format!("v{version}"));
-    let tree = kustomize(&workspace_root().join("config/default"));
-    let image = tree.container()["image"].as_str().unwrap().to_owned();
+    let kustomized = kustomize(&workspace_root().join("config/default"));
+    let image = kustomized.container()["image"].as_str().unwrap().to_owned();
     assert!(image.ends_with(&format!(":v{version}")), "{image}");
     assert_eq!(template("lws", &[]).container()["image"], image);
 }

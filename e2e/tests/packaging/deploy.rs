@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use lws_testenv::{Cluster, Options, name_in_checkout, workspace_root};
 use tempfile::TempDir;
 
-use crate::documents::{default, run};
+use crate::documents::{default_chart, run};
 
 static XTASK: LazyLock<PathBuf> = LazyLock::new(|| {
     run(lws_testenv::cargo()
@@ -79,6 +79,7 @@ impl Workstation {
 
 #[test]
 fn reports_a_missing_prerequisite_in_one_line_before_building() {
+    // Installed tools, arguments, the command that fails, and the expected error.
     let cases: [(&[&str], &[&str], &str, &str); 6] = [
         (&["docker"], REMOTE, "", "kubectl is not on PATH"),
         (&["kubectl", "docker"], KIND, "", "kind is not on PATH"),
@@ -136,7 +137,7 @@ fn installs_the_built_image_and_waits_for_the_rollout() {
     assert!(!kind.calls().contains(" push "));
     assert_eq!(
         available_container()["image"],
-        default().container()["image"]
+        default_chart().container()["image"]
     );
 
     let remote = Workstation::with(&["docker", "buildah"]).connect(&cluster, "remote");

@@ -42,6 +42,12 @@ impl Documents {
             .unwrap_or_else(|| panic!("no {kind} {name} among {:#?}", self.names()))
     }
 
+    /// Returns the `Mutating` or `Validating` webhook configuration.
+    pub fn webhook_configuration(&self, kind: &str) -> &Value {
+        let name = format!("lws-{}-webhook-configuration", kind.to_lowercase());
+        self.get(&format!("{kind}WebhookConfiguration"), &name)
+    }
+
     /// Returns `kind/namespace/name` for each document.
     pub fn names(&self) -> BTreeSet<String> {
         self.0.iter().map(name).collect()
@@ -79,6 +85,16 @@ fn name(document: &Value) -> String {
     parts.map(text).join("/")
 }
 
+/// Reads a file of the repository.
+pub fn read(path: &str) -> String {
+    std::fs::read_to_string(workspace_root().join(path)).expect(path)
+}
+
+/// Parses a YAML file of the repository.
+pub fn read_yaml(path: &str) -> Value {
+    serde_saphyr::from_str(&read(path)).expect(path)
+}
+
 /// Renders a kustomization.
 pub fn kustomize(dir: &Path) -> Documents {
     Documents::parse(&run(Command::new(tool(Tool::Kubectl))
@@ -95,12 +111,12 @@ pub fn template(release: &str, arguments: &[&str]) -> Documents {
 }
 
 /// Renders the release `lws` with one `--set-json` value.
-pub fn with(value: &str) -> Documents {
+pub fn chart_with(value: &str) -> Documents {
     template("lws", &["--set-json", value])
 }
 
 /// Returns the release `lws` with default values.
-pub fn default() -> &'static Documents {
+pub fn default_chart() -> &'static Documents {
     static DEFAULT: OnceLock<Documents> = OnceLock::new();
     DEFAULT.get_or_init(|| template("lws", &[]))
 }

@@ -7,11 +7,7 @@ use std::os::unix::fs::symlink;
 use lws_testenv::workspace_root;
 use serde_json::Value;
 
-use crate::documents::{Documents, default, run};
-
-fn dockerfile() -> String {
-    fs::read_to_string(workspace_root().join("Dockerfile")).expect("a Dockerfile")
-}
+use crate::documents::{Documents, default_chart, read, run};
 
 /// Returns the arguments of each occurrence of an instruction.
 fn instructions<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
@@ -23,15 +19,14 @@ fn instructions<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
 
 #[test]
 fn image_provides_the_command_and_user_that_the_deployments_need() {
-    let text = dockerfile();
+    let text = read("Dockerfile");
     let (_, stage) = text.rsplit_once("\nFROM ").expect("a final stage");
     let entrypoint: Value = serde_json::from_str(instructions(stage, "ENTRYPOINT")[0]).unwrap();
     let copied = instructions(stage, "COPY")[0].rsplit(' ').next();
     assert_eq!(copied, entrypoint[0].as_str());
 
-    let manifests =
-        Documents::parse(&fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap());
-    for documents in [&manifests, default()] {
+    let manifests = Documents::parse(&read("manifests.yaml"));
+    for documents in [&manifests, default_chart()] {
         assert_eq!(documents.container()["command"], entrypoint);
     }
     // Under runAsNonRoot, the kubelet rejects both root and a user name.
@@ -42,7 +37,7 @@ fn image_provides_the_command_and_user_that_the_deployments_need() {
 #[test]
 fn cargo_finds_the_binary_in_the_build_context() {
     let context = tempfile::tempdir().unwrap();
-    let ignore = fs::read_to_string(workspace_root().join(".dockerignore")).unwrap();
+    let ignore = read(".dockerignore");
     for name in ignore.lines().filter_map(|line| line.strip_prefix('!')) {
         symlink(workspace_root().join(name), context.path().join(name)).unwrap();
     }
@@ -52,7 +47,7 @@ fn cargo_finds_the_binary_in_the_build_context() {
         .current_dir(context.path()));
     let metadata: Value = serde_json::from_str(&metadata).unwrap();
 
-    let text = dockerfile();
+    let text = read("Dockerfile");
     let build = instructions(&text, "RUN cargo build")[0];
     let named_by = |flag: &str, list: &Value| {
         let name = build

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 
@@ -105,91 +104,66 @@ fn deployment_has_the_expected_settings() {
         "app.kubernetes.io/name": "lws",
         "app.kubernetes.io/instance": "lws",
     });
-    let table = [
-        ("/spec/replicas", json!(2)),
-        ("/spec/selector/matchLabels", labels.clone()),
-        ("/spec/template/metadata/labels", labels),
-        (
-            "/spec/template/metadata/annotations",
-            json!({"kubectl.kubernetes.io/default-container": "manager"}),
-        ),
-        (
-            "/spec/template/spec/serviceAccountName",
-            json!("lws-controller-manager"),
-        ),
-        (
-            "/spec/template/spec/terminationGracePeriodSeconds",
-            json!(10),
-        ),
-        (
-            "/spec/template/spec/securityContext",
-            json!({"runAsNonRoot": true}),
-        ),
-        (
-            "/spec/template/spec/affinity/podAntiAffinity/preferredDuringSchedulingIgnoredDuringExecution/0/podAffinityTerm/topologyKey",
-            json!("kubernetes.io/hostname"),
-        ),
-        ("/spec/template/spec/containers/0/name", json!("manager")),
-        (
-            "/spec/template/spec/containers/0/command",
-            json!(["/manager"]),
-        ),
-        (
-            "/spec/template/spec/containers/0/args",
-            json!([
-                "--config=/controller_manager_config.yaml",
-                "--zap-log-level=2"
-            ]),
-        ),
-        (
-            "/spec/template/spec/containers/0/ports/0",
-            json!({"name": "webhook-server", "containerPort": 9443, "protocol": "TCP"}),
-        ),
-        (
-            "/spec/template/spec/containers/0/ports/1",
-            json!({"name": "metrics", "containerPort": 8443, "protocol": "TCP"}),
-        ),
-        (
-            "/spec/template/spec/containers/0/livenessProbe",
-            json!({"httpGet": {"path": "/healthz", "port": 8081}, "initialDelaySeconds": 15, "periodSeconds": 20}),
-        ),
-        (
-            "/spec/template/spec/containers/0/readinessProbe",
-            json!({"httpGet": {"path": "/readyz", "port": 8081}, "initialDelaySeconds": 5, "periodSeconds": 10}),
-        ),
-        (
-            "/spec/template/spec/containers/0/resources",
-            json!({"limits": {"memory": "1Gi"}, "requests": {"cpu": "100m", "memory": "256Mi"}}),
-        ),
-        (
-            "/spec/template/spec/containers/0/securityContext",
-            json!({
-                "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
-                "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
-            }),
-        ),
-        (
-            "/spec/template/spec/containers/0/volumeMounts",
-            json!([
-                {"name": "manager-config", "mountPath": "/controller_manager_config.yaml", "subPath": "controller_manager_config.yaml"},
-                {"name": "cert", "mountPath": "/tmp/k8s-webhook-server/serving-certs", "readOnly": true},
-            ]),
-        ),
-        (
-            "/spec/template/spec/volumes",
-            json!([
-                {"name": "manager-config", "configMap": {"name": "lws-manager-config"}},
-                {"name": "cert", "secret": {"secretName": "lws-webhook-server-cert", "defaultMode": 420, "optional": true}},
-            ]),
-        ),
-    ];
-    for (pointer, expected) in table {
-        assert_eq!(deployment.pointer(pointer), Some(&expected), "{pointer}");
+    assert_eq!(deployment["spec"]["replicas"], 2);
+    assert_eq!(deployment["spec"]["selector"]["matchLabels"], labels);
+    let metadata = json!({
+        "labels": labels,
+        "annotations": {"kubectl.kubernetes.io/default-container": "manager"},
+    });
+    let secret =
+        json!({"secretName": "lws-webhook-server-cert", "defaultMode": 0o644, "optional": true});
+    let spec = json!({
+        "serviceAccountName": "lws-controller-manager",
+        "terminationGracePeriodSeconds": 10,
+        "securityContext": {"runAsNonRoot": true},
+        "volumes": [
+            {"name": "manager-config", "configMap": {"name": "lws-manager-config"}},
+            {"name": "cert", "secret": secret},
+        ],
+    });
+    let config = "controller_manager_config.yaml";
+    let cert_dir = "/tmp/k8s-webhook-server/serving-certs";
+    let get = |path: &str| json!({"path": path, "port": 8081});
+    let container = json!({
+        "name": "manager",
+        "command": ["/manager"],
+        "args": [format!("--config=/{config}"), "--zap-log-level=2"],
+        "ports": [
+            {"name": "webhook-server", "containerPort": 9443, "protocol": "TCP"},
+            {"name": "metrics", "containerPort": 8443, "protocol": "TCP"},
+        ],
+        "livenessProbe": {
+            "httpGet": get("/healthz"), "initialDelaySeconds": 15, "periodSeconds": 20,
+        },
+        "readinessProbe": {
+            "httpGet": get("/readyz"), "initialDelaySeconds": 5, "periodSeconds": 10,
+        },
+        "resources": {"limits": {"memory": "1Gi"}, "requests": {"cpu": "100m", "memory": "256Mi"}},
+        "securityContext": {
+            "allowPrivilegeEscalation": false,
+            "readOnlyRootFilesystem": true,
+            "capabilities": {"drop": ["ALL"]},
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "volumeMounts": [
+            {"name": "manager-config", "mountPath": format!("/{config}"), "subPath": config},
+            {"name": "cert", "mountPath": cert_dir, "readOnly": true},
+        ],
+    });
+    let pod = default_overlay().pod();
+    for (actual, expected) in [
+        (&pod["metadata"], metadata),
+        (&pod["spec"], spec),
+        (default_overlay().container(), container),
+    ] {
+        for (field, value) in expected.as_object().unwrap() {
+            assert_eq!(&actual[field], value, "{field}");
+        }
     }
-    assert_eq!(
-        default_overlay().pod()["spec"].get("priorityClassName"),
-        None
-    );
+    let spread = &pod["spec"]["affinity"]["podAntiAffinity"];
+    let term = &spread["preferredDuringSchedulingIgnoredDuringExecution"][0]["podAffinityTerm"];
+    assert_eq!(term["topologyKey"], "kubernetes.io/hostname");
+    assert_eq!(pod["spec"].get("priorityClassName"), None);
 }
 
 #[test]
@@ -209,37 +183,18 @@ fn selectors_match_only_this_installation() {
     }
 }
 
-/// An RBAC rule: space-separated API groups, space-separated resources, and initials of verbs.
-type Rule = (&'static str, &'static str, &'static str);
-
-/// Expands rules into `group/resource verb` entries.
-fn granted(rows: &[Rule]) -> BTreeSet<String> {
+/// Expands lines of the form `API groups | resources | verbs` into `group/resource verb` entries.
+fn granted(rules: &str) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for (groups, resources, verbs) in rows {
-        for group in groups.split(' ') {
-            for resource in resources.split(' ') {
-                all.extend(
-                    verbs
-                        .chars()
-                        .map(|verb| format!("{group}/{resource} {}", verb_name(verb))),
-                );
+    for rule in rules.trim().lines() {
+        let column = |index: usize| rule.split('|').nth(index).unwrap().split_whitespace();
+        for group in column(0) {
+            for resource in column(1) {
+                all.extend(column(2).map(|verb| format!("{group}/{resource} {verb}")));
             }
         }
     }
     all
-}
-
-fn verb_name(initial: char) -> &'static str {
-    match initial {
-        'C' => "create",
-        'D' => "delete",
-        'G' => "get",
-        'L' => "list",
-        'P' => "patch",
-        'U' => "update",
-        'W' => "watch",
-        _ => "*",
-    }
 }
 
 /// Expands a role into `group/resource verb` entries.
@@ -264,65 +219,44 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Rule; 24] = [
-    ("core", "namespaces", "LW"),
-    ("core", "nodes", "GLW"),
-    ("core", "pods", "CDGLPUW"),
-    ("core", "pods/status", "GPU"),
-    ("core", "pods/finalizers", "U"),
-    ("core", "services", "CDGLPUW"),
-    ("core", "pods/eviction", "C"),
-    ("policy", "poddisruptionbudgets", "CDGLPW"),
-    ("core", "persistentvolumeclaims", "DGLPW"),
-    ("core events.k8s.io", "events", "CGLPUW"),
-    (
-        "admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations validatingwebhookconfigurations",
-        "GLUW",
-    ),
-    ("apps", "statefulsets controllerrevisions", "CDGLPUW"),
-    ("apps", "deployments", "CDGLPUW"),
-    ("apps", "replicasets", "GLW"),
-    ("apps", "statefulsets/status", "P"),
-    (
-        "apps",
-        "statefulsets/finalizers controllerrevisions/finalizers",
-        "U",
-    ),
-    ("leaderworkerset.x-k8s.io", "leaderworkersets", "CDGLPUW"),
-    ("leaderworkerset.x-k8s.io", "leaderworkersets/status", "GPU"),
-    (
-        "leaderworkerset.x-k8s.io",
-        "leaderworkersets/finalizers",
-        "U",
-    ),
-    (
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsets disaggregatedsetrolescalers",
-        "CDGLPUW",
-    ),
-    (
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsets/status disaggregatedsetrolescalers/status",
-        "GPU",
-    ),
-    (
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsets/finalizers",
-        "U",
-    ),
-    ("scheduling.k8s.io", "workloads podgroups", "CDGLPUW"),
-    ("scheduling.k8s.io", "compositepodgroups", "GLW"),
-];
+/// The rules of the manager's ClusterRole, in the format of [`granted`].
+const MANAGER: &str = "
+core | namespaces | list watch
+core | nodes | get list watch
+core | pods | create delete get list patch update watch
+core | pods/status | get patch update
+core | pods/finalizers | update
+core | services | create delete get list patch update watch
+core | pods/eviction | create
+policy | poddisruptionbudgets | create delete get list patch watch
+core | persistentvolumeclaims | delete get list patch watch
+core events.k8s.io | events | create get list patch update watch
+admissionregistration.k8s.io | mutatingwebhookconfigurations | get list update watch
+admissionregistration.k8s.io | validatingwebhookconfigurations | get list update watch
+apps | statefulsets controllerrevisions | create delete get list patch update watch
+apps | deployments | create delete get list patch update watch
+apps | replicasets | get list watch
+apps | statefulsets/status | patch
+apps | statefulsets/finalizers controllerrevisions/finalizers | update
+leaderworkerset.x-k8s.io | leaderworkersets | create delete get list patch update watch
+leaderworkerset.x-k8s.io | leaderworkersets/status | get patch update
+leaderworkerset.x-k8s.io | leaderworkersets/finalizers | update
+disaggregatedset.x-k8s.io | disaggregatedsets | create delete get list patch update watch
+disaggregatedset.x-k8s.io | disaggregatedsetrolescalers | create delete get list patch update watch
+disaggregatedset.x-k8s.io | disaggregatedsets/status | get patch update
+disaggregatedset.x-k8s.io | disaggregatedsetrolescalers/status | get patch update
+disaggregatedset.x-k8s.io | disaggregatedsets/finalizers | update
+scheduling.k8s.io | workloads podgroups | create delete get list patch update watch
+scheduling.k8s.io | compositepodgroups | get list watch";
 
 #[test]
 fn manager_has_exactly_the_expected_permissions() {
     let role = default_overlay().get("ClusterRole", "lws-manager-role");
-    assert_eq!(permissions(role), granted(&MANAGER));
+    assert_eq!(permissions(role), granted(MANAGER));
     let certificates = default_overlay().get("Role", "lws-certificates-role");
     assert_eq!(
         permissions(certificates),
-        granted(&[("core", "secrets", "GLUW")])
+        granted("core | secrets | get list update watch")
     );
     assert_eq!(
         certificates["rules"][0]["resourceNames"],
@@ -332,57 +266,37 @@ fn manager_has_exactly_the_expected_permissions() {
 
 #[test]
 fn auxiliary_roles_are_bound_to_the_manager() {
-    let reviews = [
-        ("authentication.k8s.io", "tokenreviews", "C"),
-        ("authorization.k8s.io", "subjectaccessreviews", "C"),
-    ];
+    let reviews = "
+        authentication.k8s.io | tokenreviews | create
+        authorization.k8s.io | subjectaccessreviews | create";
     assert_eq!(
         permissions(default_overlay().get("ClusterRole", "lws-proxy-role")),
-        granted(&reviews)
+        granted(reviews)
     );
     let metrics = &default_overlay().get("ClusterRole", "lws-metrics-reader")["rules"];
     assert_eq!(
         metrics,
         &json!([{"nonResourceURLs": ["/metrics"], "verbs": ["get"]}])
     );
-    let election = [
-        ("coordination.k8s.io", "leases", "CGLUW"),
-        ("core events.k8s.io", "events", "CP"),
-    ];
+    let election = "
+        coordination.k8s.io | leases | create get list update watch
+        core events.k8s.io | events | create patch";
     assert_eq!(
         permissions(default_overlay().get("Role", "lws-leader-election-role")),
-        granted(&election)
+        granted(election)
     );
-    let account = json!([{"kind": "ServiceAccount", "name": "lws-controller-manager", "namespace": "lws-system"}]);
-    let bindings = [
-        (
-            "ClusterRoleBinding",
-            "lws-manager-rolebinding",
-            "lws-manager-role",
-        ),
-        (
-            "ClusterRoleBinding",
-            "lws-proxy-rolebinding",
-            "lws-proxy-role",
-        ),
-        (
-            "ClusterRoleBinding",
-            "lws-metrics-reader-rolebinding",
-            "lws-metrics-reader",
-        ),
-        (
-            "RoleBinding",
-            "lws-leader-election-rolebinding",
-            "lws-leader-election-role",
-        ),
-        (
-            "RoleBinding",
-            "lws-certificates-rolebinding",
-            "lws-certificates-role",
-        ),
-    ];
-    for (kind, name, role) in bindings {
-        let binding = default_overlay().get(kind, name);
+    let account = json!([{
+        "kind": "ServiceAccount", "name": "lws-controller-manager", "namespace": "lws-system",
+    }]);
+    for (kind, role) in [
+        ("ClusterRoleBinding", "lws-manager-role"),
+        ("ClusterRoleBinding", "lws-proxy-role"),
+        ("ClusterRoleBinding", "lws-metrics-reader"),
+        ("RoleBinding", "lws-leader-election-role"),
+        ("RoleBinding", "lws-certificates-role"),
+    ] {
+        let name = format!("{}-rolebinding", role.trim_end_matches("-role"));
+        let binding = default_overlay().get(kind, &name);
         assert_eq!(binding["subjects"], account, "{name}");
         assert_eq!(binding["roleRef"]["name"], role, "{name}");
     }
@@ -390,17 +304,11 @@ fn auxiliary_roles_are_bound_to_the_manager() {
 
 #[test]
 fn user_facing_roles_are_aggregated() {
-    for (set, group, resources) in [
-        (
-            "leaderworkerset",
-            "leaderworkerset.x-k8s.io",
-            "leaderworkersets",
-        ),
-        (
-            "disaggregatedset",
-            "disaggregatedset.x-k8s.io",
-            "disaggregatedsets disaggregatedsetrolescalers",
-        ),
+    let ds_resources = "disaggregatedsets disaggregatedsetrolescalers";
+    let read_write = "create delete get list patch update watch";
+    for (set, resources) in [
+        ("leaderworkerset", "leaderworkersets"),
+        ("disaggregatedset", ds_resources),
     ] {
         let status = resources
             .split(' ')
@@ -409,21 +317,16 @@ fn user_facing_roles_are_aggregated() {
             .join(" ");
         let scale = format!("{}/scale", resources.split(' ').next_back().unwrap());
         for (access, aggregate, verbs, scaling) in [
-            ("admin", "admin", "*", "GPU"),
-            ("editor", "edit", "CDGLPUW", "GPU"),
-            ("viewer", "view", "GLW", "G"),
+            ("admin", "admin", "*", "get patch update"),
+            ("editor", "edit", read_write, "get patch update"),
+            ("viewer", "view", "get list watch", "get"),
         ] {
             let role = default_overlay().get("ClusterRole", &format!("lws-{set}-{access}-role"));
-            let mut expected = BTreeSet::new();
-            for (resources, verbs) in [(resources, verbs), (&status, "G"), (&scale, scaling)] {
-                for resource in resources.split(' ') {
-                    expected.extend(
-                        verbs
-                            .chars()
-                            .map(|verb| format!("{group}/{resource} {}", verb_name(verb))),
-                    );
-                }
-            }
+            let expected = granted(&format!(
+                "{set}.x-k8s.io | {resources} | {verbs}
+                 {set}.x-k8s.io | {status} | get
+                 {set}.x-k8s.io | {scale} | {scaling}"
+            ));
             assert_eq!(permissions(role), expected, "{set} {access}");
             let label = format!("rbac.authorization.k8s.io/aggregate-to-{aggregate}");
             assert_eq!(role["metadata"]["labels"][label.as_str()], "true");
@@ -472,10 +375,7 @@ fn webhooks_point_to_the_service() {
     ];
     let mut found = 0;
     for (kind, name, path, resource, operations) in table {
-        let configuration = default_overlay().get(
-            &format!("{kind}WebhookConfiguration"),
-            &format!("lws-{}-webhook-configuration", kind.to_lowercase()),
-        );
+        let configuration = default_overlay().webhook_configuration(kind);
         let hooks = configuration["webhooks"].as_array().unwrap();
         let hook = hooks.iter().find(|hook| hook["name"] == name).unwrap();
         let service =
@@ -484,14 +384,15 @@ fn webhooks_point_to_the_service() {
         let (group, resource) = resource.split_once('/').unwrap();
         assert_eq!(
             hook["rules"],
-            json!([{"apiGroups": [group], "apiVersions": ["v1"], "operations": operations, "resources": [resource], "scope": "*"}])
+            json!([{
+                "apiGroups": [group], "apiVersions": ["v1"], "operations": operations,
+                "resources": [resource], "scope": "*",
+            }])
         );
         let is_optional = hook["name"] == "mstatefulset.kb.io";
         let policy = if is_optional { "Ignore" } else { "Fail" };
-        assert_eq!(
-            (&hook["failurePolicy"], &hook["sideEffects"]),
-            (&json!(policy), &json!("None"))
-        );
+        assert_eq!(hook["failurePolicy"], policy);
+        assert_eq!(hook["sideEffects"], "None");
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
@@ -515,6 +416,7 @@ fn webhooks_point_to_the_service() {
 
 #[test]
 fn provides_the_directories_that_overlays_refer_to() {
+    let config = workspace_root().join("config");
     for dir in [
         "default",
         "rbac",
@@ -526,20 +428,16 @@ fn provides_the_directories_that_overlays_refer_to() {
         "components/volcano",
         "prometheus",
     ] {
-        let file = workspace_root()
-            .join("config")
-            .join(dir)
-            .join("kustomization.yaml");
+        let file = config.join(dir).join("kustomization.yaml");
         assert!(file.is_file(), "{dir}");
     }
     assert!(
-        Path::new(&workspace_root().join("config/manager/controller_manager_config.yaml"))
+        config
+            .join("manager/controller_manager_config.yaml")
             .is_file()
     );
-    assert!(
-        workspace_root().join("config/samples").is_dir()
-            && workspace_root().join("crds/kustomization.yaml").is_file()
-    );
+    assert!(config.join("samples").is_dir());
+    assert!(workspace_root().join("crds/kustomization.yaml").is_file());
 }
 
 /// Renders `config/default` after following its comments on cert-manager.
@@ -572,17 +470,14 @@ fn cert_manager_can_be_enabled() {
         json!([service, format!("{service}.cluster.local")])
     );
     let metrics = &documents.get("Certificate", "lws-metrics-cert")["spec"];
-    assert_eq!(
-        (&metrics["secretName"], &metrics["commonName"]),
-        (&json!("metrics-server-cert"), &json!("lws-metrics"))
-    );
+    assert_eq!(metrics["secretName"], "metrics-server-cert");
+    assert_eq!(metrics["commonName"], "lws-metrics");
     assert_eq!(
         metrics["dnsNames"][0],
         "lws-controller-manager-metrics-service.lws-system.svc"
     );
     for kind in ["Mutating", "Validating"] {
-        let name = format!("lws-{}-webhook-configuration", kind.to_lowercase());
-        let configuration = documents.get(&format!("{kind}WebhookConfiguration"), &name);
+        let configuration = documents.webhook_configuration(kind);
         assert_eq!(
             configuration["metadata"]["annotations"]["cert-manager.io/inject-ca-from"],
             "lws-system/lws-serving-cert"
@@ -611,11 +506,10 @@ fn namespace_can_be_changed() {
 #[test]
 fn volcano_component_adds_its_permissions() {
     let documents = render_edited(|text| uncomment(text, "# components:"));
-    let mut rows = MANAGER.to_vec();
-    rows.push(("scheduling.volcano.sh", "podgroups", "CDGLPW"));
+    let volcano = "scheduling.volcano.sh | podgroups | create delete get list patch watch";
     assert_eq!(
         permissions(documents.get("ClusterRole", "lws-manager-role")),
-        granted(&rows)
+        granted(&format!("{MANAGER}\n{volcano}"))
     );
 }
 
@@ -639,13 +533,10 @@ fn prometheus_can_be_enabled() {
     let dashboard = documents.get("ConfigMap", "lws-dashboard");
     assert_eq!(dashboard["metadata"]["labels"]["grafana_dashboard"], "1");
     let role = documents.get("Role", "lws-prometheus-k8s");
-    assert_eq!(
-        permissions(role),
-        granted(&[
-            ("core", "services endpoints pods", "GLW"),
-            ("extensions networking.k8s.io", "ingresses", "GLW")
-        ])
-    );
+    let discovery = "
+        core | services endpoints pods | get list watch
+        extensions networking.k8s.io | ingresses | get list watch";
+    assert_eq!(permissions(role), granted(discovery));
     let subjects = documents.get("RoleBinding", "lws-prometheus-k8s")["subjects"].to_string();
     for account in ["prometheus-k8s", "prometheus-operator", "monitoring"] {
         assert!(subjects.contains(account), "{subjects}");
@@ -675,7 +566,7 @@ fn optional_components_add_a_priority_class_and_a_network_policy() {
     let documents = render_edited(|text| uncomment(text, "# components:"));
     let pod = documents.pod();
     assert_eq!(pod["spec"]["priorityClassName"], "system-cluster-critical");
-    let chart = crate::documents::with(
+    let chart = crate::documents::chart_with(
         r#"networkPolicy={"enabled":true,"webhookFrom":[{"ipBlock":{"cidr":"API_SERVER_CIDR"}}]}"#,
     );
     let [policy, from_chart] =

@@ -1,68 +1,18 @@
 //! Alerts, the dashboard and the kube-state-metrics configuration use existing metrics and fields.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use lws_testenv::{Tool, workspace_root};
+use lws_e2e::documented_metrics;
+use lws_testenv::Tool;
 use serde_json::{Value, json};
 
-use crate::documents::{run, tool};
+use crate::documents::{read, read_yaml, run, tool};
 
-/// Each metric that is used, with its labels.
-const METRICS: [(&str, &str); 34] = [
-    ("controller_runtime_reconcile_total", "controller result"),
-    ("controller_runtime_reconcile_errors_total", "controller"),
-    ("controller_runtime_reconcile_panics_total", "controller"),
-    (
-        "controller_runtime_reconcile_time_seconds_bucket",
-        "controller le",
-    ),
-    ("workqueue_depth", "name controller priority"),
-    (
-        "workqueue_queue_duration_seconds_bucket",
-        "name controller le",
-    ),
-    (
-        "workqueue_longest_running_processor_seconds",
-        "name controller",
-    ),
-    ("rest_client_requests_total", "code method host"),
-    ("leader_election_master_status", "name"),
-    ("controller_runtime_webhook_requests_total", "webhook code"),
-    ("controller_runtime_webhook_panics_total", ""),
-    (
-        "controller_runtime_webhook_latency_seconds_bucket",
-        "webhook le",
-    ),
-    ("process_cpu_seconds_total", ""),
-    ("process_resident_memory_bytes", ""),
-    ("lws_build_info", "version git_commit build_date platform"),
-    ("lws_leaderworkerset_replicas", "namespace name"),
-    ("lws_leaderworkerset_ready_replicas", "namespace name"),
-    ("lws_leaderworkerset_updated_replicas", "namespace name"),
-    ("lws_leaderworkerset_desired_replicas", "namespace name"),
-    ("lws_progress_deadline_exceeded", "kind namespace name"),
-    ("lws_group_recreations_total", "namespace name reason cause"),
-    ("lws_group_restart_budget_exhausted", "namespace name"),
-    ("lws_rollout_duration_seconds_bucket", "kind outcome le"),
-    ("lws_group_ready_duration_seconds_bucket", "le"),
-    ("lws_admission_denied_total", "kind field"),
-    ("lws_evictions_total", "result"),
-    ("lws_certificate_expiry_timestamp_seconds", "kind"),
-    (
-        "disaggregatedset_role_replicas",
-        "namespace name role state",
-    ),
-    ("disaggregatedset_rollout_blocked", "namespace name slice"),
-    ("lws_watch_errors_total", "kind"),
-    ("lws_watch_failing", "kind"),
-    ("lws_undecodable_objects", "kind"),
-    ("lws_cache_synced", "kind"),
-    ("lws_events_dropped_total", "controller"),
-];
 /// Labels that Prometheus gives every target.
 const TARGET_LABELS: [&str; 2] = ["job", "pod"];
+/// PromQL functions and Grafana variables that look like metric names.
 const FUNCTIONS: [&str; 4] = [
     "avg_over_time",
     "histogram_quantile",
@@ -91,8 +41,9 @@ fn tokens_between(expression: &str, open: &str, close: char) -> BTreeSet<String>
     parts.flat_map(|(part, _)| tokenize(part)).collect()
 }
 
+/// Asserts that a PromQL expression has balanced brackets and only documented metrics and labels.
 fn check(expression: &str) {
-    let known: BTreeMap<_, _> = METRICS.into();
+    let known = documented_metrics();
     let words = tokenize(expression);
     let metrics: Vec<_> = words
         .iter()
@@ -104,7 +55,7 @@ fn check(expression: &str) {
         let metric_labels = known
             .get(metric.as_str())
             .unwrap_or_else(|| panic!("{metric} of {expression} does not exist"));
-        labels.extend(metric_labels.split_whitespace().map(str::to_owned));
+        labels.extend(metric_labels.iter().copied().map(str::to_owned));
     }
     let mut used = tokens_between(expression, "{", '}');
     used.extend(tokens_between(expression, "by (", ')'));
@@ -118,14 +69,25 @@ fn check(expression: &str) {
     }
 }
 
-fn yaml(path: &str) -> Value {
-    let text = fs::read_to_string(workspace_root().join(path)).expect(path);
-    serde_saphyr::from_str(&text).expect("YAML")
+fn dashboard() -> Value {
+    serde_json::from_str(&read("config/components/prometheus/dashboard.json")).expect("JSON")
+}
+
+/// Returns the PromQL expressions of all panels.
+fn queries(dashboard: &Value) -> Vec<&str> {
+    let panels = dashboard["panels"].as_array().expect("panels");
+    let targets = panels
+        .iter()
+        .filter_map(|panel| panel["targets"].as_array());
+    targets
+        .flatten()
+        .map(|target| target["expr"].as_str().expect("an expression"))
+        .collect()
 }
 
 #[test]
 fn alerts_use_existing_metrics() {
-    let rules = yaml("config/components/prometheus/rules.yaml");
+    let rules = read_yaml("config/components/prometheus/rules.yaml");
     let groups = rules["spec"]["groups"].as_array().expect("groups");
     let rules: Vec<_> = groups
         .iter()
@@ -152,20 +114,10 @@ fn alerts_use_existing_metrics() {
 
 #[test]
 fn dashboard_uses_existing_metrics() {
-    let text =
-        fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"))
-            .expect("a dashboard");
-    let dashboard: Value = serde_json::from_str(&text).expect("JSON");
+    let dashboard = dashboard();
+    assert!(queries(&dashboard).len() > 15);
+    queries(&dashboard).into_iter().for_each(check);
     let panels = dashboard["panels"].as_array().expect("panels");
-    let targets: Vec<_> = panels
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array())
-        .flatten()
-        .collect();
-    assert!(targets.len() > 15);
-    for target in targets {
-        check(target["expr"].as_str().expect("an expression"));
-    }
     let ids: BTreeSet<_> = panels.iter().map(|panel| panel["id"].as_i64()).collect();
     assert_eq!(ids.len(), panels.len());
     for variable in dashboard["templating"]["list"]
@@ -176,9 +128,9 @@ fn dashboard_uses_existing_metrics() {
     {
         let query = variable["query"].as_str().expect("a query");
         let words = tokenize(query);
-        let metrics = METRICS.map(|(metric, _)| metric);
+        let metrics = documented_metrics();
         assert!(
-            metrics.iter().any(|metric| words.contains(*metric)),
+            metrics.keys().any(|metric| words.contains(metric)),
             "{query}"
         );
     }
@@ -186,7 +138,7 @@ fn dashboard_uses_existing_metrics() {
 
 #[test]
 fn kube_state_metrics_reads_existing_fields() {
-    let file = yaml("config/kube-state-metrics/custom-resource-state.yaml");
+    let file = read_yaml("config/kube-state-metrics/custom-resource-state.yaml");
     let resources = file["spec"]["resources"].as_array().expect("resources");
     assert_eq!(resources.len(), 2);
     for resource in resources {
@@ -197,7 +149,7 @@ fn kube_state_metrics_reads_existing_fields() {
             .as_str()
             .expect("a kind")
             .to_lowercase();
-        let crd = yaml(&format!("crds/{group}_{kind}s.yaml"));
+        let crd = read_yaml(&format!("crds/{group}_{kind}s.yaml"));
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         for metric in resource["metrics"].as_array().expect("metrics") {
             let each = &metric["each"];
@@ -215,12 +167,7 @@ fn kube_state_metrics_reads_existing_fields() {
 
 /// Wraps the dashboard's queries in recording rules, so that promtool can check them.
 fn recording_rules(dashboard: &Value) -> Vec<Value> {
-    let panels = dashboard["panels"].as_array().expect("panels");
-    let targets = panels
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array())
-        .flatten();
-    let expressions = targets.map(|target| target["expr"].as_str().expect("an expression"));
+    let expressions = queries(dashboard).into_iter();
     let expressions = expressions.map(|text| text.replace("$__rate_interval", "5m"));
     expressions
         .enumerate()
@@ -233,16 +180,12 @@ fn recording_rules(dashboard: &Value) -> Vec<Value> {
 #[ignore = "suite monitoring: promtool takes minutes to build"]
 fn alerts_and_dashboard_pass_promtool() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let text =
-        fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"));
-    let dashboard: Value = serde_json::from_str(&text.expect("a dashboard")).expect("JSON");
-    let mut rules = yaml("config/components/prometheus/rules.yaml")["spec"].clone();
+    let mut rules = read_yaml("config/components/prometheus/rules.yaml")["spec"].clone();
     let groups = rules["groups"].as_array_mut().expect("groups");
-    groups.push(json!({"name": "dashboard", "rules": recording_rules(&dashboard)}));
+    groups.push(json!({"name": "dashboard", "rules": recording_rules(&dashboard())}));
     // JSON is YAML.
     fs::write(dir.path().join("rules.json"), rules.to_string()).expect("a file");
-    let tests =
-        fs::read(workspace_root().join("e2e/tests/packaging/alerts.yaml")).expect("the tests");
+    let tests = read("e2e/tests/packaging/alerts.yaml");
     fs::write(dir.path().join("alerts.yaml"), tests).expect("a file");
     let promtool = tool(Tool::Promtool);
     for arguments in [

@@ -36,7 +36,8 @@ impl Shape {
         let lws = |name: String| {
             LwsBuilder::new(&name, self.groups.into(), self.size.into())
                 .metadata(json!({"namespace": NAMESPACE}))
-                .budget(0.into(), max_unavailable(self.groups).into())
+                .max_surge(0)
+                .max_unavailable(max_unavailable(self.groups))
                 .json()
         };
         self.names().map(lws).collect()

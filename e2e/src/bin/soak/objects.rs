@@ -55,7 +55,8 @@ pub fn lws(index: i64) -> Value {
         .spec(json!({"startupPolicy": startup}))
         .spec(group_policies(index))
         .spec(rollout_policies(index))
-        .budget(json!(max_surge), json!(max_unavailable))
+        .max_surge(max_surge)
+        .max_unavailable(max_unavailable)
         .json()
 }
 

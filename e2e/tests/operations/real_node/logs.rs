@@ -1,4 +1,6 @@
 //! Reads the logs of real containers with `kubectl lws logs`.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Result, ensure};
 use lws_e2e::{BackgroundCommand, LwsBuilder, plugin_command};
