@@ -224,7 +224,7 @@ impl Report {
         }
     }
 
-    /// Adds the effects of a valid change. Without observed children, all old groups count as ready.
+    /// Adds the effects of a valid change. Without observed children, old groups count as ready.
     fn predict(&mut self, old: Option<&Value>, new: &Value, running: &Running) -> Result<()> {
         self.changes = changes(old, new);
         self.warn_of_leader_gate(old, new)?;
