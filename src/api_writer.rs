@@ -29,6 +29,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct ApiWriter {
     client: Client,
     limiter: Limiter,
+    /// Rejects writes once the Lease may have expired.
     fence: Fence,
 }
 
@@ -65,11 +66,13 @@ impl ApiWriter {
         self.limiter.acquire(&request.target().key.namespace).await;
         let now = Instant::now();
         let deadline = if request.is_write() {
-            let hard = self
+            let expiry = self
                 .fence
                 .admit(now)
                 .map_err(|_| unknown("cannot write without holding the Lease"))?;
-            hard.map_or(now + WRITE_TIMEOUT, |hard| hard.min(now + WRITE_TIMEOUT))
+            expiry.map_or(now + WRITE_TIMEOUT, |expiry| {
+                expiry.min(now + WRITE_TIMEOUT)
+            })
         } else {
             now + READ_TIMEOUT
         };
@@ -77,7 +80,7 @@ impl ApiWriter {
             kind: ErrorKind::Rejected,
             ..unknown(error)
         })?;
-        match timeout_at(deadline, self.exchange(request, encoded)).await {
+        match timeout_at(deadline, self.round_trip(request, encoded)).await {
             Ok(response) => response,
             Err(_) => Err(unknown(format!(
                 "{} {} {} timed out after {}s",
@@ -89,7 +92,7 @@ impl ApiWriter {
         }
     }
 
-    async fn exchange(
+    async fn round_trip(
         &self,
         request: &Request,
         encoded: http::Request<Vec<u8>>,
@@ -104,26 +107,18 @@ impl ApiWriter {
         if head.status.is_success() {
             return decode::parse(&String::from_utf8_lossy(&bytes)).map_err(unknown);
         }
-        Err(classify::failure(
-            request,
-            head.status,
-            retry_after(&head.headers),
-            &bytes,
-        ))
+        let delay = retry_after(&head.headers);
+        Err(classify::failure(request, head.status, delay, &bytes))
     }
 }
 
 /// Parses `Retry-After`. The API server sends only seconds, never a date.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    headers
-        .get(RETRY_AFTER)?
-        .to_str()
-        .ok()?
-        .parse()
-        .ok()
-        .map(Duration::from_secs)
+    let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
+/// Builds the failure of a request that may or may not have been committed.
 fn unknown(error: impl std::fmt::Display) -> Failure {
     Failure {
         kind: ErrorKind::Unknown,

@@ -18,48 +18,37 @@ pub(super) fn failure(
     body: &[u8],
 ) -> Failure {
     let status = serde_json::from_slice::<Status>(body).unwrap_or_default();
-    let class = class(request, code, &status);
+    let kind = error_kind(request, code, &status);
     let message = if status.message.is_empty() {
         code.to_string()
     } else {
         status.message
     };
-    let retry_after = match class {
-        ErrorKind::Throttled => Some(retry_after.unwrap_or(DEFAULT_RETRY_AFTER)),
-        ErrorKind::NotFound
-        | ErrorKind::Conflict
-        | ErrorKind::AlreadyExists
-        | ErrorKind::Rejected
-        | ErrorKind::Unknown
-        | ErrorKind::NamespaceTerminating => retry_after,
-    };
+    let default_delay = (kind == ErrorKind::Throttled).then_some(DEFAULT_RETRY_AFTER);
     Failure {
-        kind: class,
+        kind,
         message,
-        retry_after,
+        retry_after: retry_after.or(default_delay),
     }
 }
 
-fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
+fn error_kind(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
     let is_create = matches!(request, Request::Create { .. } | Request::DryRun { .. });
+    let details = status.details.as_ref();
+    let is_about_namespace = details.is_some_and(|details| details.kind == "namespaces");
+    let causes = || details.into_iter().flat_map(|details| &details.causes);
     match code {
         // The namespace was deleted. Any other 404 on a create means that the kind is not served.
-        StatusCode::NOT_FOUND if is_create && is_about(status, "namespaces") => {
-            ErrorKind::NamespaceTerminating
-        }
+        StatusCode::NOT_FOUND if is_create && is_about_namespace => ErrorKind::NamespaceTerminating,
         StatusCode::NOT_FOUND if is_create => ErrorKind::Rejected,
         StatusCode::NOT_FOUND => ErrorKind::NotFound,
         StatusCode::CONFLICT if status.is_already_exists() => ErrorKind::AlreadyExists,
         StatusCode::CONFLICT => ErrorKind::Conflict,
         // The UID in the body differs from the stored one, so the object was recreated.
-        StatusCode::UNPROCESSABLE_ENTITY
-            if has_cause(status, |cause| cause.field == "metadata.uid") =>
-        {
+        StatusCode::UNPROCESSABLE_ENTITY if causes().any(|cause| cause.field == "metadata.uid") => {
             ErrorKind::Conflict
         }
-        StatusCode::FORBIDDEN
-            if has_cause(status, |cause| cause.reason == "NamespaceTerminating") =>
-        {
+        StatusCode::FORBIDDEN if causes().any(|cause| cause.reason == "NamespaceTerminating") => {
             ErrorKind::NamespaceTerminating
         }
         StatusCode::TOO_MANY_REQUESTS => ErrorKind::Throttled,
@@ -76,22 +65,4 @@ fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
         code if code.is_client_error() => ErrorKind::Rejected,
         _ => ErrorKind::Unknown,
     }
-}
-
-fn is_about(status: &Status, plural: &str) -> bool {
-    status
-        .details
-        .as_ref()
-        .is_some_and(|details| details.kind == plural)
-}
-
-fn has_cause(
-    status: &Status,
-    matches: impl Fn(&kube::core::response::StatusCause) -> bool,
-) -> bool {
-    status
-        .details
-        .iter()
-        .flat_map(|details| &details.causes)
-        .any(matches)
 }

@@ -2,12 +2,13 @@
 
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, Preconditions};
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 use lws_core::model::{Kind, Target};
 use lws_core::plan::Subresource;
 use lws_core::plan::executor::Request;
 use lws_core::resources::revision::canonical;
-use serde_json::{Value, json};
+use serde_json::to_vec;
 
 const JSON: &str = "application/json";
 /// Requests a metadata-only response. Errors use the plain JSON fallback.
@@ -31,21 +32,21 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             if target.kind == Kind::ControllerRevision {
                 canonical(body).into_bytes()
             } else {
-                bytes(body)
+                to_vec(body)?
             },
         ),
         Request::DryRun { target, body } => (
             Method::POST,
             format!("{}?{query}&dryRun=All", collection(target)),
             JSON,
-            bytes(body),
+            to_vec(body)?,
         ),
         Request::Read { target } => (Method::GET, object(target)?, JSON, Vec::new()),
         Request::Apply { target, body } => (
             Method::PATCH,
             format!("{}?{query}&force=true", object(target)?),
             "application/apply-patch+yaml",
-            bytes(body),
+            to_vec(body)?,
         ),
         Request::Patch {
             target,
@@ -60,14 +61,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
                 Method::PATCH,
                 format!("{}{suffix}?{query}", object(target)?),
                 "application/merge-patch+json",
-                bytes(body),
+                to_vec(body)?,
             )
         }
         Request::MergeStatus { target, body } => (
             Method::PATCH,
             format!("{}/status?{query}", object(target)?),
             "application/strategic-merge-patch+json",
-            bytes(body),
+            to_vec(body)?,
         ),
         Request::Delete {
             target,
@@ -76,22 +77,18 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             propagation,
             grace_period_seconds,
         } => {
-            let policy = <&str>::from(propagation);
-            let preconditions = match resource_version {
-                Some(version) => json!({"uid": uid.as_str(), "resourceVersion": version}),
-                None => json!({"uid": uid.as_str()}),
+            let options = DeleteOptions {
+                api_version: Some("v1".to_owned()),
+                kind: Some("DeleteOptions".to_owned()),
+                preconditions: Some(Preconditions {
+                    uid: Some(uid.as_str().to_owned()),
+                    resource_version: resource_version.as_ref().map(ToString::to_string),
+                }),
+                propagation_policy: Some(<&str>::from(propagation).to_owned()),
+                grace_period_seconds: grace_period_seconds.map(i64::from),
+                ..DeleteOptions::default()
             };
-            let mut options = json!({
-                "apiVersion": "v1",
-                "kind": "DeleteOptions",
-                "preconditions": preconditions,
-                "propagationPolicy": policy,
-            });
-            if let (Some(options), Some(seconds)) = (options.as_object_mut(), grace_period_seconds)
-            {
-                options.insert("gracePeriodSeconds".to_owned(), json!(seconds));
-            }
-            (Method::DELETE, object(target)?, JSON, bytes(&options))
+            (Method::DELETE, object(target)?, JSON, to_vec(&options)?)
         }
     };
     let accepted = if request.reads_metadata_only() {
@@ -108,23 +105,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
         .map_err(Into::into)
 }
 
-fn bytes(body: &Value) -> Vec<u8> {
-    // Serializing a `Value` cannot fail.
-    serde_json::to_vec(body).unwrap_or_default()
-}
-
 fn collection(target: &Target) -> String {
-    let kind: Kind = target.kind;
-    let version = kind.api_version();
+    let (version, plural) = (target.kind.api_version(), target.kind.plural());
     let root = if version.contains('/') { "apis" } else { "api" };
-    if kind == Kind::Node {
-        return format!("/{root}/{version}/{}", kind.plural());
+    let namespace = &target.key.namespace;
+    match target.kind {
+        Kind::Node => format!("/{root}/{version}/{plural}"),
+        _ => format!("/{root}/{version}/namespaces/{namespace}/{plural}"),
     }
-    format!(
-        "/{root}/{version}/namespaces/{}/{}",
-        target.key.namespace,
-        kind.plural()
-    )
 }
 
 /// Returns the path of an object. Some names come from tenants' annotations, so a name must not be

@@ -1,3 +1,5 @@
+//! Each test executes one [`Intent`], a planned API operation, against a mock server.
+
 use std::sync::Arc;
 
 use http::{Method, Response, StatusCode};
@@ -12,8 +14,9 @@ use tower_test::mock;
 use super::*;
 
 impl ApiWriter {
-    async fn execute_all(&self, steps: Vec<Step>) -> Outcome {
-        let mut executor = Executor::new(steps);
+    async fn run(&self, intent: Intent) -> Outcome {
+        let step = Step::new(Reason::StatusDiffers, intent).on_error(OnError::Continue);
+        let mut executor = Executor::new(vec![step]);
         while let Some(request) = executor.next_request() {
             self.execute(&request, &mut executor).await;
         }
@@ -23,16 +26,11 @@ impl ApiWriter {
 
 type Handle = mock::Handle<http::Request<Body>, Response<Body>>;
 
+/// Creates a writer. `fence` determines whether, and until when, it holds the Lease.
 fn writer(fence: Fence) -> (ApiWriter, Handle) {
     let (service, handle) = mock::pair::<http::Request<Body>, Response<Body>>();
-    (
-        ApiWriter::new(
-            Client::new(service, "default"),
-            Limiter::new(-1.0, 1),
-            fence,
-        ),
-        handle,
-    )
+    let (client, unlimited) = (Client::new(service, "default"), Limiter::new(-1.0, 1));
+    (ApiWriter::new(client, unlimited, fence), handle)
 }
 
 fn target(kind: Kind) -> Target {
@@ -43,7 +41,7 @@ fn target(kind: Kind) -> Target {
 }
 
 fn create() -> Intent {
-    let by = ExpectedController {
+    let controller = ExpectedController {
         kind: "LeaderWorkerSet",
         name: "demo".into(),
         uid: "owner".into(),
@@ -52,8 +50,8 @@ fn create() -> Intent {
         target: target(Kind::Service),
         body: Arc::new(json!({"kind": "Service"})),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller: by,
-            foreign: "foreign".into(),
+            controller,
+            foreign: "the Service has another owner".into(),
         },
         upgrade_managed_fields: false,
     }
@@ -105,23 +103,12 @@ async fn exchange(
         for (name, value) in headers {
             response = response.header(*name, *value);
         }
-        respond.send_response(
-            response
-                .body(Body::from(body.to_string().into_bytes()))
-                .unwrap(),
-        );
+        let body = Body::from(body.to_string().into_bytes());
+        respond.send_response(response.body(body).unwrap());
         drop(handle);
-        (
-            head,
-            if sent.is_empty() {
-                Value::Null
-            } else {
-                serde_json::from_slice(&sent).unwrap()
-            },
-        )
+        (head, serde_json::from_slice::<Value>(&sent).unwrap())
     };
-    let steps = vec![Step::new(Reason::StatusDiffers, intent).on_error(OnError::Continue)];
-    let ((head, sent), outcome) = tokio::join!(server, writer.execute_all(steps));
+    let ((head, sent), outcome) = tokio::join!(server, writer.run(intent));
     (head, sent, outcome)
 }
 
@@ -196,29 +183,25 @@ async fn encodes_each_intent() {
 
 #[tokio::test]
 async fn requests_only_metadata_unless_the_object_is_needed() {
-    let mut claimed = create();
+    let mut upgrading = create();
     if let Intent::Create {
-        upgrade_managed_fields: claim,
+        upgrade_managed_fields,
         ..
-    } = &mut claimed
+    } = &mut upgrading
     {
-        *claim = true;
+        *upgrade_managed_fields = true;
     }
     for (intent, is_full_object) in [
         (create(), false),
-        (claimed, true),
+        (upgrading, true),
         (apply(), true),
         (patch(Subresource::Status), false),
         (delete(Propagation::Background), true),
     ] {
         let (head, ..) = exchange(intent, 500, &[], json!({})).await;
         let accepted = head.headers["accept"].to_str().unwrap();
-        assert_eq!(
-            accepted == "application/json",
-            is_full_object,
-            "{}",
-            head.uri
-        );
+        let is_plain_json = accepted == "application/json";
+        assert_eq!(is_plain_json, is_full_object, "{}", head.uri);
         assert!(
             accepted.ends_with("application/json"),
             "errors need the plain JSON fallback"
@@ -232,94 +215,58 @@ fn status(code: u16, reason: &str, details: Value) -> Value {
 
 #[test]
 fn classifies_error_responses() {
+    use ErrorKind::*;
+
+    let deletion = delete(Propagation::Background);
     let none = json!({});
     let uid = json!({"causes": [{"field": "metadata.uid", "reason": "FieldValueInvalid", "message": "m"}]});
     let terminating = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
     let namespace = json!({"kind": "namespaces", "name": "ns"});
-    for (intent, code, reason, details, class) in [
-        (apply(), 404, "NotFound", &none, ErrorKind::NotFound),
-        (
-            create(),
-            404,
-            "NotFound",
-            &namespace,
-            ErrorKind::NamespaceTerminating,
-        ),
-        (create(), 404, "NotFound", &none, ErrorKind::Rejected),
-        (
-            create(),
-            409,
-            "AlreadyExists",
-            &none,
-            ErrorKind::AlreadyExists,
-        ),
-        (apply(), 409, "Conflict", &none, ErrorKind::Conflict),
-        (
-            delete(Propagation::Background),
-            409,
-            "Conflict",
-            &none,
-            ErrorKind::Conflict,
-        ),
-        (apply(), 422, "Invalid", &uid, ErrorKind::Conflict),
-        (apply(), 422, "Invalid", &none, ErrorKind::Rejected),
-        (apply(), 400, "BadRequest", &none, ErrorKind::Rejected),
-        (apply(), 403, "Forbidden", &none, ErrorKind::Rejected),
+    for (intent, code, reason, details, expected) in [
+        (apply(), 404, "NotFound", &none, NotFound),
+        (create(), 404, "NotFound", &namespace, NamespaceTerminating),
+        (create(), 404, "NotFound", &none, Rejected),
+        (create(), 409, "AlreadyExists", &none, AlreadyExists),
+        (apply(), 409, "Conflict", &none, Conflict),
+        (deletion, 409, "Conflict", &none, Conflict),
+        (apply(), 422, "Invalid", &uid, Conflict),
+        (apply(), 422, "Invalid", &none, Rejected),
+        (apply(), 400, "BadRequest", &none, Rejected),
+        (apply(), 403, "Forbidden", &none, Rejected),
         (
             create(),
             403,
             "Forbidden",
             &terminating,
-            ErrorKind::NamespaceTerminating,
+            NamespaceTerminating,
         ),
-        (apply(), 405, "MethodNotAllowed", &none, ErrorKind::Rejected),
-        (
-            apply(),
-            413,
-            "RequestEntityTooLarge",
-            &none,
-            ErrorKind::Rejected,
-        ),
-        (apply(), 401, "Unauthorized", &none, ErrorKind::Unknown),
-        (apply(), 429, "TooManyRequests", &none, ErrorKind::Throttled),
-        (apply(), 500, "InternalError", &none, ErrorKind::Unknown),
-        (apply(), 502, "", &none, ErrorKind::Unknown),
-        (
-            apply(),
-            503,
-            "ServiceUnavailable",
-            &none,
-            ErrorKind::Unknown,
-        ),
-        (apply(), 504, "Timeout", &none, ErrorKind::Unknown),
+        (apply(), 405, "MethodNotAllowed", &none, Rejected),
+        (apply(), 413, "RequestEntityTooLarge", &none, Rejected),
+        (apply(), 401, "Unauthorized", &none, Unknown),
+        (apply(), 429, "TooManyRequests", &none, Throttled),
+        (apply(), 500, "InternalError", &none, Unknown),
+        (apply(), 502, "", &none, Unknown),
+        (apply(), 503, "ServiceUnavailable", &none, Unknown),
+        (apply(), 504, "Timeout", &none, Unknown),
     ] {
         let mut executor = Executor::new(vec![Step::new(Reason::StatusDiffers, intent)]);
         let request = executor.next_request().unwrap();
         let body = status(code, reason, details.clone()).to_string();
-        let failure = classify::failure(
-            &request,
-            StatusCode::from_u16(code).unwrap(),
-            None,
-            body.as_bytes(),
-        );
-        assert_eq!(failure.kind, class, "{code} {reason} {details}");
+        let code = StatusCode::from_u16(code).unwrap();
+        let failure = classify::failure(&request, code, None, body.as_bytes());
+        assert_eq!(failure.kind, expected, "{code} {reason} {details}");
         assert_eq!(failure.message, "details");
     }
 }
 
 #[tokio::test]
 async fn throttling_honors_retry_after() {
-    let throttled = || status(429, "TooManyRequests", json!({}));
-    let (_, _, outcome) = exchange(apply(), 429, &[("retry-after", "7")], throttled()).await;
-    assert_eq!(
-        outcome.failure.unwrap().retry_after,
-        Some(Duration::from_secs(7))
-    );
-    let (_, _, outcome) = exchange(apply(), 429, &[], throttled()).await;
-    assert_eq!(
-        outcome.failure.unwrap().retry_after,
-        Some(Duration::from_secs(1))
-    );
+    for (header, seconds) in [(Some(("retry-after", "7")), 7), (None, 1)] {
+        let response = status(429, "TooManyRequests", json!({}));
+        let (_, _, outcome) = exchange(apply(), 429, header.as_slice(), response).await;
+        let delay = outcome.failure.unwrap().retry_after;
+        assert_eq!(delay, Some(Duration::from_secs(seconds)));
+    }
 }
 
 #[tokio::test]
@@ -343,30 +290,18 @@ async fn unparsable_response_has_an_unknown_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timed_out_write_has_an_unknown_outcome() {
-    let (writer, mut handle) = writer(Fence::open());
-    let start = Instant::now();
-    let steps = vec![Step::new(Reason::LeaderWorkloadDiffers, apply())];
-    let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
-    assert!(held.is_some());
-    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
-    assert_eq!(start.elapsed(), WRITE_TIMEOUT);
-}
-
-#[tokio::test(start_paused = true)]
-async fn write_is_cancelled_when_the_lease_expires() {
-    let fence = Fence::pending();
-    let (writer, mut handle) = writer(fence.clone());
-    let start = Instant::now();
-    fence.hold(
-        start + Duration::from_secs(10),
-        start + Duration::from_secs(15),
-    );
-    let steps = vec![Step::new(Reason::LeaderWorkloadDiffers, apply())];
-    let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
-    assert!(held.is_some());
-    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
-    assert_eq!(start.elapsed(), Duration::from_secs(15));
+async fn write_has_an_unknown_outcome_after_the_lease_expires_or_it_times_out() {
+    let (leading, lease_duration) = (Fence::pending(), Duration::from_secs(15));
+    let now = Instant::now();
+    leading.hold(now + Duration::from_secs(10), now + lease_duration);
+    for (fence, timeout) in [(leading, lease_duration), (Fence::open(), WRITE_TIMEOUT)] {
+        let (writer, mut handle) = writer(fence);
+        let start = Instant::now();
+        let (unanswered, outcome) = tokio::join!(handle.next_request(), writer.run(apply()));
+        assert!(unanswered.is_some());
+        assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
+        assert_eq!(start.elapsed(), timeout);
+    }
 }
 
 #[tokio::test]
@@ -374,9 +309,7 @@ async fn no_write_starts_without_the_lease() {
     let fence = Fence::open();
     fence.close();
     let (writer, mut handle) = writer(fence);
-    let outcome = writer
-        .execute_all(vec![Step::new(Reason::LeaderWorkloadDiffers, apply())])
-        .await;
+    let outcome = writer.run(apply()).await;
     assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
     drop(writer);
     assert!(handle.next_request().await.is_none(), "a request was sent");
@@ -385,13 +318,8 @@ async fn no_write_starts_without_the_lease() {
 #[tokio::test]
 async fn deleting_a_missing_or_replaced_object_succeeds() {
     for (code, reason) in [(404, "NotFound"), (409, "Conflict")] {
-        let (_, _, outcome) = exchange(
-            delete(Propagation::Background),
-            code,
-            &[],
-            status(code, reason, json!({})),
-        )
-        .await;
+        let response = status(code, reason, json!({}));
+        let (_, _, outcome) = exchange(delete(Propagation::Background), code, &[], response).await;
         assert!(outcome.is_complete());
         assert_eq!(outcome.written[0].expectation, Expectation::Deleted);
     }
