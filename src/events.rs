@@ -1,7 +1,8 @@
 //! Records Kubernetes events without blocking reconciles.
 //!
 //! [`EventCorrelator`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace
-//! from delaying the events of another. Delivery is best effort.
+//! from delaying the events of another. Delivery is best effort. The [`Fence`] limits writes to
+//! the replica that holds the Lease.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,19 +71,16 @@ impl EventRecorder {
     /// Records an event without waiting. If the queue is full, the namespace with the longest
     /// backlog loses an event.
     pub fn send(&self, event: Event) {
-        let post = self
-            .0
-            .correlator
-            .lock()
-            .record(event, self.0.started.elapsed());
-        self.enqueue(post);
+        let now = self.0.started.elapsed();
+        let entry = self.0.correlator.lock().record(event, now);
+        self.enqueue(entry);
         self.0.changed.notify_one();
     }
 
-    fn enqueue(&self, posts: impl IntoIterator<Item = CorrelatedEvent>) {
-        for post in posts {
+    fn enqueue(&self, batch: impl IntoIterator<Item = CorrelatedEvent>) {
+        for entry in batch {
             let mut queue = self.0.queue.lock();
-            queue.push(post);
+            queue.push(entry);
             if queue.depth() > CAPACITY
                 && let Some(dropped) = queue.shed()
             {
@@ -102,8 +100,8 @@ impl EventRecorder {
         let (shared, mut running) = (&*self.0, FuturesUnordered::new());
         loop {
             let is_flushing = shutdown.is_cancelled();
-            while let Some(post) = shared.queue.lock().pop() {
-                running.push(sink.deliver(post, &fence));
+            while let Some(entry) = shared.queue.lock().pop() {
+                running.push(sink.deliver(entry, &fence));
             }
             if is_flushing && running.is_empty() {
                 return;
@@ -111,10 +109,10 @@ impl EventRecorder {
             let deadline = shared.correlator.lock().next_deadline();
             let series_due = sleep_until(shared.started + deadline.unwrap_or_default());
             tokio::select! {
-                Some(post) = running.next() => shared.queue.lock().done(&post),
+                Some(entry) = running.next() => shared.queue.lock().done(&entry),
                 () = series_due, if deadline.is_some() => {
-                    let posts = shared.correlator.lock().due(shared.started.elapsed());
-                    self.enqueue(posts);
+                    let batch = shared.correlator.lock().due(shared.started.elapsed());
+                    self.enqueue(batch);
                 }
                 () = shared.changed.notified() => {}
                 () = shutdown.cancelled(), if !is_flushing => {}
@@ -145,17 +143,21 @@ impl EventSink {
     }
 
     /// Posts an event, logs a failure, and returns the event so that its worker can be released.
-    async fn deliver(&self, post: CorrelatedEvent, fence: &Fence) -> CorrelatedEvent {
-        if let Err(error) = self.post_with_retries(&post, fence).await {
-            let (reason, object) = (post.event.reason, &post.event.regarding.target.key);
+    async fn deliver(&self, entry: CorrelatedEvent, fence: &Fence) -> CorrelatedEvent {
+        if let Err(error) = self.post_with_retries(&entry, fence).await {
+            let (reason, object) = (entry.event.reason, &entry.event.regarding.target.key);
             tracing::warn!(reason, %object, error, "failed to post event");
         }
-        post
+        entry
     }
 
     /// Posts an event with backoff. A standby discards it silently, because the leader reports it.
-    async fn post_with_retries(&self, post: &CorrelatedEvent, fence: &Fence) -> Result<(), String> {
-        let event = self.event(post);
+    async fn post_with_retries(
+        &self,
+        entry: &CorrelatedEvent,
+        fence: &Fence,
+    ) -> Result<(), String> {
+        let event = self.event(entry);
         let mut backoff = MIN_BACKOFF;
         loop {
             let outcome = if fence.admit(Instant::now()).is_err() {
@@ -207,35 +209,32 @@ impl EventSink {
         }
     }
 
-    fn event(&self, post: &CorrelatedEvent) -> KubeEvent {
+    fn event(&self, entry: &CorrelatedEvent) -> KubeEvent {
         let now = Timestamp::now();
-        let happened = MicroTime(now.checked_sub(post.age).unwrap_or(now));
-        let series = (post.count > 1).then(|| EventSeries {
-            count: i32::try_from(post.count).unwrap_or(i32::MAX),
+        let happened = MicroTime(now.checked_sub(entry.age).unwrap_or(now));
+        let series = (entry.count > 1).then(|| EventSeries {
+            count: i32::try_from(entry.count).unwrap_or(i32::MAX),
             last_observed_time: happened.clone(),
         });
-        let controller = reporting_controller(post.event.regarding.target.kind);
+        let target = &entry.event.regarding.target;
+        let controller = reporting_controller(target.kind);
         KubeEvent {
-            metadata: self.metadata(
-                &post.event.regarding.target.key.namespace,
-                &post.event.regarding.target.key.name,
-                post.id,
-            ),
+            metadata: self.metadata(&target.key.namespace, &target.key.name, entry.id),
             event_time: Some(happened),
             reporting_controller: Some(controller.to_owned()),
             reporting_instance: Some(self.instance(controller)),
-            action: Some(post.event.action.as_str().to_owned()),
-            reason: Some(post.event.reason.to_owned()),
-            type_: Some(post.event.type_.as_str().to_owned()),
-            note: Some(post.event.note.clone()),
-            regarding: Some(reference(&post.event.regarding)),
-            related: post.event.related.as_ref().map(reference),
+            action: Some(entry.event.action.as_str().to_owned()),
+            reason: Some(entry.event.reason.to_owned()),
+            type_: Some(entry.event.type_.as_str().to_owned()),
+            note: Some(entry.event.note.clone()),
+            regarding: Some(reference(&entry.event.regarding)),
+            related: entry.event.related.as_ref().map(reference),
             series,
             ..KubeEvent::default()
         }
     }
 
-    /// Returns the `reportingInstance` for events of `controller`.
+    /// Returns the `reportingInstance` for events of `controller`, within the API's length limit.
     fn instance(&self, controller: &str) -> String {
         format!("{controller}-{}", self.host)
             .chars()
@@ -244,6 +243,7 @@ impl EventSink {
     }
 
     fn metadata(&self, namespace: &str, name: &str, id: u64) -> ObjectMeta {
+        // Leaves room for the suffix within the limit of 253 characters.
         let name: String = name.chars().take(200).collect();
         ObjectMeta {
             namespace: Some(namespace.to_owned()),
@@ -255,8 +255,7 @@ impl EventSink {
     /// Posts a `LeaderElection` event on the Lease.
     pub async fn post_lease_event(&self, lease: &ObjectReference, note: &str) {
         let namespace = lease.namespace.clone().unwrap_or_default();
-        let id: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
-        let id = u64::from_str_radix(&id, 16).unwrap_or_default();
+        let id = u64::from(fastrand::u32(..));
         let event = KubeEvent {
             metadata: self.metadata(&namespace, lease.name.as_deref().unwrap_or_default(), id),
             event_time: Some(MicroTime(Timestamp::now())),
@@ -285,18 +284,7 @@ fn is_permanent(error: &kube::Error) -> bool {
 fn reporting_controller(kind: Kind) -> &'static str {
     match kind {
         Kind::DisaggregatedSet | Kind::RoleScaler => DS_REPORTING_CONTROLLER,
-        Kind::LeaderWorkerSet
-        | Kind::StatefulSet
-        | Kind::Deployment
-        | Kind::ControllerRevision
-        | Kind::Service
-        | Kind::Pod
-        | Kind::PersistentVolumeClaim
-        | Kind::PodDisruptionBudget
-        | Kind::Node
-        | Kind::Workload
-        | Kind::PodGroup
-        | Kind::VolcanoPodGroup => REPORTING_CONTROLLER,
+        _ => REPORTING_CONTROLLER,
     }
 }
 
@@ -345,7 +333,7 @@ mod tests {
         Event::normal(regarding(), "GroupsProgressing", Action::Create, note)
     }
 
-    fn post(count: u32) -> CorrelatedEvent {
+    fn repeated_event(count: u32) -> CorrelatedEvent {
         CorrelatedEvent {
             id: 7,
             count,
@@ -374,7 +362,7 @@ mod tests {
         (EventSink::new(Client::new(service, "default")), handle)
     }
 
-    /// Responds to the next request with `code`, and returns that request.
+    /// Responds to the next request with `code`, and returns its method, path and body.
     async fn respond_with(server: &mut Server, code: u16) -> (Method, String, Value) {
         let (request, respond) = server.next_request().await.unwrap();
         let (head, body) = request.into_parts();
@@ -389,24 +377,24 @@ mod tests {
         } else {
             json!({"kind": "Status", "code": code, "reason": reason})
         };
-        respond.send_response(
-            Response::builder()
-                .status(code)
-                .body(Body::from(response.to_string().into_bytes()))
-                .unwrap(),
-        );
+        let body = Body::from(response.to_string().into_bytes());
+        respond.send_response(Response::builder().status(code).body(body).unwrap());
         (head.method, head.uri.path().to_owned(), sent)
     }
 
-    fn metrics() -> Arc<Metrics> {
-        Arc::new(Metrics::new().unwrap())
+    /// Runs a recorder against a mock server until the test ends.
+    fn start_recorder(fence: Fence) -> (EventRecorder, Server) {
+        let (sink, server) = mock_sink();
+        let recorder = EventRecorder::new(Arc::new(Metrics::new().unwrap()));
+        tokio::spawn(recorder.clone().run(sink, fence, CancellationToken::new()));
+        (recorder, server)
     }
 
     #[tokio::test]
     async fn posts_all_fields_of_an_event() {
         let (sink, mut server) = mock_sink();
-        let post = post(1);
-        let event = sink.event(&post);
+        let entry = repeated_event(1);
+        let event = sink.event(&entry);
         let (posted, (method, path, sent)) =
             tokio::join!(sink.post(&event), respond_with(&mut server, 201));
         posted.unwrap();
@@ -430,48 +418,35 @@ mod tests {
             ("/related/kind", "Pod"),
             ("/related/name", "demo-0"),
         ] {
-            assert_eq!(
-                sent.pointer(pointer).and_then(Value::as_str),
-                Some(value),
-                "{pointer}"
-            );
+            assert_eq!(sent.pointer(pointer), Some(&json!(value)), "{pointer}");
         }
-        assert!(
-            sent["metadata"]["name"]
-                .as_str()
-                .unwrap()
-                .starts_with("demo.")
-        );
+        let name = sent["metadata"]["name"].as_str().unwrap();
+        assert!(name.starts_with("demo."));
         assert!(sent.get("series").is_none());
         let at: Timestamp = sent["eventTime"].as_str().unwrap().parse().unwrap();
-        assert!(Timestamp::now().duration_since(at) >= post.age.try_into().unwrap());
+        assert!(Timestamp::now().duration_since(at) >= entry.age.try_into().unwrap());
     }
 
     #[tokio::test]
     async fn expired_series_is_recreated() {
         let (sink, mut server) = mock_sink();
-        let event = sink.event(&post(3));
-        let (posted, (patched, created)) = tokio::join!(sink.post(&event), async {
-            (
-                respond_with(&mut server, 404).await,
-                respond_with(&mut server, 201).await,
-            )
-        });
+        let event = sink.event(&repeated_event(3));
+        let respond = async {
+            let (method, path, patch) = respond_with(&mut server, 404).await;
+            assert_eq!(method, Method::PATCH);
+            assert_eq!(patch["series"]["count"], 3);
+            let (method, _, created) = respond_with(&mut server, 201).await;
+            assert_eq!(method, Method::POST);
+            assert!(path.ends_with(created["metadata"]["name"].as_str().unwrap()));
+        };
+        let (posted, ()) = tokio::join!(sink.post(&event), respond);
         posted.unwrap();
-        assert_eq!(patched.0, Method::PATCH);
-        assert_eq!(patched.2["series"]["count"], 3);
-        assert_eq!(created.0, Method::POST);
-        assert!(
-            patched
-                .1
-                .ends_with(created.2["metadata"]["name"].as_str().unwrap())
-        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn events_are_posted_immediately_and_flushed_at_shutdown() {
         let (sink, mut server) = mock_sink();
-        let recorder = EventRecorder::new(metrics());
+        let recorder = EventRecorder::new(Arc::new(Metrics::new().unwrap()));
         let shutdown = CancellationToken::new();
         let running = tokio::spawn(recorder.clone().run(sink, Fence::open(), shutdown.clone()));
         let start = Instant::now();
@@ -487,14 +462,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn event_survives_an_api_server_restart() {
-        let (sink, mut server) = mock_sink();
-        let recorder = EventRecorder::new(metrics());
         let fence = Fence::pending();
-        let running = tokio::spawn(recorder.clone().run(
-            sink,
-            fence.clone(),
-            CancellationToken::new(),
-        ));
+        let (recorder, mut server) = start_recorder(fence.clone());
         recorder.send(normal_event("first"));
         sleep(Duration::from_secs(5)).await;
         let until = Instant::now() + Duration::from_secs(60);
@@ -507,36 +476,19 @@ mod tests {
         assert_eq!(names[0], names[1]);
         let again = timeout(Duration::from_secs(60), server.next_request());
         assert!(again.await.is_err());
-        running.abort();
     }
 
     #[tokio::test(start_paused = true)]
     async fn standby_posts_nothing() {
-        let (sink, mut server) = mock_sink();
-        let recorder = EventRecorder::new(metrics());
-        let running = tokio::spawn(recorder.clone().run(
-            sink,
-            Fence::pending(),
-            CancellationToken::new(),
-        ));
+        let (recorder, mut server) = start_recorder(Fence::pending());
         recorder.send(normal_event("first"));
-        assert!(
-            timeout(Duration::from_secs(60), server.next_request())
-                .await
-                .is_err()
-        );
-        running.abort();
+        let request = timeout(Duration::from_secs(60), server.next_request());
+        assert!(request.await.is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn event_flood_does_not_affect_other_namespaces() {
-        let ((sink, mut server), metrics) = (mock_sink(), metrics());
-        let recorder = EventRecorder::new(metrics.clone());
-        tokio::spawn(
-            recorder
-                .clone()
-                .run(sink, Fence::open(), CancellationToken::new()),
-        );
+        let (recorder, mut server) = start_recorder(Fence::open());
         let flood = |indexes: std::ops::Range<usize>| {
             for index in indexes {
                 let mut event = normal_event("flood");
@@ -552,8 +504,10 @@ mod tests {
         }
         flood(CAPACITY..CAPACITY + WORKERS);
         recorder.send(normal_event("other"));
-        assert_eq!(respond_with(&mut server, 201).await.2["note"], "other");
+        let (_, _, sent) = respond_with(&mut server, 201).await;
+        assert_eq!(sent["note"], "other");
         assert_eq!(start.elapsed(), Duration::ZERO);
-        assert_eq!(metrics.dropped_events(REPORTING_CONTROLLER).get(), 2);
+        let dropped = recorder.metrics().dropped_events(REPORTING_CONTROLLER);
+        assert_eq!(dropped.get(), 2);
     }
 }

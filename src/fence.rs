@@ -13,8 +13,8 @@ pub struct Fence(Arc<Mutex<State>>);
 enum State {
     /// Leader election is disabled.
     Open,
-    /// Writes start before `until` and end by `hard`.
-    Held { until: Instant, hard: Instant },
+    /// Writes start before `until`, the renew deadline, and end by the `expiry` of the Lease.
+    Held { until: Instant, expiry: Instant },
     /// The Lease has not been acquired yet.
     Pending,
     /// The Lease was lost or released.
@@ -40,17 +40,17 @@ impl Fence {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// Admits writes that start before `until`. They must finish by `hard`.
-    pub fn hold(&self, until: Instant, hard: Instant) {
-        self.change(|state| match state {
-            State::Closed => State::Closed,
-            State::Open | State::Held { .. } | State::Pending => State::Held { until, hard },
-        });
+    /// Admits writes that start before `until`. They must finish by `expiry`.
+    pub fn hold(&self, until: Instant, expiry: Instant) {
+        let mut state = self.0.lock();
+        if *state != State::Closed {
+            *state = State::Held { until, expiry };
+        }
     }
 
     /// Rejects all further writes.
     pub fn close(&self) {
-        self.change(|_| State::Closed);
+        *self.0.lock() = State::Closed;
     }
 
     /// Admits a write that starts at `now`, and returns its deadline.
@@ -60,14 +60,9 @@ impl Fence {
     pub fn admit(&self, now: Instant) -> Result<Option<Instant>, Fenced> {
         match *self.0.lock() {
             State::Open => Ok(None),
-            State::Held { until, hard } if now < until => Ok(Some(hard)),
+            State::Held { until, expiry } if now < until => Ok(Some(expiry)),
             State::Held { .. } | State::Pending | State::Closed => Err(Fenced),
         }
-    }
-
-    fn change(&self, next: impl FnOnce(State) -> State) {
-        let mut state = self.0.lock();
-        *state = next(*state);
     }
 }
 
@@ -80,11 +75,11 @@ mod tests {
     #[test]
     fn admits_writes_only_between_renewal_and_deadline() {
         let now = Instant::now();
-        let (until, hard) = (now + Duration::from_secs(10), now + Duration::from_secs(15));
+        let (until, expiry) = (now + Duration::from_secs(10), now + Duration::from_secs(15));
         let fence = Fence::pending();
         assert_eq!(fence.admit(now), Err(Fenced));
-        fence.hold(until, hard);
-        assert_eq!(fence.admit(now), Ok(Some(hard)));
+        fence.hold(until, expiry);
+        assert_eq!(fence.admit(now), Ok(Some(expiry)));
         assert_eq!(fence.admit(until), Err(Fenced));
     }
 

@@ -1,4 +1,5 @@
-//! Sends the Lease requests that [`Elector`] asks for, and extends the write fence on each renewal.
+//! Sends the Lease requests that [`Elector`] asks for. Each renewal extends the [`Fence`], the
+//! deadline after which this replica stops writing.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -57,7 +58,7 @@ pub struct Election {
     timeout: Duration,
     elector: Elector,
     fence: Fence,
-    gauges: ElectionMetrics,
+    metrics: ElectionMetrics,
     started: Instant,
     /// The last observed Lease. Writes preserve the fields that the election does not use.
     last: Lease,
@@ -72,7 +73,7 @@ impl Election {
         client: Client,
         settings: &LeaderElection,
         fence: Fence,
-        gauges: ElectionMetrics,
+        metrics: ElectionMetrics,
     ) -> Result<Self, LeaseError> {
         check_lock(&settings.resource_lock)?;
         let timings = Timings::new(
@@ -90,26 +91,26 @@ impl Election {
             elector: Elector::new(&identity, timings),
             identity,
             fence,
-            gauges,
+            metrics,
             started: Instant::now(),
             last: Lease::default(),
         })
     }
 
-    /// Runs the election until `release` completes, then releases the Lease. Calls `lead` once,
-    /// when the Lease is acquired.
+    /// Runs the election until `release` completes, then releases the Lease. Calls `on_elected`
+    /// once, when the Lease is acquired.
     ///
     /// # Errors
     /// Returns [`LeaseError::Lost`] if the Lease could not be renewed.
     pub async fn run(
         mut self,
-        lead: impl FnOnce(),
+        on_elected: impl FnOnce(),
         release: impl Future<Output = ()>,
     ) -> Result<(), LeaseError> {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
         let mut events = pin!(informer::events(self.api.clone(), config));
         let mut release = pin!(release);
-        let mut lead = Some(lead);
+        let mut on_elected = Some(on_elected);
         loop {
             let decision = self.elector.decide(self.now());
             tokio::select! {
@@ -117,10 +118,10 @@ impl Election {
                 () = &mut release => break,
                 result = self.execute(decision, &mut events) => result?,
             }
-            self.gauges.is_leader.set(self.elector.is_leader().into());
-            if let Some(lead) = lead.take_if(|_| self.elector.is_leader()) {
+            self.metrics.is_leader.set(self.elector.is_leader().into());
+            if let Some(on_elected) = on_elected.take_if(|_| self.elector.is_leader()) {
                 tracing::info!(target: "setup", identity = self.identity, "became leader");
-                lead();
+                on_elected();
                 tokio::spawn(self.post_event("became leader"));
             }
         }
@@ -140,7 +141,7 @@ impl Election {
                 return Err(LeaseError::Lost);
             }
             Decision::Read => {
-                self.gauges.slow_path.inc();
+                self.metrics.slow_path.inc();
                 self.read().await;
             }
             Decision::Acquire | Decision::Renew => {
@@ -160,7 +161,7 @@ impl Election {
 
     /// Stores the Lease as the base of the next write.
     fn store(&mut self, lease: Option<Lease>) -> Option<Record> {
-        let record = lease.as_ref().map(record);
+        let record = lease.as_ref().map(to_record);
         self.last = lease.unwrap_or_default();
         record
     }
@@ -171,22 +172,14 @@ impl Election {
     }
 
     fn handle_watch_event(&mut self, event: watcher::Result<Event<Lease>>) {
-        let is_watched = match event {
+        let is_watched = event.is_ok();
+        match event {
             Ok(Event::Init) => return,
-            Ok(Event::InitApply(lease) | Event::Apply(lease)) => {
-                self.observe(Some(lease));
-                true
-            }
-            Ok(Event::Delete(_)) => {
-                self.observe(None);
-                true
-            }
-            Ok(Event::InitDone) => true,
-            Err(error) => {
-                tracing::warn!(%error, "Lease watch failed; retrying");
-                false
-            }
-        };
+            Ok(Event::InitApply(lease) | Event::Apply(lease)) => self.observe(Some(lease)),
+            Ok(Event::Delete(_)) => self.observe(None),
+            Ok(Event::InitDone) => {}
+            Err(error) => tracing::warn!(%error, "Lease watch failed; retrying"),
+        }
         self.elector
             .watching(is_watched, self.now(), fastrand::f64());
     }
@@ -219,8 +212,7 @@ impl Election {
         };
         match tokio::time::timeout(self.timeout, request).await {
             Ok(Ok(lease)) => {
-                self.elector
-                    .succeeded(crate::leader_election::record(&lease), sent);
+                self.elector.succeeded(to_record(&lease), sent);
                 self.last = lease;
                 if let Some(fence) = self.elector.fence() {
                     self.fence
@@ -228,12 +220,11 @@ impl Election {
                 }
             }
             Ok(Err(error)) => {
-                let is_other_version =
-                    matches!(&error, kube::Error::Api(status) if matches!(status.code, 404 | 409));
-                let kind = if is_other_version {
-                    Failed::Conflict
-                } else {
-                    Failed::Other
+                let kind = match &error {
+                    kube::Error::Api(status) if matches!(status.code, 404 | 409) => {
+                        Failed::Conflict
+                    }
+                    _ => Failed::Other,
                 };
                 self.failed(&error.to_string(), kind, sent);
             }
@@ -252,7 +243,7 @@ impl Election {
             return;
         }
         self.fence.close();
-        self.gauges.is_leader.set(0);
+        self.metrics.is_leader.set(0);
         self.read().await;
         if let Some(record) = self.elector.release(Timestamp::now()) {
             self.write(record).await;
@@ -286,7 +277,7 @@ impl Election {
     }
 }
 
-fn record(lease: &Lease) -> Record {
+fn to_record(lease: &Lease) -> Record {
     let absent = LeaseSpec::default();
     let spec = lease.spec.as_ref().unwrap_or(&absent);
     let text = |text: &Option<String>| -> Arc<str> { text.as_deref().unwrap_or_default().into() };

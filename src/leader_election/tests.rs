@@ -70,7 +70,7 @@ impl Server {
     }
 
     fn put(&self, spec: Value) {
-        self.stored().store(json!({"metadata": {"name": "b8b2488c.x-k8s.io", "namespace": "lws-system", "uid": "u"}, "spec": spec}));
+        self.stored().store(json!({"metadata": {"name": LeaderElection::default().resource_name, "namespace": "lws-system", "uid": "u"}, "spec": spec}));
     }
 }
 
@@ -116,19 +116,25 @@ impl Stored {
 }
 
 fn election(server: &Server, fence: &Fence) -> Election {
-    let gauges = ElectionMetrics {
-        is_leader: IntGauge::new("leads", "leads").unwrap(),
+    let metrics = ElectionMetrics {
+        is_leader: IntGauge::new("elected", "elected").unwrap(),
         slow_path: IntCounter::new("slow", "slow").unwrap(),
     };
-    Election::new(
-        server.client(),
-        &LeaderElection::default(),
-        fence.clone(),
-        gauges,
-    )
-    .unwrap()
+    let settings = LeaderElection::default();
+    Election::new(server.client(), &settings, fence.clone(), metrics).unwrap()
 }
 
+type Running = tokio::task::JoinHandle<Result<(), LeaseError>>;
+
+/// Runs a candidate, and returns a receiver that completes when it is elected.
+fn start_candidate(server: &Server, fence: &Fence) -> (Running, oneshot::Receiver<()>) {
+    let (sender, elected) = oneshot::channel();
+    let on_elected = move || sender.send(()).unwrap();
+    let running = election(server, fence).run(on_elected, std::future::pending());
+    (tokio::spawn(running), elected)
+}
+
+/// Returns whether the fence, which every writer checks, considers the Lease held.
 fn may_write(fence: &Fence) -> bool {
     fence.admit(Instant::now()).is_ok()
 }
@@ -138,14 +144,14 @@ async fn creates_renews_and_releases_the_lease() {
     let (server, fence) = (Server::default(), Fence::pending());
     let election = election(&server, &fence);
     let identity = election.identity.clone();
-    let leader_gauge = election.gauges.is_leader.clone();
-    let (lead, leads) = oneshot::channel();
+    let leader_gauge = election.metrics.is_leader.clone();
+    let (on_elected, elected) = oneshot::channel();
     let (release, released) = oneshot::channel::<()>();
-    let lead = move || lead.send(()).unwrap();
-    let running = tokio::spawn(election.run(lead, async move {
+    let on_elected = move || on_elected.send(()).unwrap();
+    let running = tokio::spawn(election.run(on_elected, async move {
         let _ = released.await;
     }));
-    leads.await.unwrap();
+    elected.await.unwrap();
     assert!(may_write(&fence));
     assert_eq!(server.spec("holderIdentity"), json!(identity));
     assert_eq!(server.spec("leaseDurationSeconds"), json!(15));
@@ -167,17 +173,14 @@ async fn takes_over_after_the_holders_lease_duration() {
     let (server, fence) = (Server::default(), Fence::pending());
     let long_ago = "2020-01-01T00:00:00.000000Z";
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 20, "renewTime": long_ago, "leaseTransitions": 4}));
-    let (lead, mut leads) = oneshot::channel();
     let start = Instant::now();
-    let running = tokio::spawn(
-        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
-    );
+    let (running, mut elected) = start_candidate(&server, &fence);
     tokio::time::sleep(Duration::from_secs(19)).await;
     assert!(
-        leads.try_recv().is_err(),
+        elected.try_recv().is_err(),
         "expiry must use the local clock, not renewTime"
     );
-    leads.await.unwrap();
+    elected.await.unwrap();
     assert!(start.elapsed() < Duration::from_secs(23));
     assert_eq!(server.spec("leaseTransitions"), json!(5));
     running.abort();
@@ -186,11 +189,8 @@ async fn takes_over_after_the_holders_lease_duration() {
 #[tokio::test(start_paused = true)]
 async fn loses_leadership_after_the_renew_deadline() {
     let (server, fence) = (Server::default(), Fence::pending());
-    let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(
-        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
-    );
-    leads.await.unwrap();
+    let (running, elected) = start_candidate(&server, &fence);
+    elected.await.unwrap();
     let start = Instant::now();
     server.stored().is_down = true;
     let result = running.await.unwrap();
@@ -206,11 +206,8 @@ async fn loses_leadership_after_the_renew_deadline() {
 #[tokio::test(start_paused = true)]
 async fn loses_leadership_to_another_holder() {
     let (server, fence) = (Server::default(), Fence::pending());
-    let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(
-        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
-    );
-    leads.await.unwrap();
+    let (running, elected) = start_candidate(&server, &fence);
+    elected.await.unwrap();
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 15}));
     let result = running.await.unwrap();
     assert!(matches!(result, Err(LeaseError::Lost)));
@@ -221,37 +218,25 @@ async fn loses_leadership_to_another_holder() {
 async fn retries_failed_reads_after_the_retry_period() {
     let (server, fence) = (Server::default(), Fence::pending());
     server.stored().rejected = Some(0);
-    let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(
-        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
-    );
+    let (running, elected) = start_candidate(&server, &fence);
     tokio::time::sleep(Duration::from_secs(60)).await;
     let rejected = server.stored().rejected.take().unwrap();
     assert!((29..=31).contains(&rejected), "{rejected} reads in 60s");
-    leads.await.unwrap();
+    elected.await.unwrap();
     running.abort();
 }
 
 #[test]
 fn only_the_leases_lock_is_supported() {
     assert!(check_lock("leases").is_ok());
-    for removed in [
-        "endpoints",
-        "configmaps",
-        "endpointsleases",
-        "configmapsleases",
+    for (lock, expected) in [
+        ("endpoints", "migrate to leases"),
+        ("configmaps", "migrate to leases"),
+        ("endpointsleases", "migrate to leases"),
+        ("configmapsleases", "migrate to leases"),
+        ("other", "invalid lock type"),
     ] {
-        assert!(
-            check_lock(removed)
-                .expect_err(removed)
-                .to_string()
-                .contains("migrate to leases")
-        );
+        let error = check_lock(lock).expect_err(lock).to_string();
+        assert!(error.contains(expected), "{error}");
     }
-    assert!(
-        check_lock("other")
-            .unwrap_err()
-            .to_string()
-            .contains("invalid lock type")
-    );
 }
