@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// The client that a reservation is charged to.
+/// The client that a reservation counts against.
 #[derive(Clone, Debug)]
 pub(crate) struct Owner {
     pub(crate) address: IpAddr,
@@ -28,6 +28,7 @@ pub(crate) struct Budget {
     ledger: Mutex<Ledger>,
 }
 
+/// The reservations that have not been evicted.
 #[derive(Debug, Default)]
 struct Ledger {
     /// A counter that provides IDs and the order of use.
@@ -164,6 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn evicts_from_the_largest_client_and_waits_for_the_release() {
+        // A holder is the last byte of an IP address and a namespace. `touched` is the index of the
+        // most recently used holder, and `victim` that of the one to evict.
         for (holders, touched, victim) in [
             ([(1, "a"), (1, "a"), (1, "a")], 0, 1),
             ([(1, "a"), (1, "b"), (1, "b")], 1, 2),

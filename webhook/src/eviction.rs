@@ -1,5 +1,8 @@
 //! The webhook for `pods/eviction`, which carries out [`lws_core::admission::eviction`].
 //!
+//! Under a `disruptionPolicy`, the eviction of a worker is forwarded to its leader, so that a
+//! PodDisruptionBudget counts whole groups.
+//!
 //! It is the only webhook with side effects, so it authenticates its caller. It also sees every
 //! eviction in the cluster, so a request that it cannot read gets an HTTP error, which
 //! `failurePolicy: Ignore` turns into an approval.
@@ -161,7 +164,7 @@ impl Evictions {
             Decision::Allow => Outcome::Allowed,
             decision => {
                 // The task outlives the response: an eviction that is cancelled after the API server
-                // has charged the budget would block the next one for 2 minutes.
+                // has counted it in the PodDisruptionBudget would block the next one for 2 minutes.
                 let task = tokio::spawn(self.clone().execute(decision, request, options));
                 match timeout(RESPONSE_TIMEOUT, task).await {
                     Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
@@ -233,7 +236,7 @@ impl Evictions {
     }
 
     /// Sends an API request on behalf of `pod`, unless one is in flight or its namespace has too
-    /// many. Workers that are evicted together thus charge the budget once for their leader.
+    /// many. Workers that are evicted together thus cause only one eviction of their leader.
     async fn call<T>(
         &self,
         pod: &ObjectKey,

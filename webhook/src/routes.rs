@@ -1,7 +1,7 @@
 //! Takes a request through buffering, queueing and its handler.
 //!
-//! Memory is bounded at every stage: by the buffer budget while a request is read or queued, by a
-//! worker permit while it is handled, and by the budget again until the response is written.
+//! Memory is bounded at every stage: by a [`Budget`] of bytes while a request is read or queued, by
+//! a [`Workers`] permit while it is handled, and by the budget again until the response is written.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::workers::Workers;
 const JSON: &str = "application/json";
 /// Total size of all buffered request and response bodies.
 const BUFFER_BYTES: usize = 32 << 20;
-/// Minimum charge per request. A backlog of small requests thus exhausts the buffer budget, which
+/// Minimum reservation per request. A backlog of small requests thus exhausts the budget, which
 /// evicts by namespace, before it exhausts the connections, which all tenants share.
 const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 / 4);
 
@@ -194,10 +194,7 @@ mod tests {
         let response = status_response("u".to_owned(), *result.unwrap_err());
         assert_eq!((response.allowed, response.result.code), (false, 500));
         let scrape = prometheus::TextEncoder::new().encode_to_string(&registry.gather());
-        assert!(
-            scrape
-                .unwrap()
-                .contains("controller_runtime_webhook_panics_total 1")
-        );
+        let expected = "controller_runtime_webhook_panics_total 1";
+        assert!(scrape.unwrap().contains(expected));
     }
 }

@@ -58,7 +58,7 @@ pub struct Server {
     listener: TcpListener,
     acceptor: Option<TlsAcceptor>,
     router: Router,
-    slots: Arc<Budget>,
+    connections: Arc<Budget>,
 }
 
 impl Server {
@@ -71,7 +71,7 @@ impl Server {
             listener,
             acceptor: None,
             router,
-            slots: Budget::new(max_connections),
+            connections: Budget::new(max_connections),
         }
     }
 
@@ -136,7 +136,7 @@ impl Server {
             namespace: String::new(),
         };
         Some(Connection {
-            slot: self.slots.reserve(owner, 1, &disconnect).await?,
+            reservation: self.connections.reserve(owner, 1, &disconnect).await?,
             peer: Peer {
                 address,
                 disconnect,
@@ -149,7 +149,8 @@ impl Server {
 }
 
 struct Connection {
-    slot: Reservation,
+    /// This connection's share of the connection limit.
+    reservation: Reservation,
     peer: Peer,
     router: Router,
     draining: CancellationToken,
@@ -186,7 +187,7 @@ impl Connection {
 
     async fn serve_http(&self, stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
         let service = service_fn(|mut request: Request<Incoming>| {
-            self.slot.touch();
+            self.reservation.touch();
             self.requests.notify_one();
             request.extensions_mut().insert(self.peer.clone());
             self.router.clone().oneshot(request)

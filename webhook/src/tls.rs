@@ -68,22 +68,6 @@ impl Tls {
         Ok(tls)
     }
 
-    /// Enables only TLS 1.3, whose cipher suites are not configurable.
-    pub fn only_1_3() -> Self {
-        Self {
-            is_1_3_only: true,
-            suites: Vec::new(),
-        }
-    }
-
-    /// Enables TLS 1.3, and TLS 1.2 with `suites`, or with all suites if that is empty.
-    pub fn from_1_2(suites: Vec<SupportedCipherSuite>) -> Self {
-        Self {
-            is_1_3_only: false,
-            suites,
-        }
-    }
-
     /// Returns the supported TLS 1.2 cipher suites.
     pub fn known_suites() -> impl Iterator<Item = SupportedCipherSuite> {
         ring::ALL_CIPHER_SUITES
@@ -128,33 +112,26 @@ fn parse(version: &str, cipher_suites: &[String]) -> Result<Parsed, String> {
             return Err(errors.into_iter().flatten().collect::<Vec<_>>().join(", "));
         }
     };
-    if cipher_suites.is_empty() {
-        let tls = if is_1_3_only {
-            Tls::only_1_3()
-        } else {
-            Tls::default()
-        };
-        return Ok(Parsed { tls, warnings });
+    if !cipher_suites.is_empty() {
+        if is_1_3_only {
+            let message = "cipher suites may not be specified when minVersion is 'VersionTLS13'";
+            return Err(message.to_owned());
+        }
+        if suites.is_empty() {
+            let message =
+                "no supported TLS 1.2 cipher suite is configured; set minVersion to VersionTLS13";
+            return Err(message.to_owned());
+        }
+        if !suites.iter().any(|suite| name(*suite).contains("_ECDSA_")) {
+            let message = "generated certificates need TLS 1.3 or an ECDHE_ECDSA cipher suite";
+            warnings.push(message.to_owned());
+        }
     }
-    if is_1_3_only {
-        return Err(
-            "cipher suites may not be specified when minVersion is 'VersionTLS13'".to_owned(),
-        );
-    }
-    if suites.is_empty() {
-        return Err(
-            "no supported TLS 1.2 cipher suite is configured; set minVersion to VersionTLS13"
-                .to_owned(),
-        );
-    }
-    if !suites.iter().any(|suite| name(*suite).contains("_ECDSA_")) {
-        warnings
-            .push("generated certificates need TLS 1.3 or an ECDHE_ECDSA cipher suite".to_owned());
-    }
-    Ok(Parsed {
-        tls: Tls::from_1_2(suites),
-        warnings,
-    })
+    let tls = Tls {
+        is_1_3_only,
+        suites,
+    };
+    Ok(Parsed { tls, warnings })
 }
 
 /// Returns whether the minimum version is TLS 1.3.
@@ -216,7 +193,7 @@ mod tests {
     }
 
     fn parse_error(min_version: &str, suites: &[&str]) -> String {
-        parsed(min_version, suites).expect_err("parse_error")
+        parsed(min_version, suites).unwrap_err()
     }
 
     #[test]
@@ -228,9 +205,7 @@ mod tests {
             let error = parse_error(version, &[]);
             assert!(error.contains("invalid minVersion"), "{error}");
             assert!(error.contains("VersionTLS12 or VersionTLS13"), "{error}");
-            let whole = Tls::from_config(version, &[])
-                .expect_err("parse_error")
-                .to_string();
+            let whole = Tls::from_config(version, &[]).unwrap_err().to_string();
             let start = "unable to parse TLS options from configuration: ";
             assert!(whole.starts_with(start), "{whole}");
         }
@@ -276,11 +251,7 @@ mod tests {
         assert!(error.contains("VersionTLS13"), "{error}");
         let rsa = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
         assert!(parsed("", &[rsa]).expect(rsa).warnings[0].contains("ECDSA"));
-        assert!(
-            parsed("", &[rsa, TLS12_SUITES[0]])
-                .expect(rsa)
-                .warnings
-                .is_empty()
-        );
+        let with_ecdsa = parsed("", &[rsa, TLS12_SUITES[0]]).unwrap();
+        assert!(with_ecdsa.warnings.is_empty());
     }
 }

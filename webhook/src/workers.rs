@@ -42,24 +42,22 @@ impl Workers {
         body: &[u8],
     ) -> Option<[OwnedSemaphorePermit; 2]> {
         // A backlog waits here. The shared queues are FIFO, so namespaces take turns in them.
-        let turn = self.semaphore(namespace).acquire_owned().await.ok()?;
+        let permit = self.semaphore(namespace).acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;
         let queue = if is_small { &self.small } else { &self.large };
-        Some([turn, queue.clone().acquire_owned().await.ok()?])
+        Some([permit, queue.clone().acquire_owned().await.ok()?])
     }
 
     fn semaphore(&self, namespace: &str) -> Arc<Semaphore> {
         let mut namespaces = self.namespaces.lock();
-        namespaces
-            .get(namespace)
-            .and_then(Weak::upgrade)
-            .unwrap_or_else(|| {
-                namespaces.retain(|_, semaphore| semaphore.strong_count() > 0);
-                let semaphore = Arc::new(Semaphore::new(WORKERS_PER_NAMESPACE));
-                namespaces.insert(namespace.to_owned(), Arc::downgrade(&semaphore));
-                semaphore
-            })
+        if let Some(semaphore) = namespaces.get(namespace).and_then(Weak::upgrade) {
+            return semaphore;
+        }
+        namespaces.retain(|_, semaphore| semaphore.strong_count() > 0);
+        let semaphore = Arc::new(Semaphore::new(WORKERS_PER_NAMESPACE));
+        namespaces.insert(namespace.to_owned(), Arc::downgrade(&semaphore));
+        semaphore
     }
 }
 
@@ -71,6 +69,7 @@ mod tests {
 
     #[test]
     fn backlog_of_one_namespace_does_not_block_another() {
+        // A short body that is large once it is parsed.
         let dense = br#"{"a":1},"#.repeat(5_000);
         for (body, expected) in [
             (b"{}".as_slice(), WORKERS_PER_NAMESPACE),

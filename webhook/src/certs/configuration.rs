@@ -3,7 +3,7 @@
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::contains_certificate;
 
@@ -20,23 +20,20 @@ pub(crate) const CONFIGURATIONS: [(&str, &str); 2] = [
 ];
 
 pub(crate) fn resource(kind: &str) -> ApiResource {
-    ApiResource::from_gvk(&GroupVersionKind::gvk(
-        "admissionregistration.k8s.io",
-        "v1",
-        kind,
-    ))
+    let gvk = GroupVersionKind::gvk("admissionregistration.k8s.io", "v1", kind);
+    ApiResource::from_gvk(&gvk)
 }
 
 /// Returns whether every webhook trusts `ca`. A terminating configuration is ignored.
 pub(super) fn is_injected(configuration: &DynamicObject, ca: &[u8]) -> bool {
     is_terminating(configuration)
-        || entries(configuration).all(|entry| contains_certificate(&current_bundle(entry), ca))
+        || webhooks(configuration).all(|webhook| contains_certificate(&current_bundle(webhook), ca))
 }
 
 /// Returns the DNS name of a Service other than `server` that a webhook calls, which indicates a
 /// second installation. Webhooks with a URL are used in development and do not count.
 pub(super) fn other_server(configuration: &DynamicObject, server: &str) -> Option<String> {
-    entries(configuration)
+    webhooks(configuration)
         .filter_map(destination)
         .find(|destination| destination != server)
 }
@@ -52,19 +49,14 @@ pub(super) fn with_bundle(
         return None;
     }
     let mut changed = configuration.clone();
-    let entries = changed.data.get_mut("webhooks")?.as_array_mut()?;
-    for entry in entries {
-        if destination(entry).is_some_and(|destination| destination != server) {
+    let webhooks = changed.data.get_mut("webhooks")?.as_array_mut()?;
+    for webhook in webhooks {
+        if destination(webhook).is_some_and(|destination| destination != server) {
             continue;
         }
-        let bundle = bundle(&current_bundle(entry));
-        let client = entry
-            .get_mut("clientConfig")
-            .and_then(Value::as_object_mut)?;
-        client.insert(
-            "caBundle".to_owned(),
-            serde_json::to_value(ByteString(bundle)).ok()?,
-        );
+        let bundle = bundle(&current_bundle(webhook));
+        let config = webhook.get_mut("clientConfig")?.as_object_mut()?;
+        config.insert("caBundle".to_owned(), json!(ByteString(bundle)));
     }
     (changed.data != configuration.data).then_some(changed)
 }
@@ -73,24 +65,20 @@ fn is_terminating(configuration: &DynamicObject) -> bool {
     configuration.metadata.deletion_timestamp.is_some()
 }
 
-fn entries(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
-    configuration
-        .data
-        .get("webhooks")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+fn webhooks(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
+    let webhooks = configuration.data.get("webhooks").and_then(Value::as_array);
+    webhooks.into_iter().flatten()
 }
 
 /// Returns the DNS name of the Service that a webhook calls.
-fn destination(entry: &Value) -> Option<String> {
-    let service = entry.pointer("/clientConfig/service")?;
+fn destination(webhook: &Value) -> Option<String> {
+    let service = webhook.pointer("/clientConfig/service")?;
     let field = |name| service.get(name).and_then(Value::as_str);
     Some(format!("{}.{}.svc", field("name")?, field("namespace")?))
 }
 
-fn current_bundle(entry: &Value) -> Vec<u8> {
-    let bundle = entry.pointer("/clientConfig/caBundle").cloned();
+fn current_bundle(webhook: &Value) -> Vec<u8> {
+    let bundle = webhook.pointer("/clientConfig/caBundle").cloned();
     bundle
         .and_then(|bundle| serde_json::from_value::<ByteString>(bundle).ok())
         .unwrap_or_default()

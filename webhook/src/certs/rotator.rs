@@ -77,28 +77,24 @@ pub(super) struct CertRotator<'a> {
     /// The Service of another installation that was last logged.
     other: Option<String>,
     failures: u32,
-    started: Instant,
 }
 
 /// The last observed state of one watched object.
 #[derive(Debug)]
 struct Watched<K> {
+    /// The object in a LIST that has not completed.
     listing: Option<K>,
     object: Option<K>,
     is_synced: bool,
 }
 
-impl<K> Default for Watched<K> {
-    fn default() -> Self {
-        Self {
-            listing: None,
-            object: None,
-            is_synced: false,
-        }
-    }
-}
-
 impl<K> Watched<K> {
+    const UNSYNCED: Self = Self {
+        listing: None,
+        object: None,
+        is_synced: false,
+    };
+
     fn apply(&mut self, event: Event<K>) {
         match event {
             Event::Init => self.listing = None,
@@ -130,14 +126,14 @@ impl<'a> CertRotator<'a> {
         let configurations = CONFIGURATIONS.map(|(kind, _)| {
             (
                 Api::all_with(client.clone(), &resource(kind)),
-                Watched::default(),
+                Watched::UNSYNCED,
             )
         });
         Self {
             secrets: Api::namespaced(client.clone(), &config.namespace),
             config,
             configurations,
-            secret: Watched::default(),
+            secret: Watched::UNSYNCED,
             store,
             observer,
             served: None,
@@ -145,7 +141,6 @@ impl<'a> CertRotator<'a> {
             is_injected: false,
             other: None,
             failures: 0,
-            started: Instant::now(),
         }
     }
 
@@ -174,7 +169,7 @@ impl<'a> CertRotator<'a> {
         }
         let mut events = pin!(select_all(streams));
         tracing::info!(target: "cert-rotation", secret = self.config.secret, "waiting for the cert generation to complete");
-        let deadline = self.started + STARTUP_TIMEOUT;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         let mut requeue_at = deadline;
         let mut is_starting = true;
         loop {
@@ -182,7 +177,7 @@ impl<'a> CertRotator<'a> {
                 Some(event) = events.next() => self.apply(event),
                 () = sleep_until(requeue_at) => {}
             }
-            if self.is_synced() {
+            if self.secret.is_synced && self.configurations().all(|watched| watched.is_synced) {
                 requeue_at = self.reconcile().await?;
             }
             is_starting &= self.injected.is_none();
@@ -196,8 +191,6 @@ impl<'a> CertRotator<'a> {
     }
 
     fn apply(&mut self, event: WatchEvent) {
-        let failed =
-            |error| tracing::warn!(target: "cert-rotation", %error, "watch failed; retrying");
         match event {
             WatchEvent::Secret(Ok(event)) => self.secret.apply(event),
             WatchEvent::Configuration(index, Ok(event)) => {
@@ -206,17 +199,13 @@ impl<'a> CertRotator<'a> {
                 }
             }
             WatchEvent::Secret(Err(error)) | WatchEvent::Configuration(_, Err(error)) => {
-                failed(error)
+                tracing::warn!(target: "cert-rotation", %error, "watch failed; retrying");
             }
         }
     }
 
-    fn is_synced(&self) -> bool {
-        self.secret.is_synced
-            && self
-                .configurations
-                .iter()
-                .all(|(_, watched)| watched.is_synced)
+    fn configurations(&self) -> impl Iterator<Item = &Watched<DynamicObject>> {
+        self.configurations.iter().map(|(_, watched)| watched)
     }
 
     /// Reconciles once and returns the time to requeue.
@@ -366,10 +355,8 @@ impl<'a> CertRotator<'a> {
     fn log_other_installation(&mut self) {
         let server = &self.config.server;
         let other = self
-            .configurations
-            .iter()
-            .filter_map(|(_, watched)| other_server(watched.object.as_ref()?, server))
-            .next();
+            .configurations()
+            .find_map(|watched| other_server(watched.object.as_ref()?, server));
         if other == self.other {
             return;
         }
@@ -392,12 +379,8 @@ impl<'a> CertRotator<'a> {
     }
 
     fn is_injected_everywhere(&self, ca: &[u8]) -> bool {
-        self.configurations.iter().all(|(_, watched)| {
-            watched
-                .object
-                .as_ref()
-                .is_none_or(|object| is_injected(object, ca))
-        })
+        let mut existing = self.configurations().flat_map(|watched| &watched.object);
+        existing.all(|configuration| is_injected(configuration, ca))
     }
 
     /// Reports whether all webhooks trust the served certificate.

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::ca_bundle::desired_bundle;
 use super::configuration::{other_server, with_bundle};
 use super::issue::issue;
+use super::rotation::RotationNeeded::{Both, Nothing, Server};
 use super::rotation::{RotationNeeded, rotation_needed};
 use super::x509::{certificate, der, expiry, is_signed_by, is_valid_for};
 use super::*;
@@ -31,7 +32,7 @@ fn issued(needed: RotationNeeded, from: &CertBundle, at: jiff::Timestamp) -> Cer
 }
 
 fn fresh() -> CertBundle {
-    issued(RotationNeeded::Both, &CertBundle::default(), now())
+    issued(Both, &CertBundle::default(), now())
 }
 
 /// Returns RSA certificates in upstream's format, which expire in 2125.
@@ -48,159 +49,70 @@ fn check(certs: &CertBundle, name: &str, at: jiff::Timestamp) -> RotationNeeded 
     rotation_needed(certs, name, at, &Lifetimes::default())
 }
 
+/// Changes the first byte of the DER data in a PEM file.
 fn corrupted(bytes: &[u8]) -> Vec<u8> {
     let pem = String::from_utf8_lossy(bytes);
     pem.replacen("\nM", "\nN", 1).into_bytes()
 }
 
 #[test]
-fn rotates_invalid_and_expiring_certificates() {
-    let good = fresh();
+fn rotates_certificates_90_days_before_they_expire() {
     let before_expiry =
         |pem: &[u8], days: i64| expiry(pem).unwrap() - SignedDuration::from_hours(24 * days);
-    // Issue a recent server certificate, so that only the CA is about to expire.
-    let ca_expiring = before_expiry(&good.ca, 89);
-    let late = issued(RotationNeeded::Server, &good, ca_expiring);
-    let rsa = upstream();
-    let other = fresh();
-    let broken_key = CertBundle {
-        server_key: corrupted(&good.server_key),
-        ..good.clone()
-    };
-    let rows: [(&str, CertBundle, &str, jiff::Timestamp, RotationNeeded); 15] = [
-        (
-            "empty",
-            CertBundle::default(),
-            NAME,
-            now(),
-            RotationNeeded::Both,
-        ),
-        (
-            "ca 89 days",
-            late.clone(),
-            NAME,
-            ca_expiring,
-            RotationNeeded::Both,
-        ),
-        (
-            "ca 91 days",
-            issued(RotationNeeded::Server, &good, before_expiry(&good.ca, 91)),
-            NAME,
-            before_expiry(&good.ca, 91),
-            RotationNeeded::Nothing,
-        ),
-        (
-            "server 89 days",
-            good.clone(),
-            NAME,
-            before_expiry(&good.server, 89),
-            RotationNeeded::Server,
-        ),
-        (
-            "server 91 days",
-            good.clone(),
-            NAME,
-            before_expiry(&good.server, 91),
-            RotationNeeded::Nothing,
-        ),
-        (
-            "upstream",
-            rsa.clone(),
-            NAME,
-            now(),
-            RotationNeeded::Nothing,
-        ),
-        (
-            "upstream, server 89 days",
-            rsa.clone(),
-            NAME,
-            before_expiry(&rsa.server, 89),
-            RotationNeeded::Both,
-        ),
-        (
-            "upstream, renamed",
-            rsa,
-            "x.lws-system.svc",
-            now(),
-            RotationNeeded::Both,
-        ),
-        (
-            "renamed",
-            good.clone(),
-            "x.lws-system.svc",
-            now(),
-            RotationNeeded::Server,
-        ),
-        (
-            "tls.key corrupted",
-            broken_key,
-            NAME,
-            now(),
-            RotationNeeded::Server,
-        ),
-        (
-            "mismatched tls.key",
-            CertBundle {
-                server_key: other.server_key.clone(),
-                ..good.clone()
-            },
-            NAME,
-            now(),
-            RotationNeeded::Server,
-        ),
-        (
-            "signed by another CA",
-            CertBundle {
-                server: other.server.clone(),
-                server_key: other.server_key,
-                ..good.clone()
-            },
-            NAME,
-            now(),
-            RotationNeeded::Server,
-        ),
-        (
-            "ca.key corrupted",
-            CertBundle {
-                ca_key: corrupted(&good.ca_key),
-                ..good.clone()
-            },
-            NAME,
-            now(),
-            RotationNeeded::Both,
-        ),
-        (
-            "ca.crt is not a CA",
-            CertBundle {
-                ca: good.server.clone(),
-                ca_key: good.server_key.clone(),
-                ..good.clone()
-            },
-            NAME,
-            now(),
-            RotationNeeded::Both,
-        ),
-        ("valid", good, NAME, now(), RotationNeeded::Nothing),
-    ];
-    for (state, certs, name, at, action) in rows {
-        assert_eq!(check(&certs, name, at), action, "{state}");
+    let (valid, rsa) = (fresh(), upstream());
+    for (days_left, for_server, for_ca) in [(91, Nothing, Nothing), (89, Server, Both)] {
+        let at = before_expiry(&valid.server, days_left);
+        assert_eq!(check(&valid, NAME, at), for_server);
+        // Issue a recent server certificate, so that only the CA is about to expire.
+        let at = before_expiry(&valid.ca, days_left);
+        assert_eq!(check(&issued(Server, &valid, at), NAME, at), for_ca);
+    }
+    assert_eq!(check(&rsa, NAME, before_expiry(&rsa.server, 89)), Both);
+}
+
+#[test]
+fn rotates_certificates_for_another_name() {
+    // Upstream's RSA CA is never used for signing, so it is replaced too.
+    for (certs, expected) in [(fresh(), Server), (upstream(), Both)] {
+        assert_eq!(check(&certs, NAME, now()), Nothing);
+        assert_eq!(check(&certs, "x.lws-system.svc", now()), expected);
+    }
+}
+
+#[test]
+fn rotates_corrupted_and_mismatched_certificates() {
+    assert_eq!(check(&CertBundle::default(), NAME, now()), Both);
+    let (valid, other) = (fresh(), fresh());
+    for (server, server_key, case) in [
+        (&valid.server, corrupted(&valid.server_key), "corrupted key"),
+        (&valid.server, other.server_key.clone(), "mismatched key"),
+        (&other.server, other.server_key.clone(), "another CA"),
+    ] {
+        let mut certs = valid.clone();
+        (certs.server, certs.server_key) = (server.clone(), server_key);
+        assert_eq!(check(&certs, NAME, now()), Server, "{case}");
+    }
+    for (ca, ca_key, case) in [
+        (&valid.ca, corrupted(&valid.ca_key), "corrupted CA key"),
+        (&valid.server, valid.server_key.clone(), "not a CA"),
+    ] {
+        let mut certs = valid.clone();
+        (certs.ca, certs.ca_key) = (ca.clone(), ca_key);
+        assert_eq!(check(&certs, NAME, now()), Both, "{case}");
     }
 }
 
 #[test]
 fn renewing_the_server_certificate_keeps_the_ca() {
-    let server_due = CertBundle {
+    let ca_only = CertBundle {
         server: Vec::new(),
         ..fresh()
     };
-    let renewed = issued(RotationNeeded::Server, &server_due, after_days(200));
-    assert_eq!(
-        check(&renewed, NAME, after_days(200)),
-        RotationNeeded::Nothing
-    );
-    assert_eq!(renewed.ca, server_due.ca);
-    assert_eq!(renewed.ca_key, server_due.ca_key);
-    assert_eq!(issued(RotationNeeded::Nothing, &renewed, now()), renewed);
+    let renewed = issued(Server, &ca_only, after_days(200));
+    assert_eq!(check(&renewed, NAME, after_days(200)), Nothing);
+    assert_eq!(renewed.ca, ca_only.ca);
+    assert_eq!(renewed.ca_key, ca_only.ca_key);
+    assert_eq!(issued(Nothing, &renewed, now()), renewed);
 }
 
 #[test]
@@ -280,11 +192,9 @@ fn old_ca_stays_in_the_bundle_for_an_hour() {
     );
 
     let both = build(&old, None, minutes(1));
-    assert!(
-        both.starts_with(&new)
-            && contains_certificate(&both, &old)
-            && contains_certificate(&both, &new)
-    );
+    assert!(both.starts_with(&new));
+    assert!(contains_certificate(&both, &old));
+    assert!(contains_certificate(&both, &new));
     assert_eq!(build(&both, None, minutes(59)), both, "nothing to write");
     assert_eq!(build(&both, Some(&new), minutes(59)), both);
     assert_eq!(
@@ -301,11 +211,9 @@ fn old_ca_stays_in_the_bundle_for_an_hour() {
         build(&upstream().ca, None, now()).len(),
         new.len() + upstream().ca.len()
     );
-    assert!(
-        !contains_certificate(&new, &old)
-            && !contains_certificate(b"", &old)
-            && !contains_certificate(&new, b"")
-    );
+    assert!(!contains_certificate(&new, &old));
+    assert!(!contains_certificate(b"", &old));
+    assert!(!contains_certificate(&new, b""));
 }
 
 #[test]
@@ -314,28 +222,18 @@ fn webhooks_of_another_installation_are_detected_and_not_modified() {
     let build = |entries: Value| -> DynamicObject {
         serde_json::from_value(json!({"metadata": {"name": "c"}, "webhooks": entries})).unwrap()
     };
-    let rows = [
-        (
-            json!([entry("lws-system"), entry("lws-system")]),
-            None,
-            true,
-        ),
-        (
-            json!([{"clientConfig": {"url": "https://127.0.0.1/x"}}]),
-            None,
-            true,
-        ),
-        (
-            json!([entry("elsewhere")]),
-            Some("lws-webhook-service.elsewhere.svc"),
-            false,
-        ),
+    let (local, foreign) = (entry("lws-system"), entry("elsewhere"));
+    let url = json!({"clientConfig": {"url": "https://127.0.0.1/x"}});
+    let elsewhere = Some("lws-webhook-service.elsewhere.svc");
+    for (entries, other, is_injected) in [
+        (json!([local, local]), None, true),
+        (json!([url]), None, true),
+        (json!([foreign]), elsewhere, false),
         (json!([]), None, false),
-    ];
-    for (entries, other, is_injected) in rows {
+    ] {
         let configuration = build(entries);
         assert_eq!(other_server(&configuration, NAME).as_deref(), other);
-        let changed = with_bundle(&configuration, NAME, |_| b"ours".to_vec());
+        let changed = with_bundle(&configuration, NAME, |_| b"bundle".to_vec());
         assert_eq!(changed.is_some(), is_injected, "{configuration:?}");
     }
 }
@@ -367,5 +265,5 @@ async fn startup_fails_if_the_ca_cannot_be_injected() {
         .await
         .unwrap_err();
     assert_eq!(error.to_string(), "could not inject certs to webhooks");
-    assert_eq!(start.elapsed().as_secs(), 1023);
+    assert_eq!(start.elapsed().as_secs(), 1023, "the startup deadline");
 }

@@ -39,18 +39,13 @@ impl Token {
         let api = Api::<DynamicObject>::all_with(client, &resource(kind));
         let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
         loop {
-            let mut versions = pin!(
-                watcher(api.clone(), config.clone())
-                    .default_backoff()
-                    .applied_objects()
-            );
+            let events = watcher(api.clone(), config.clone()).default_backoff();
+            let mut versions = pin!(events.applied_objects());
             while let Some(version) = versions.next().await {
-                let update = version
-                    .inspect_err(
-                        |error| warn!(%error, name, "failed to watch the webhook configuration"),
-                    )
-                    .ok()
-                    .and_then(|configuration| self.observe(configuration));
+                if let Err(error) = &version {
+                    warn!(%error, name, "failed to watch the webhook configuration");
+                }
+                let update = version.ok().and_then(|version| self.observe(version));
                 let Some(update) = update else { continue };
                 match api.replace(name, &PostParams::default(), &update).await {
                     Ok(_) => {}
@@ -68,22 +63,16 @@ impl Token {
 
     /// Stores the token of `configuration`. If it has none, returns the update that adds one.
     fn observe(&self, mut configuration: DynamicObject) -> Option<DynamicObject> {
-        let mut webhooks = configuration
-            .data
-            .get_mut("webhooks")?
-            .as_array_mut()?
-            .iter_mut();
-        let webhook =
-            webhooks.find(|webhook| webhook.get("name").is_some_and(|name| name == WEBHOOK))?;
+        let webhooks = configuration.data.get_mut("webhooks")?.as_array_mut()?;
+        let webhook = webhooks
+            .iter_mut()
+            .find(|webhook| webhook.get("name").is_some_and(|name| name == WEBHOOK))?;
         let config = webhook.get_mut("clientConfig")?;
         let address = if config.get("url").is_some() {
             config.get_mut("url")?
         } else {
-            config
-                .get_mut("service")?
-                .as_object_mut()?
-                .entry("path")
-                .or_insert(Value::Null)
+            let service = config.get_mut("service")?.as_object_mut()?;
+            service.entry("path").or_insert(Value::Null)
         };
         let current = address.as_str().unwrap_or_default();
         let (base, token) = current.split_once(PATH).unwrap_or((current, ""));
@@ -92,12 +81,8 @@ impl Token {
         if token.is_some() {
             return None;
         }
-        *address = format!(
-            "{}{PATH}/{:032x}",
-            base.trim_end_matches('/'),
-            random().ok()?
-        )
-        .into();
+        let base = base.trim_end_matches('/');
+        *address = format!("{base}{PATH}/{:032x}", random().ok()?).into();
         Some(configuration)
     }
 }

@@ -128,9 +128,12 @@ impl TestServer {
         self.client_with(ca, rustls::DEFAULT_VERSIONS)
     }
 
-    /// Returns a client that supports only these TLS versions.
-    pub fn client_with_versions(&self, versions: &[&'static SupportedProtocolVersion]) -> Client {
-        self.client_with(&self.ca, versions)
+    /// Connects with only this TLS version.
+    pub async fn connect_with(
+        &self,
+        version: &'static SupportedProtocolVersion,
+    ) -> std::io::Result<TlsStream<TcpStream>> {
+        self.client_with(&self.ca, &[version]).connect().await
     }
 
     fn client_with(&self, ca: &Ca, versions: &[&'static SupportedProtocolVersion]) -> Client {
@@ -194,19 +197,6 @@ impl Client {
     pub async fn post(&self, path: &str, body: &[u8]) -> hyper::Result<Response> {
         self.http().await.post(path, body.to_vec().into()).await
     }
-
-    pub async fn send(
-        &self,
-        method: &str,
-        path: &str,
-        content_type: &str,
-        body: &[u8],
-    ) -> hyper::Result<Response> {
-        self.http()
-            .await
-            .send(method, path, content_type, body.to_vec().into())
-            .await
-    }
 }
 
 /// A reusable HTTP connection.
@@ -217,7 +207,7 @@ impl Connection {
         self.send("POST", path, "application/json", body).await
     }
 
-    async fn send(
+    pub async fn send(
         &mut self,
         method: &str,
         path: &str,
@@ -229,11 +219,8 @@ impl Connection {
             .uri(path)
             .header("content-type", content_type);
         self.0.ready().await?;
-        let (head, body) = self
-            .0
-            .send_request(request.body(body).unwrap())
-            .await?
-            .into_parts();
+        let request = request.body(body).unwrap();
+        let (head, body) = self.0.send_request(request).await?.into_parts();
         let body = http_body_util::BodyExt::collect(body).await?.to_bytes();
         Ok(Response {
             status: head.status.as_u16(),

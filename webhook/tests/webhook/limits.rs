@@ -8,17 +8,14 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::client::{MAX_CONNECTIONS, PausedRequest, TestServer};
-use crate::reviews::{MUTATE_POD, VALIDATE_LWS, admit, leader, review};
+use crate::reviews::{MUTATE_POD, REQUEST_UID, VALIDATE_LWS, admit, create, leader, review};
 
+/// Returns a leader pod with `count` environment variables. 20,000 exceed the parsed size limit.
 fn pod_with_variables(count: usize) -> Value {
     let mut pod = leader();
     let variables = (0..count).map(|index| json!({"name": format!("V{index}"), "value": "x"}));
     pod["spec"]["containers"][0]["env"] = variables.collect();
     pod
-}
-
-fn create(object: &Value) -> String {
-    review("CREATE", object, &Value::Null)
 }
 
 #[tokio::test]
@@ -29,7 +26,7 @@ async fn oversized_requests_get_a_denial_with_their_uid() {
         pod_with_variables(20_000),
     ] {
         let response = admit(&server, MUTATE_POD, &create(&object)).await;
-        assert_eq!(response["uid"], "u-1");
+        assert_eq!(response["uid"], REQUEST_UID);
         assert_eq!(response["status"]["code"], 413);
         assert!(response["status"].to_string().contains("too large"));
     }
@@ -38,7 +35,7 @@ async fn oversized_requests_get_a_denial_with_their_uid() {
 }
 
 #[tokio::test]
-async fn size_limit_blocks_neither_deletion_nor_the_optional_webhook() {
+async fn size_limit_blocks_neither_deletion_nor_the_fail_open_webhook() {
     let server = TestServer::start().await;
     let old = pod_with_variables(20_000);
     let mut terminating = old.clone();
@@ -78,15 +75,16 @@ async fn unfinished_bodies_evict_only_their_own_namespace() {
     let server = TestServer::start().await;
     let (client, body) = (server.client(), create(&leader()));
     let other = PausedRequest::start(&client, MUTATE_POD, body.as_bytes()).await;
-    let body = body.replace("\"t1\"", "\"busy\"");
+    let body = body.replace("\"tenant\"", "\"busy\"");
     let mut backlog = Vec::new();
+    // A body of unknown length reserves 7 MiB, so these exceed the server's 32 MiB of buffers.
     for _ in 0..6 {
         backlog.push(PausedRequest::start(&client, MUTATE_POD, body.as_bytes()).await);
     }
     assert_eq!(other.finish().await["allowed"], true);
     let oldest = backlog.remove(0).finish().await;
     assert_eq!(oldest["status"]["code"], 429);
-    assert_eq!(oldest["uid"], "u-1");
+    assert_eq!(oldest["uid"], REQUEST_UID);
 }
 
 #[tokio::test]
@@ -101,6 +99,7 @@ async fn silent_clients_time_out() {
         streams.push(stream);
     }
     server.client().post("/", b"").await.unwrap();
+    // The longest timeout that applies is 90 seconds, for request headers.
     tokio::time::pause();
     tokio::time::sleep(Duration::from_secs(91)).await;
     tokio::time::resume();

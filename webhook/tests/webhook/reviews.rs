@@ -1,8 +1,10 @@
 //! Admission requests and responses over TLS.
 
-use crate::client::TestServer;
 use serde_json::{Value, json};
 
+use crate::client::TestServer;
+
+pub const REQUEST_UID: &str = "request-uid";
 const MUTATE_LWS: &str = "/mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
 pub const VALIDATE_LWS: &str = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
 const VALIDATE_DS: &str = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset";
@@ -13,16 +15,20 @@ const VALIDATE_POD: &str = "/validate--v1-pod";
 pub fn review(operation: &str, object: &Value, old: &Value) -> String {
     format!(
         r#"{{"kind":"AdmissionReview","apiVersion":"admission.k8s.io/v1","request":{{
-            "uid":"u-1","kind":{{"group":"","version":"v1","kind":"X"}},
+            "uid":"{REQUEST_UID}","kind":{{"group":"","version":"v1","kind":"X"}},
             "resource":{{"group":"","version":"v1","resource":"xs"}},
-            "name":"demo","namespace":"t1","operation":"{operation}","userInfo":{{"uid":"user"}},
+            "name":"demo","namespace":"tenant","operation":"{operation}","userInfo":{{"uid":"user"}},
             "object":{object},"oldObject":{old},"dryRun":false}}}}"#
     )
 }
 
+pub fn create(object: &Value) -> String {
+    review("CREATE", object, &Value::Null)
+}
+
 fn lws(spec: Value) -> Value {
     let mut object = json!({
-        "metadata": {"name": "demo", "namespace": "t1"},
+        "metadata": {"name": "demo", "namespace": "tenant"},
         "spec": {"replicas": 1, "leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}},
     });
     json_patch::merge(&mut object["spec"], &spec);
@@ -66,87 +72,37 @@ async fn allows_or_denies_by_path_and_operation() {
     deleting["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
     let mut no_size = leader();
     no_size["metadata"]["annotations"] = json!({});
-    let roles = json!({"metadata": {"name": "pd"}, "spec": {"roles": [{"name": "decode"}]}});
-    for (path, operation, object, old, denied) in [
+    let roles = json!({"metadata": {"name": "demo"}, "spec": {"roles": [{"name": "decode"}]}});
+    let negative = Some("spec.replicas: Invalid value: -1: ");
+    let missing_spec = Some("spec.roles[0].spec: Required value: ");
+    let missing_size = Some("annotation leaderworkerset.sigs.k8s.io/size is missing");
+    for (path, operation, object, old, denial) in [
         (VALIDATE_LWS, "CREATE", &good, &Value::Null, None),
-        (
-            VALIDATE_LWS,
-            "CREATE",
-            &bad,
-            &Value::Null,
-            Some("spec.replicas: Invalid value: -1: "),
-        ),
-        (
-            VALIDATE_LWS,
-            "UPDATE",
-            &bad,
-            &good,
-            Some("spec.replicas: Invalid value: -1: "),
-        ),
+        (VALIDATE_LWS, "CREATE", &bad, &Value::Null, negative),
+        (VALIDATE_LWS, "UPDATE", &bad, &good, negative),
         (VALIDATE_LWS, "UPDATE", &bad, &bad, None),
         (VALIDATE_LWS, "UPDATE", &deleting, &good, None),
         (VALIDATE_LWS, "DELETE", &Value::Null, &bad, None),
-        (
-            VALIDATE_DS,
-            "CREATE",
-            &roles,
-            &Value::Null,
-            Some("spec.roles[0].spec: Required value: "),
-        ),
+        (VALIDATE_DS, "CREATE", &roles, &Value::Null, missing_spec),
         (VALIDATE_DS, "UPDATE", &roles, &roles, None),
         (VALIDATE_DS, "DELETE", &Value::Null, &roles, None),
-        (
-            MUTATE_POD,
-            "CREATE",
-            &no_size,
-            &Value::Null,
-            Some("annotation leaderworkerset.sigs.k8s.io/size is missing"),
-        ),
+        // Pods are checked only by the mutating webhook, and only at creation.
+        (MUTATE_POD, "CREATE", &no_size, &Value::Null, missing_size),
+        (MUTATE_POD, "UPDATE", &no_size, &no_size, None),
+        (VALIDATE_POD, "CREATE", &no_size, &Value::Null, None),
+        (VALIDATE_POD, "UPDATE", &no_size, &no_size, None),
     ] {
         let response = admit(&server, path, &review(operation, object, old)).await;
-        assert_eq!(response["uid"], "u-1");
-        assert_eq!(
-            response["allowed"],
-            denied.is_none(),
-            "{path} {operation}: {response}"
-        );
-        if let Some(expected) = denied {
+        let case = format!("{path} {operation}: {response}");
+        assert_eq!(response["uid"], REQUEST_UID);
+        assert_eq!(response["allowed"], denial.is_none(), "{case}");
+        if let Some(expected) = denial {
             assert_eq!(response["status"]["code"], 403);
             assert_eq!(response["status"]["reason"], "Forbidden");
-            assert!(
-                response["status"]["message"]
-                    .as_str()
-                    .unwrap()
-                    .contains(expected),
-                "{response}"
-            );
+            let message = response["status"]["message"].as_str().unwrap();
+            assert!(message.contains(expected), "{case}");
         }
-        assert_eq!(response.get("patch"), None, "{path} {operation}");
-    }
-}
-
-#[tokio::test]
-async fn pods_are_checked_only_at_creation() {
-    let server = TestServer::start().await;
-    let mut no_size = leader();
-    no_size["metadata"]["annotations"] = json!({});
-    for (path, operation, allowed) in [
-        (MUTATE_POD, "CREATE", false),
-        (MUTATE_POD, "UPDATE", true),
-        (VALIDATE_POD, "CREATE", true),
-        (VALIDATE_POD, "UPDATE", true),
-    ] {
-        let old = if operation == "UPDATE" {
-            &no_size
-        } else {
-            &Value::Null
-        };
-        let response = admit(&server, path, &review(operation, &no_size, old)).await;
-        assert_eq!(
-            response["allowed"], allowed,
-            "{path} {operation}: {response}"
-        );
-        assert_eq!(response.get("patch"), None, "{path} {operation}");
+        assert_eq!(response.get("patch"), None, "{case}");
     }
 }
 
@@ -155,32 +111,21 @@ async fn mutations_are_json_patches() {
     let server = TestServer::start().await;
     let object = lws(json!({}));
     for operation in ["CREATE", "UPDATE"] {
-        let response = admit(
-            &server,
-            MUTATE_LWS,
-            &review(operation, &object, &Value::Null),
-        )
-        .await;
+        let request = review(operation, &object, &Value::Null);
+        let response = admit(&server, MUTATE_LWS, &request).await;
         let stored = patched(&response, &object);
         assert_eq!(stored["spec"]["networkConfig"]["subdomainPolicy"], "Shared");
-        let again = admit(
-            &server,
-            MUTATE_LWS,
-            &review(operation, &stored, &Value::Null),
-        )
-        .await;
-        assert_eq!(
-            (&again["allowed"], again.get("patch")),
-            (&json!(true), None),
-            "defaulting is idempotent"
-        );
+        let request = review(operation, &stored, &Value::Null);
+        let again = admit(&server, MUTATE_LWS, &request).await;
+        assert_eq!(again["allowed"], true);
+        assert_eq!(again.get("patch"), None, "defaulting is idempotent");
     }
     let pod = leader();
-    let response = admit(&server, MUTATE_POD, &review("CREATE", &pod, &Value::Null)).await;
+    let response = admit(&server, MUTATE_POD, &create(&pod)).await;
     let env = &patched(&response, &pod)["spec"]["containers"][0]["env"];
     assert_eq!(
         env[0],
-        json!({"name": "LWS_LEADER_ADDRESS", "value": "demo-0.demo.t1"}),
+        json!({"name": "LWS_LEADER_ADDRESS", "value": "demo-0.demo.tenant"}),
         "namespace of the request"
     );
 }
@@ -189,13 +134,9 @@ async fn mutations_are_json_patches() {
 async fn warnings_reach_the_client() {
     let server = TestServer::start().await;
     let mut object = lws(json!({}));
+    // A valid name, but long enough for a warning about the names derived from it.
     object["metadata"]["name"] = "n".repeat(53).into();
-    let response = admit(
-        &server,
-        VALIDATE_LWS,
-        &review("CREATE", &object, &Value::Null),
-    )
-    .await;
+    let response = admit(&server, VALIDATE_LWS, &create(&object)).await;
     assert_eq!(response["allowed"], true);
     assert_eq!(response["warnings"].as_array().unwrap().len(), 1);
 }
@@ -204,9 +145,9 @@ async fn warnings_reach_the_client() {
 async fn malformed_requests_are_denied() {
     let server = TestServer::start().await;
     let client = server.client();
-    let good = review("CREATE", &lws(json!({})), &Value::Null);
+    let good = create(&lws(json!({})));
     let other_version = good.replace("admission.k8s.io/v1", "admission.k8s.io/v1beta1");
-    let no_object = review("CREATE", &Value::Null, &Value::Null);
+    let no_object = create(&Value::Null);
     let padded = |length: usize| good.clone() + &" ".repeat(length - good.len());
     let limit = 7 * 1024 * 1024;
     for (content_type, body, code) in [
@@ -225,33 +166,18 @@ async fn malformed_requests_are_denied() {
         ("application/json", padded(limit + 3_000_000), Some(413)),
         ("application/json", padded(limit - 1), None),
     ] {
-        let reply = client
-            .send("POST", VALIDATE_LWS, content_type, body.as_bytes())
-            .await
-            .unwrap();
+        let case = format!("{content_type}, {} bytes", body.len());
+        let mut connection = client.http().await;
+        let request = connection.send("POST", VALIDATE_LWS, content_type, body.into());
+        let reply = request.await.unwrap();
         let response = reply.json()["response"].clone();
         assert_eq!(reply.status, 200);
-        assert_eq!(
-            response["allowed"],
-            code.is_none(),
-            "{content_type} {}",
-            body.len()
-        );
-        assert_eq!(
-            response["status"]["code"].as_u64(),
-            code,
-            "{content_type} {}",
-            body.len()
-        );
+        assert_eq!(response["allowed"], code.is_none(), "{case}");
+        assert_eq!(response["status"]["code"].as_u64(), code, "{case}");
     }
-    assert_eq!(
-        client
-            .send("GET", VALIDATE_LWS, "application/json", b"")
-            .await
-            .unwrap()
-            .status,
-        405
-    );
+    let mut connection = client.http().await;
+    let get = connection.send("GET", VALIDATE_LWS, "application/json", "".into());
+    assert_eq!(get.await.unwrap().status, 405);
     assert_eq!(client.post("/other", b"{}").await.unwrap().status, 404);
 }
 
@@ -291,7 +217,7 @@ async fn tolerates_metadata_that_kube_cannot_decode() {
             {"time": "9999-12-31T23:59:59Z", "fieldsV1": deep},
             {"fieldsV1": {"$serde_json::private::RawValue": "{"}},
         ]);
-        let response = admit(&server, path, &review("CREATE", &object, &Value::Null)).await;
+        let response = admit(&server, path, &create(&object)).await;
         assert_eq!(response["allowed"], true, "{path}: {response}");
     }
 }

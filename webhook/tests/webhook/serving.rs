@@ -5,17 +5,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::client::{Ca, PausedRequest, Pem, TestServer, store};
 use lws_webhook::certs::{CertFiles, CertificateError};
 use lws_webhook::{NotReady, Probe, Tls};
 use prometheus::Registry;
 use rustls::version::{TLS12, TLS13};
 use serde_json::json;
 
+use crate::client::{Ca, PausedRequest, Pem, TestServer, store};
+use crate::reviews::{VALIDATE_LWS, create};
+
 const PATH: &str = "/validate--v1-pod";
 
 fn review() -> Vec<u8> {
-    crate::reviews::review("CREATE", &json!({}), &json!(null)).into_bytes()
+    create(&json!({})).into_bytes()
 }
 
 #[tokio::test]
@@ -38,10 +40,9 @@ async fn counts_requests_denials_and_certificate_reads() {
     let server = TestServer::start().await;
     server.client().post(PATH, &review()).await.unwrap();
     server.client().post(PATH, b"no review").await.unwrap();
-    let path = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
     let object = json!({"metadata": {"name": "demo", "namespace": "default"}, "spec": {"replicas": -1, "leaderWorkerTemplate": {"size": 1}}});
-    let body = crate::reviews::review("CREATE", &object, &json!(null));
-    let denied = server.client().post(path, body.as_bytes()).await;
+    let body = create(&object);
+    let denied = server.client().post(VALIDATE_LWS, body.as_bytes()).await;
     assert_eq!(denied.unwrap().json()["response"]["allowed"], false);
     assert!(server.certificates.set_pem(b"", b"").is_err());
     let scrape = prometheus::TextEncoder::new()
@@ -63,39 +64,29 @@ async fn counts_requests_denials_and_certificate_reads() {
 
 #[tokio::test]
 async fn offers_the_configured_tls_versions() {
-    for (tls, has_1_2) in [
-        (Tls::default(), true),
-        (Tls::from_1_2(Vec::new()), true),
-        (Tls::only_1_3(), false),
-    ] {
+    for (min_version, has_1_2) in [("", true), ("VersionTLS12", true), ("VersionTLS13", false)] {
+        let tls = Tls::from_config(min_version, &[]).unwrap();
         let server = TestServer::start_with(tls.clone()).await;
-        let old = server.client_with_versions(&[&TLS12]).connect().await;
-        assert_eq!(old.is_ok(), has_1_2, "{tls:?}");
-        server
-            .client_with_versions(&[&TLS13])
-            .connect()
-            .await
-            .unwrap();
+        let tls_1_2 = server.connect_with(&TLS12).await;
+        assert_eq!(tls_1_2.is_ok(), has_1_2, "{tls:?}");
+        server.connect_with(&TLS13).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn cipher_suites_restrict_only_tls_1_2() {
     for suite in Tls::known_suites() {
-        let server = TestServer::start_with(Tls::from_1_2(vec![suite])).await;
-        let old = server.client_with_versions(&[&TLS12]).connect().await;
+        let name = suite.suite().as_str().unwrap();
+        let tls = Tls::from_config("", &[name.to_owned()]).unwrap();
+        let server = TestServer::start_with(tls).await;
+        let tls_1_2 = server.connect_with(&TLS12).await;
         // The test certificate has an ECDSA key.
-        let name = format!("{:?}", suite.suite());
-        assert_eq!(old.is_ok(), name.contains("ECDSA"), "{name}");
-        if let Ok(connection) = old {
+        assert_eq!(tls_1_2.is_ok(), name.contains("ECDSA"), "{name}");
+        if let Ok(connection) = tls_1_2 {
             let used = connection.get_ref().1.negotiated_cipher_suite();
             assert_eq!(used, Some(suite));
         }
-        server
-            .client_with_versions(&[&TLS13])
-            .connect()
-            .await
-            .unwrap();
+        server.connect_with(&TLS13).await.unwrap();
     }
 }
 
@@ -191,10 +182,8 @@ async fn reloads_changed_files_and_ignores_invalid_ones() {
     let (ca, dir) = (Ca::new(), dir("reload"));
     let store = Arc::new(store(&Registry::new()));
     let mut files = CertFiles::new(dir.clone(), Arc::clone(&store));
-    assert!(matches!(
-        files.reload().await,
-        Err(CertificateError::Read { .. })
-    ));
+    let error = files.reload().await.unwrap_err();
+    assert!(matches!(error, CertificateError::Read { .. }));
 
     write(&dir, &ca.issue());
     assert!(files.reload().await.unwrap());
@@ -213,15 +202,11 @@ async fn reloads_changed_files_and_ignores_invalid_ones() {
     assert_ne!(store.leaf(), first);
 
     std::fs::write(dir.join("tls.key"), "no key").unwrap();
-    assert!(matches!(
-        files.reload().await,
-        Err(CertificateError::Key(_))
-    ));
+    let error = files.reload().await.unwrap_err();
+    assert!(matches!(error, CertificateError::Key(_)));
     std::fs::write(dir.join("tls.crt"), "").unwrap();
-    assert!(matches!(
-        files.reload().await,
-        Err(CertificateError::Certificate(_))
-    ));
+    let error = files.reload().await.unwrap_err();
+    assert!(matches!(error, CertificateError::Certificate(_)));
 }
 
 #[tokio::test(start_paused = true)]
