@@ -1,4 +1,7 @@
 //! Connects the cache, the work queues and the controllers.
+//!
+//! A cache change yields [`Triggers`], the keys to enqueue. A key is reconciled once the cache
+//! contains the writes of its previous reconcile, which [`Expectations`] tracks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -91,12 +94,12 @@ pub struct Runtime {
     resync_period: Option<Duration>,
     /// A standby replica maintains its cache but enqueues nothing.
     is_leading: bool,
-    /// The last apply of each LeaderWorkerSet's leader workload, to skip no-op applies.
+    /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
     /// The latest group failures of each LeaderWorkerSet, whose next status write includes them.
     /// Writing them from each group would delay a mass recovery with conflicts.
     failures: ObjectState<Vec<RecentFailure>>,
-    /// The ignored children of each DisaggregatedSet that an event has already reported.
+    /// The LeaderWorkerSets that each DisaggregatedSet ignores and has reported in an event.
     ignored_children: ObjectState<Vec<Arc<str>>>,
 }
 
@@ -104,14 +107,11 @@ impl Runtime {
     /// Creates a standby runtime with an empty cache.
     pub fn new(config: Config) -> Self {
         let queues = config.workers.into_iter().map(|(controller, workers)| {
-            let (queue, expectations) = (WorkQueue::new(workers), Expectations::default());
-            (
-                controller,
-                ControllerQueue {
-                    queue,
-                    expectations,
-                },
-            )
+            let state = ControllerQueue {
+                queue: WorkQueue::new(workers),
+                expectations: Expectations::default(),
+            };
+            (controller, state)
         });
         Self {
             cache: Cache::default(),
@@ -168,7 +168,8 @@ impl Runtime {
         self.enqueue(self.cache.all_keys(), now);
     }
 
-    /// Discards old tombstones on a standby, which has no reconciles that would consume them.
+    /// Discards old tombstones, the last states of deleted pods, on a standby. It has no reconciles
+    /// that would consume them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
             self.cache.expire_tombstones(now);
@@ -294,13 +295,10 @@ impl Runtime {
                 self.clear_state(controller, key)
             }
         }
-        let Some(ControllerQueue {
-            queue,
-            expectations,
-        }) = self.queues.get_mut(&controller)
-        else {
+        let Some(state) = self.queues.get_mut(&controller) else {
             return;
         };
+        let (queue, expectations) = (&mut state.queue, &mut state.expectations);
         match outcome {
             ReconcileOutcome::NotFound => {
                 expectations.remove(key);

@@ -212,27 +212,21 @@ impl<K: Ord + Clone> Expectations<K> {
         let Some(entry) = self.entries.get_mut(key) else {
             return true;
         };
-        let (satisfied, remaining): (Vec<_>, Vec<_>) = std::mem::take(&mut entry.pending)
-            .into_iter()
-            .partition(is_satisfied);
-        entry.pending = remaining;
-        let is_empty = entry.pending.is_empty();
-        let kept: BTreeSet<Target> = entry
+        let satisfied: Vec<_> = entry
             .pending
-            .iter()
-            .map(|pending| pending.written.target.clone())
+            .extract_if(.., |write| is_satisfied(write))
             .collect();
-        if is_empty {
+        let target = |write: &PendingWrite| write.written.target.clone();
+        let remaining: BTreeSet<_> = entry.pending.iter().map(target).collect();
+        if remaining.is_empty() {
             self.entries.remove(key);
         }
-        for target in satisfied
-            .into_iter()
-            .map(|pending| pending.written.target)
-            .filter(|target| !kept.contains(target))
-        {
-            self.unlink(&target, key);
+        for write in satisfied {
+            if !remaining.contains(&write.written.target) {
+                self.unlink(&write.written.target, key);
+            }
         }
-        is_empty
+        remaining.is_empty()
     }
 
     fn unlink(&mut self, target: &Target, key: &K) {
@@ -275,14 +269,16 @@ mod tests {
         }
     }
 
+    /// Returns a write of the pod `name` that resulted in this resourceVersion.
     fn version(name: &str, version: &str) -> Written {
         written(name, Expectation::Version(version.into()))
     }
 
-    fn pending(until: u64) -> ExpectationState {
-        Pending { until: ms(until) }
+    fn pending_until(millis: u64) -> ExpectationState {
+        Pending { until: ms(millis) }
     }
 
+    /// Expectations and their cache. The work queue keys `x` and `y` write the pods `a` and `b`.
     #[derive(Default)]
     struct State {
         expectations: Expectations<&'static str>,
@@ -317,8 +313,8 @@ mod tests {
         let mut state = State::default();
         state.record("x", vec![version("a", "5"), version("b", "7")], ms(100));
         assert_eq!(state.start("y", ms(100)), Satisfied);
-        assert_eq!(state.start("x", ms(100)), pending(30_100));
-        assert_eq!(state.observe("a", "5"), [""; 0]);
+        assert_eq!(state.start("x", ms(100)), pending_until(30_100));
+        assert!(state.observe("a", "5").is_empty());
         assert_eq!(state.observe("b", "8"), ["x"]);
         assert_eq!(state.start("x", ms(100)), Satisfied);
         for key in ["x", "y"] {
@@ -334,21 +330,18 @@ mod tests {
         assert_eq!(state.start("x", ms(0)), Satisfied);
         assert_eq!(state.start("y", ms(0)), Satisfied);
         state.expectations.list_started(Kind::Pod, ms(1));
-        assert_eq!(state.list(Kind::Pod), [""; 0]);
-        assert!(
-            state
-                .expectations
-                .record(&"x", vec![version("a", "5")], ms(2))
-        );
+        assert!(state.list(Kind::Pod).is_empty());
+        let writes = vec![version("a", "5")];
+        assert!(state.expectations.record(&"x", writes, ms(2)));
         state.record("y", vec![], ms(2));
-        assert_eq!(state.start("x", ms(3)), pending(30_002));
+        assert_eq!(state.start("x", ms(3)), pending_until(30_002));
     }
 
     #[test]
     fn key_that_was_not_blocked_is_not_enqueued() {
         let mut state = State::default();
         state.record("x", vec![version("a", "5")], ms(0));
-        assert_eq!(state.observe("a", "5"), [""; 0]);
+        assert!(state.observe("a", "5").is_empty());
         assert!(state.expectations.entries.is_empty());
     }
 
@@ -387,10 +380,10 @@ mod tests {
         state.observe("a", "5");
         let conflict = || vec![written("a", Expectation::NotVersion("5".into()))];
         state.record("x", conflict(), ms(0));
-        assert_eq!(state.start("x", ms(999)), pending(1000));
+        assert_eq!(state.start("x", ms(999)), pending_until(1000));
         assert_eq!(state.start("x", ms(1000)), Satisfied);
         state.record("x", conflict(), ms(2000));
-        assert_eq!(state.start("x", ms(2000)), pending(3000));
+        assert_eq!(state.start("x", ms(2000)), pending_until(3000));
         assert_eq!(state.observe("a", "6"), ["x"]);
     }
 
@@ -403,10 +396,10 @@ mod tests {
             kind: Kind::Pod,
             until: ms(until),
         };
-        assert_eq!(state.start("x", ms(29_999)), pending(30_000));
+        assert_eq!(state.start("x", ms(29_999)), pending_until(30_000));
         assert_eq!(state.start("x", ms(30_000)), expired(60_000));
-        assert_eq!(state.start("x", ms(30_001)), pending(60_000));
-        assert_eq!(state.start("y", ms(30_001)), pending(60_000));
+        assert_eq!(state.start("x", ms(30_001)), pending_until(60_000));
+        assert_eq!(state.start("y", ms(30_001)), pending_until(60_000));
         assert_eq!(state.start("y", ms(60_000)), expired(90_000));
     }
 
@@ -417,14 +410,11 @@ mod tests {
         state.record("x", vec![version("a", "5")], ms(1));
         state.start("x", ms(1));
         assert_eq!(state.list(Kind::Pod), ["x"]);
-        assert_eq!(
-            state.start("x", ms(1)),
-            pending(30_001),
-            "it started before"
-        );
+        // The LIST started before the write.
+        assert_eq!(state.start("x", ms(1)), pending_until(30_001));
         state.expectations.list_started(Kind::Service, ms(2));
-        assert_eq!(state.list(Kind::Service), [""; 0], "another kind");
-        assert_eq!(state.list(Kind::Pod), [""; 0], "no list");
+        assert!(state.list(Kind::Service).is_empty(), "another kind");
+        assert!(state.list(Kind::Pod).is_empty(), "no list");
         state.expectations.list_started(Kind::Pod, ms(2));
         assert_eq!(state.list(Kind::Pod), ["x"]);
         assert_eq!(state.expectations, Expectations::default());

@@ -138,6 +138,7 @@ mod tests {
         }
     }
 
+    /// Creates a queue from space-separated items of the form `namespace/name`.
     fn queue(workers: usize, items: &'static str) -> FairQueue<&'static str> {
         let mut queue = FairQueue::new(workers);
         items.split(' ').for_each(|item| queue.push(item));

@@ -116,9 +116,9 @@ pub enum Failed {
 /// The deadlines that keep a leader's writes from overlapping with its successor's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fence {
-    /// The time before which a write must start.
+    /// The time before which a write must start: the last renewal plus `renewDeadline`.
     pub until: Duration,
-    /// The time by which a write must have finished.
+    /// The time by which a write must have finished: the last renewal plus `leaseDuration`.
     pub hard: Duration,
 }
 
@@ -141,7 +141,7 @@ pub struct Elector {
     /// The last observed Lease, or `None` if it does not exist.
     observed: Option<Record>,
     /// The time at which the observed Lease expires.
-    free_at: Duration,
+    expires_at: Duration,
     /// The earliest time of the next write.
     write_at: Duration,
     /// Whether the Lease must be read before the next write.
@@ -159,7 +159,7 @@ impl Elector {
             timings,
             role: Role::Candidate,
             observed: None,
-            free_at: Duration::ZERO,
+            expires_at: Duration::ZERO,
             write_at: Duration::ZERO,
             is_stale: true,
             read_at: Some(Duration::ZERO),
@@ -176,7 +176,7 @@ impl Elector {
                 Decision::Renew,
                 Some(renewed + self.timings.renew),
             ),
-            Role::Candidate => (self.write_at.max(self.free_at), Decision::Acquire, None),
+            Role::Candidate => (self.write_at.max(self.expires_at), Decision::Acquire, None),
         };
         let write_at = (!self.is_stale).then_some(write_at);
         let is_due = |at: Option<Duration>| at.is_some_and(|at| now >= at);
@@ -188,14 +188,8 @@ impl Elector {
             Decision::Read
         } else {
             // At least one is set, because a stale Lease always has a read scheduled.
-            let times = [end, write_at, self.read_at];
-            Decision::Wait(
-                times
-                    .into_iter()
-                    .flatten()
-                    .min()
-                    .unwrap_or(now + self.timings.retry),
-            )
+            let earliest = [end, write_at, self.read_at].into_iter().flatten().min();
+            Decision::Wait(earliest.unwrap_or(now + self.timings.retry))
         }
     }
 
@@ -218,7 +212,7 @@ impl Elector {
         self.is_stale = false;
         self.read_at = (!self.is_watched).then(|| now + self.read_interval(random));
         if has_changed {
-            self.free_at = now + self.remaining(record.as_ref(), random);
+            self.expires_at = now + self.remaining(record.as_ref(), random);
             self.observed = record;
             self.check_holder(now);
         }
@@ -267,11 +261,8 @@ impl Elector {
     }
 
     fn read_interval(&self, random: f64) -> Duration {
-        self.timings.retry
-            + self
-                .timings
-                .retry
-                .mul_f64(JITTER_FACTOR * unit_interval(random))
+        let retry = self.timings.retry;
+        retry + retry.mul_f64(JITTER_FACTOR * unit_interval(random))
     }
 
     /// Handles the success of a write that was sent at `sent`.
@@ -289,12 +280,9 @@ impl Elector {
     /// Schedules a retry after `retryPeriod`. After a conflict, the Lease is read first.
     pub fn failed(&mut self, failure: Failed, sent: Duration) {
         self.write_at = sent + self.timings.retry;
-        match failure {
-            Failed::Conflict => {
-                self.is_stale = true;
-                self.read_at = Some(sent);
-            }
-            Failed::Other => {}
+        if failure == Failed::Conflict {
+            self.is_stale = true;
+            self.read_at = Some(sent);
         }
     }
 
@@ -320,15 +308,15 @@ impl Elector {
     }
 
     /// Builds the record that acquires or renews the Lease.
-    pub fn claim(&self, wall: Timestamp) -> Record {
+    pub fn claim(&self, now: Timestamp) -> Record {
         let old = self.observed.clone().unwrap_or_default();
         let is_holder = old.holder == self.identity;
         let is_new = self.observed.is_none();
         Record {
             holder: self.identity.clone(),
             duration_seconds: Some(i32::try_from(self.timings.lease.as_secs()).unwrap_or(i32::MAX)),
-            acquired: if is_holder { old.acquired } else { Some(wall) },
-            renewed: Some(wall),
+            acquired: if is_holder { old.acquired } else { Some(now) },
+            renewed: Some(now),
             transitions: if is_holder || is_new {
                 old.transitions
             } else {
@@ -339,13 +327,13 @@ impl Elector {
     }
 
     /// Builds the record that lets a standby take over immediately, if this replica leads.
-    pub fn release(&self, wall: Timestamp) -> Option<Record> {
+    pub fn release(&self, now: Timestamp) -> Option<Record> {
         let old = self.observed.as_ref().filter(|_| self.is_leader())?;
         Some(Record {
             holder: "".into(),
             duration_seconds: Some(1),
-            acquired: Some(wall),
-            renewed: Some(wall),
+            acquired: Some(now),
+            renewed: Some(now),
             ..old.clone()
         })
     }

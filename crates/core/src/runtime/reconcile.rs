@@ -1,6 +1,7 @@
 //! One reconcile: plan, execute the plan, plan the status, write the status.
 //!
-//! A [`Reconcile`] owns its snapshot and never reads the cache, so it runs without a lock.
+//! A [`Plan`] is the list of writes that a controller chooses. A [`Reconcile`] owns its snapshot
+//! and never reads the cache, so it runs without a lock.
 
 use std::sync::Arc;
 
@@ -87,6 +88,7 @@ pub struct Reconcile {
     planned_at: Timestamp,
     /// The outcome of the first phase, once the second has started.
     plan_outcome: Option<Outcome>,
+    /// The last server-side apply of the leader StatefulSet or Deployment, if it is known.
     applied: Option<Applied>,
 }
 
@@ -194,7 +196,8 @@ pub struct Completed {
     pub events: Vec<Event>,
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
-    /// Whether every step succeeded. Only then are the tombstones of a group discarded.
+    /// Whether every step succeeded. Only then does the cache discard the tombstones of a group,
+    /// which record the deletions of its pods.
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,

@@ -1,7 +1,8 @@
 //! The work queue of one controller, modeled on client-go's rate-limiting queue.
 //!
-//! A key is queued at most once and is never reconciled concurrently. A trigger that arrives during
-//! a reconcile causes another one. Each key has one timer, and the earliest deadline wins.
+//! A key is queued at most once and is never reconciled concurrently. A *trigger* is a call of
+//! [`WorkQueue::add`], usually for a watch event. One that arrives during a reconcile causes
+//! another reconcile. Each key has one timer, and the earliest deadline wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,7 @@ const BASE_DELAY_REJECTED: Duration = Duration::from_secs(30);
 /// Maximum delay of the exponential backoff, as in controller-runtime.
 const MAX_DELAY: Duration = Duration::from_secs(1000);
 /// Delay while an object of another owner has a required name.
-const FOREIGN_DELAY: Duration = Duration::from_secs(30);
+const NAME_TAKEN_DELAY: Duration = Duration::from_secs(30);
 /// Delay after a 429 response without `Retry-After`.
 const THROTTLED_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time to wait for a cache update after a conflict.
@@ -37,14 +38,14 @@ pub struct ReconcileResult {
 /// A reason to retry a reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// A failed request, or a plan error that is treated as [`ErrorKind::Unknown`].
+    /// A failed request, or a [`PlanError`] that is treated as [`ErrorKind::Unknown`].
     Failed {
         /// Kind of failure.
         kind: ErrorKind,
         /// The server's `Retry-After`.
         after: Option<Duration>,
     },
-    /// A plan error with its own retry delay.
+    /// A [`PlanError`] with its own retry delay.
     After(Duration),
     /// A write conflicted because the cache was stale.
     Conflict,
@@ -124,8 +125,9 @@ enum Phase {
     },
 }
 
+/// The state of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-struct Slot {
+struct Entry {
     phase: Phase,
     due: Option<Duration>,
     attempts: u32,
@@ -145,7 +147,7 @@ struct Cooldown {
 /// A deduplicating queue with delays, backoff and fairness between namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkQueue<K> {
-    slots: BTreeMap<K, Slot>,
+    entries: BTreeMap<K, Entry>,
     ready: FairQueue<K>,
     timers: BTreeSet<(Duration, K)>,
     counts: Counts,
@@ -155,7 +157,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Creates a queue for up to `workers` concurrent reconciles, and at least one.
     pub fn new(workers: usize) -> Self {
         Self {
-            slots: BTreeMap::new(),
+            entries: BTreeMap::new(),
             ready: FairQueue::new(workers),
             timers: BTreeSet::new(),
             counts: Counts::default(),
@@ -164,22 +166,22 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Marks `key` as ready, after its current reconcile and cooldown if it has any.
     pub fn add(&mut self, key: K, now: Duration) {
-        let mut slot = self.slot(&key);
-        match (&mut slot.phase, &mut slot.cooldown) {
+        let mut entry = self.entry(&key);
+        match (&mut entry.phase, &mut entry.cooldown) {
             (Phase::Ready { .. }, _) => return,
             (Phase::Running { triggered, .. }, _) => *triggered = triggered.or(Some(now)),
             (Phase::Idle, Some(cooldown)) if cooldown.until > now => {
                 cooldown.triggered = true;
-                slot.due = earlier(slot.due, Some(cooldown.until));
+                entry.due = earlier(entry.due, Some(cooldown.until));
             }
             (Phase::Idle, _) => {
                 self.counts.adds += 1;
                 self.ready.push(key.clone());
-                slot.phase = Phase::Ready { since: now };
-                (slot.due, slot.cooldown) = (None, None);
+                entry.phase = Phase::Ready { since: now };
+                (entry.due, entry.cooldown) = (None, None);
             }
         }
-        self.put(key, slot);
+        self.put(key, entry);
     }
 
     /// Calls [`Self::add`] for each key.
@@ -191,10 +193,10 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Adds `key` after `delay`, unless it becomes ready earlier.
     pub fn add_after(&mut self, key: K, delay: Duration, now: Duration) {
-        let mut slot = self.slot(&key);
-        if !matches!(slot.phase, Phase::Ready { .. }) {
-            slot.due = earlier(slot.due, Some(now.saturating_add(delay)));
-            self.put(key, slot);
+        let mut entry = self.entry(&key);
+        if !matches!(entry.phase, Phase::Ready { .. }) {
+            entry.due = earlier(entry.due, Some(now.saturating_add(delay)));
+            self.put(key, entry);
         }
     }
 
@@ -202,8 +204,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     pub fn get(&mut self, now: Duration) -> Option<WorkItem<K>> {
         self.fire_timers(now);
         let key = self.ready.pop()?;
-        let slot = self.slot(&key);
-        let waited = match slot.phase {
+        let entry = self.entry(&key);
+        let waited = match entry.phase {
             Phase::Ready { since } => now.saturating_sub(since),
             Phase::Idle | Phase::Running { .. } => Duration::ZERO,
         };
@@ -211,48 +213,45 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             since: now,
             triggered: None,
         };
-        self.put(key.clone(), Slot { phase, ..slot });
+        self.put(key.clone(), Entry { phase, ..entry });
         Some(WorkItem { key, waited })
     }
 
     /// Delays triggers of the running `key` until `duration` has passed.
     pub fn cooldown(&mut self, key: &K, duration: Duration, now: Duration) {
-        let slot = self.slot(key);
+        let entry = self.entry(key);
         let cooldown = (!duration.is_zero()).then(|| Cooldown {
             until: now + duration,
             triggered: false,
         });
-        self.put(key.clone(), Slot { cooldown, ..slot });
+        self.put(key.clone(), Entry { cooldown, ..entry });
     }
 
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
     pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
-        let mut slot = self.slot(key);
+        let mut entry = self.entry(key);
         // A triggered reconcile that fails during a backoff does not extend it. Otherwise a burst
         // of watch events would reach the maximum delay immediately.
-        let backing_off = slot.retry_at.filter(|at| *at > now);
+        let backing_off = entry.retry_at.filter(|at| *at > now);
         let (attempts, delay) = match (&result.retry, backing_off) {
             (None, _) => (0, None),
             (Some(retry), Some(at)) if backs_off(retry) => {
-                self.counts.retries += 1;
-                (slot.attempts, Some(at.saturating_sub(now)))
+                (entry.attempts, Some(at.saturating_sub(now)))
             }
-            (Some(retry), _) => {
-                self.counts.retries += 1;
-                retry_delay(retry, slot.attempts, jitter)
-            }
+            (Some(retry), _) => retry_delay(retry, entry.attempts, jitter),
         };
+        self.counts.retries += u64::from(result.retry.is_some());
         let retry = delay.map(|delay| now.saturating_add(delay));
         let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
-        slot.attempts = attempts;
-        slot.retry_at = retry.filter(|_| attempts > 0);
-        self.release(key, slot, earlier(retry, requeue));
+        entry.attempts = attempts;
+        entry.retry_at = retry.filter(|_| attempts > 0);
+        self.release(key, entry, earlier(retry, requeue));
     }
 
     /// Puts a dequeued key back until `until` or its next trigger, without changing its backoff.
     pub fn defer(&mut self, key: &K, until: Duration) {
-        let slot = self.slot(key);
-        self.release(key, slot, Some(until));
+        let entry = self.entry(key);
+        self.release(key, entry, Some(until));
     }
 
     /// Returns the time at which the next timer expires.
@@ -262,19 +261,19 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Resets the backoff of `key`.
     pub fn forget(&mut self, key: &K) {
-        let mut slot = self.slot(key);
-        (slot.attempts, slot.retry_at) = (0, None);
-        self.put(key.clone(), slot);
+        let mut entry = self.entry(key);
+        (entry.attempts, entry.retry_at) = (0, None);
+        self.put(key.clone(), entry);
     }
 
     /// Removes the timer and backoff of a deleted object. A pending trigger is kept, because the
     /// object may have been recreated.
     pub fn remove(&mut self, key: &K) {
-        let mut slot = self.slot(key);
-        (slot.attempts, slot.retry_at) = (0, None);
-        slot.cooldown = slot.cooldown.filter(|cooldown| cooldown.triggered);
-        slot.due = slot.cooldown.map(|cooldown| cooldown.until);
-        self.put(key.clone(), slot);
+        let mut entry = self.entry(key);
+        (entry.attempts, entry.retry_at) = (0, None);
+        entry.cooldown = entry.cooldown.filter(|cooldown| cooldown.triggered);
+        entry.due = entry.cooldown.map(|cooldown| cooldown.until);
+        self.put(key.clone(), entry);
     }
 
     /// Returns the number of ready keys.
@@ -284,9 +283,9 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 
     /// Returns the running keys with their start times.
     pub fn running(&self) -> impl Iterator<Item = (&K, Duration)> {
-        self.slots
+        self.entries
             .iter()
-            .filter_map(|(key, slot)| match slot.phase {
+            .filter_map(|(key, entry)| match entry.phase {
                 Phase::Running { since, .. } => Some((key, since)),
                 Phase::Idle | Phase::Ready { .. } => None,
             })
@@ -312,45 +311,45 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             if due > now {
                 return;
             }
-            let slot = self.slot(&key);
-            self.put(key.clone(), Slot { due: None, ..slot });
+            let entry = self.entry(&key);
+            self.put(key.clone(), Entry { due: None, ..entry });
             self.add(key, due);
         }
     }
 
-    fn release(&mut self, key: &K, mut slot: Slot, due: Option<Duration>) {
-        let Phase::Running { triggered, .. } = slot.phase else {
+    fn release(&mut self, key: &K, mut entry: Entry, due: Option<Duration>) {
+        let Phase::Running { triggered, .. } = entry.phase else {
             return;
         };
         self.ready.done(key);
-        slot.phase = Phase::Idle;
-        slot.due = earlier(slot.due, due);
-        self.put(key.clone(), slot);
+        entry.phase = Phase::Idle;
+        entry.due = earlier(entry.due, due);
+        self.put(key.clone(), entry);
         if let Some(since) = triggered {
             self.add(key.clone(), since);
         }
     }
 
-    fn slot(&self, key: &K) -> Slot {
-        self.slots.get(key).copied().unwrap_or_default()
+    fn entry(&self, key: &K) -> Entry {
+        self.entries.get(key).copied().unwrap_or_default()
     }
 
-    /// Updates the timer and stores the slot, or removes the slot if it holds no state.
-    fn put(&mut self, key: K, slot: Slot) {
-        if let Some(old) = self.slot(&key).due {
+    /// Updates the timer and stores the entry, or removes the entry if it holds no state.
+    fn put(&mut self, key: K, entry: Entry) {
+        if let Some(old) = self.entry(&key).due {
             self.timers.remove(&(old, key.clone()));
         }
-        if let Some(new) = slot.due {
+        if let Some(new) = entry.due {
             self.timers.insert((new, key.clone()));
         }
-        let is_empty = slot.phase == Phase::Idle
-            && slot.due.is_none()
-            && slot.attempts == 0
-            && slot.cooldown.is_none();
+        let is_empty = entry.phase == Phase::Idle
+            && entry.due.is_none()
+            && entry.attempts == 0
+            && entry.cooldown.is_none();
         if is_empty {
-            self.slots.remove(&key);
+            self.entries.remove(&key);
         } else {
-            self.slots.insert(key, slot);
+            self.entries.insert(key, entry);
         }
     }
 }
@@ -375,7 +374,7 @@ fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Durati
         Retry::Conflict => fixed(CONFLICT_DELAY),
         Retry::Failed { kind, after } => match kind {
             ErrorKind::NotFound | ErrorKind::Conflict => fixed(CONFLICT_DELAY),
-            ErrorKind::AlreadyExists => fixed(FOREIGN_DELAY),
+            ErrorKind::AlreadyExists => fixed(NAME_TAKEN_DELAY),
             ErrorKind::Throttled => {
                 let requested = after.filter(|after| !after.is_zero());
                 fixed(requested.unwrap_or(THROTTLED_DELAY))

@@ -39,13 +39,14 @@ fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {
     });
 }
 
+/// Returns a runtime that has cached one LeaderWorkerSet and does not lead.
 fn standby() -> Runtime {
     let mut runtime = Runtime::new(Config {
         workers: Controller::ALL.map(|controller| (controller, 1)).into(),
         cooldown: COOLDOWN,
         resync_period: Some(secs(600)),
     });
-    update(&mut runtime, lws("a", "1"), secs(0));
+    update(&mut runtime, lws("uid", "1"), secs(0));
     runtime
 }
 
@@ -76,7 +77,7 @@ fn wrote_version_3(completed: &mut Completed) {
     completed.result.requeue_after = Some(secs(1));
     completed.written = vec![Written {
         target: target(),
-        uid: "a".into(),
+        uid: "uid".into(),
         expectation: Expectation::Version("3".into()),
     }];
 }
@@ -92,9 +93,9 @@ fn standby_reconciles_everything_once_it_leads() {
 #[test]
 fn key_waits_for_its_own_writes() {
     let mut runtime = reconciled(0.0, wrote_version_3);
-    update(&mut runtime, lws("a", "2"), secs(1));
+    update(&mut runtime, lws("uid", "2"), secs(1));
     assert!(!dequeues(&mut runtime, secs(1)));
-    update(&mut runtime, lws("a", "3"), secs(1));
+    update(&mut runtime, lws("uid", "3"), secs(1));
     assert!(dequeues(&mut runtime, secs(1)));
 }
 
@@ -111,8 +112,9 @@ fn unobserved_write_causes_a_relist_that_unblocks_the_key() {
     assert!(dequeues(&mut runtime, secs(31)));
 }
 
+/// The cooldown is the minimum time between two reconciles of one LeaderWorkerSet.
 #[test]
-fn triggers_wait_for_the_cooldown() {
+fn enqueued_keys_wait_for_the_cooldown() {
     let mut runtime = reconciled(0.0, |_| {});
     runtime.enqueue_all(COOLDOWN / 2);
     assert!(!dequeues(&mut runtime, COOLDOWN / 2));
@@ -121,6 +123,7 @@ fn triggers_wait_for_the_cooldown() {
 
 #[test]
 fn key_is_resynced_unless_it_requeues_earlier() {
+    // Times are in seconds. The resync period is 600, ±20%.
     for (jitter, requeue, expected) in [
         (0.0, None, 480),
         (1.0, None, 720),
@@ -146,9 +149,13 @@ fn conflict_skips_the_status() {
     assert_eq!(reconcile.next_action(), Action::Finish);
 }
 
+/// The runtime remembers the last apply of the leader StatefulSet, to skip an identical one.
 #[test]
 fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
-    let has_applied = |runtime: &Runtime| matches!(runtime.observe(LWS, &key()), Some(Observed(Snapshot::LeaderWorkerSet(snapshot))) if snapshot.applied.is_some());
+    let has_applied = |runtime: &Runtime| {
+        let snapshot = runtime.observe(LWS, &key()).unwrap().into_snapshot();
+        matches!(snapshot, Snapshot::LeaderWorkerSet(lws) if lws.applied.is_some())
+    };
     let mut runtime = reconciled(0.0, |completed| {
         completed.applied = Some(Applied {
             desired_hash: 1,
@@ -157,7 +164,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
             metadata_hash: 2,
         });
     });
-    update(&mut runtime, lws("a", "2"), secs(1));
+    update(&mut runtime, lws("uid", "2"), secs(1));
     assert!(has_applied(&runtime));
     let aborted = plan(&runtime, LWS, &key()).finish(Timestamp::UNIX_EPOCH);
     for outcome in [
@@ -169,10 +176,11 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
         runtime.done(LWS, &key(), &outcome, secs(1), 0.0);
         assert!(runtime.applied.is_empty());
     }
-    update(&mut runtime, lws("b", "3"), secs(1));
+    update(&mut runtime, lws("new-uid", "3"), secs(1));
     assert!(!has_applied(&runtime));
 }
 
+/// The runtime remembers which ignored LeaderWorkerSets an event has reported, to report them once.
 #[test]
 fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
     let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
@@ -182,7 +190,7 @@ fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
         .apply_disaggregated_sets(Change::Applied(ds.clone()));
     let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);
     if let Planned::DisaggregatedSet(_, plan) = &mut completed.planned {
-        plan.ignored_children = Some(vec!["a".into()]);
+        plan.ignored_children = Some(vec!["child".into()]);
     }
     let outcome = ReconcileOutcome::Completed(completed.into());
     runtime.done(controller, ds.key(), &outcome, secs(0), 0.0);
@@ -191,13 +199,8 @@ fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
     else {
         panic!("expected a DisaggregatedSet");
     };
-    assert_eq!(snapshot.reported_children, ["a".into()]);
-    runtime.done(
-        controller,
-        ds.key(),
-        &ReconcileOutcome::NotFound,
-        secs(0),
-        0.0,
-    );
+    assert_eq!(snapshot.reported_children, ["child".into()]);
+    let deleted = ReconcileOutcome::NotFound;
+    runtime.done(controller, ds.key(), &deleted, secs(0), 0.0);
     assert!(runtime.ignored_children.is_empty());
 }

@@ -1,7 +1,12 @@
+//! A *trigger* is a call of `add`, and a *cooldown* delays triggers after a reconcile. The last
+//! argument of `done` and `delay` is the random number for jitter.
+
 use proptest::prelude::*;
 
 use super::*;
 use crate::plan::outcome::Failure;
+
+const MANY_WORKERS: usize = 9;
 
 impl Namespaced for u8 {
     fn namespace(&self) -> &str {
@@ -57,7 +62,7 @@ fn delay(
 
 #[test]
 fn triggered_failures_do_not_extend_the_backoff() {
-    let mut queue = WorkQueue::new(9);
+    let mut queue = WorkQueue::new(MANY_WORKERS);
     let rejected = failed(ErrorKind::Rejected);
     queue.add("x", ms(0));
     for millis in 0..20 {
@@ -68,50 +73,32 @@ fn triggered_failures_do_not_extend_the_backoff() {
     }
     assert_eq!(get(&mut queue, ms(30_000)), Some("x"));
     queue.done(&"x", &rejected, ms(30_000), 0.0);
-    assert_eq!(
-        queue.next_deadline(),
-        Some(ms(90_000)),
-        "the second failure"
-    );
+    // The second failure.
+    assert_eq!(queue.next_deadline(), Some(ms(90_000)));
 }
 
 #[test]
 fn keys_are_deduplicated_and_returned_in_order() {
-    let mut queue = WorkQueue::new(9);
+    let mut queue = WorkQueue::new(MANY_WORKERS);
     for key in ["b", "a", "b", "c", "a"] {
         queue.add(key, ms(0));
     }
     assert_eq!(queue.depth(), 3);
     let order: Vec<_> = std::iter::from_fn(|| get(&mut queue, ms(0))).collect();
     assert_eq!(order, ["b", "a", "c"]);
-    assert_eq!(
-        queue.counts(),
-        Counts {
-            adds: 3,
-            retries: 0
-        }
-    );
+    assert_eq!((queue.counts().adds, queue.counts().retries), (3, 0));
 }
 
 #[test]
 fn trigger_during_a_reconcile_causes_another() {
-    let mut queue = reconciling(9);
+    let mut queue = reconciling(MANY_WORKERS);
     queue.add("x", ms(1));
     queue.add("x", ms(2));
-    assert_eq!(
-        get(&mut queue, ms(2)),
-        None,
-        "a key never runs concurrently"
-    );
+    // A key never runs concurrently.
+    assert_eq!(get(&mut queue, ms(2)), None);
     queue.done(&"x", &failed(ErrorKind::AlreadyExists), ms(3), 0.0);
-    assert_eq!(
-        queue.get(ms(3)),
-        Some(WorkItem {
-            key: "x",
-            waited: ms(2)
-        }),
-        "backoff does not delay a trigger"
-    );
+    let item = queue.get(ms(3)).expect("backoff does not delay a trigger");
+    assert_eq!((item.key, item.waited), ("x", ms(2)));
     queue.done(&"x", &ReconcileResult::default(), ms(4), 0.0);
     assert_holds_no_state(&queue);
 }
@@ -126,7 +113,7 @@ fn earliest_deadline_wins() {
         assert_eq!(get(&mut queue, ms(due - 1)), None);
         assert_eq!(get(&mut queue, ms(due)), Some("x"));
         queue.done(&"x", &ReconcileResult::default(), ms(due), 0.0);
-        assert_eq!(queue.next_deadline(), None, "one slot per key");
+        assert_eq!(queue.next_deadline(), None, "one timer per key");
     }
 }
 
@@ -140,15 +127,11 @@ fn ready_key_has_no_timer() {
     assert_eq!(queue.next_deadline(), None);
     assert_eq!(get(&mut queue, ms(0)), Some("x"));
     queue.add_after("x", ms(50), ms(0));
-    queue.done(
-        &"x",
-        &ReconcileResult {
-            requeue_after: Some(ms(70)),
-            retry: None,
-        },
-        ms(1),
-        0.0,
-    );
+    let requeue = ReconcileResult {
+        requeue_after: Some(ms(70)),
+        retry: None,
+    };
+    queue.done(&"x", &requeue, ms(1), 0.0);
     assert_eq!(queue.next_deadline(), Some(ms(50)));
 }
 
@@ -176,11 +159,8 @@ fn concurrency_is_limited() {
     assert_eq!(get(&mut queue, ms(1)), Some("c"));
     let mut queue = WorkQueue::new(0);
     queue.add("a", ms(0));
-    assert_eq!(
-        get(&mut queue, ms(0)),
-        Some("a"),
-        "there is at least one worker"
-    );
+    // There is at least one worker.
+    assert_eq!(get(&mut queue, ms(0)), Some("a"));
 }
 
 #[test]
@@ -234,7 +214,7 @@ fn delay_depends_on_the_error_kind() {
             after,
         })
     };
-    for (result, first, second) in [
+    for (result, first_ms, second_ms) in [
         (failed(ErrorKind::Unknown), Some(5), Some(10)),
         (failed(ErrorKind::Rejected), Some(30_000), Some(60_000)),
         (failed(ErrorKind::AlreadyExists), Some(30_000), Some(30_000)),
@@ -248,12 +228,9 @@ fn delay_depends_on_the_error_kind() {
         (retry(Retry::After(ms(5_000))), Some(5_000), Some(5_000)),
     ] {
         let mut queue = WorkQueue::new(1);
-        assert_eq!(delay(&mut queue, &result, 0.0), first.map(ms), "{result:?}");
-        assert_eq!(
-            delay(&mut queue, &result, 0.0),
-            second.map(ms),
-            "{result:?} again"
-        );
+        for expected in [first_ms.map(ms), second_ms.map(ms)] {
+            assert_eq!(delay(&mut queue, &result, 0.0), expected, "{result:?}");
+        }
     }
 }
 
@@ -342,7 +319,7 @@ fn remove_clears_timer_and_backoff() {
 fn cooldown_coalesces_triggers() {
     for cooldown in [0, 200] {
         let duration = ms(cooldown);
-        let mut queue = reconciling(9);
+        let mut queue = reconciling(MANY_WORKERS);
         queue.add("x", ms(1));
         queue.cooldown(&"x", duration, ms(10));
         queue.done(&"x", &ReconcileResult::default(), ms(10), 0.0);
@@ -358,17 +335,14 @@ fn cooldown_coalesces_triggers() {
         );
         queue.done(&"x", &ReconcileResult::default(), ms(1000), 0.0);
         queue.add("x", ms(1000));
-        assert_eq!(
-            get(&mut queue, ms(1000)),
-            Some("x"),
-            "the cooldown was over"
-        );
+        // The cooldown was over.
+        assert_eq!(get(&mut queue, ms(1000)), Some("x"));
     }
 }
 
 #[test]
 fn remove_keeps_a_trigger_that_waits_for_the_cooldown() {
-    let mut queue = reconciling(9);
+    let mut queue = reconciling(MANY_WORKERS);
     queue.cooldown(&"x", ms(100), ms(0));
     queue.done(&"x", &ReconcileResult::default(), ms(0), 0.0);
     queue.add("x", ms(5));
@@ -377,6 +351,8 @@ fn remove_keeps_a_trigger_that_waits_for_the_cooldown() {
     assert_eq!(get(&mut queue, ms(100)), Some("x"));
 }
 
+/// A random operation. A `u8` is a key, a `usize` selects a running key, and a `u64` is a duration
+/// in milliseconds.
 #[derive(Clone, Debug)]
 enum Event {
     Add(u8),
