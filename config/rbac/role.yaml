@@ -4,11 +4,11 @@ kind: ClusterRole
 metadata:
   name: manager-role
 rules:
-# Retained pods are released when their namespace is deleted.
+# A finalizer keeps failed pods for debugging. It is removed when their namespace is deleted.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Exclusive placement reads topology labels, and node loss detection the Ready condition.
+# Topology labels place workers next to their leader. The Ready condition reveals a lost node.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
@@ -27,7 +27,7 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
-# Enforces disruptionPolicy: a budget counts the leaders, which are evicted in place of workers.
+# Enforces disruptionPolicy: a PodDisruptionBudget counts leaders, evicted in place of workers.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [create, delete, get, list, patch, watch]
@@ -53,7 +53,7 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets, controllerrevisions]
   verbs: [create, delete, get, list, patch, update, watch]
-# With Hash identity, a Deployment runs the leaders.
+# With `groupIdentity: Hash`, a Deployment runs the leaders.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -86,7 +86,7 @@ rules:
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets/finalizers]
   verbs: [update]
-# Native gang scheduling. The rule has no effect if the API is not served.
+# Gang scheduling with kube-scheduler. The rule has no effect if the API is not served.
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [create, delete, get, list, patch, update, watch]

@@ -30,8 +30,8 @@ webhooks:
   rules:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
-# Applies the rollout budget to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
-# which case the budget applies once the controller observes the change.
+# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
+# which case the limit applies once the controller observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -74,7 +74,7 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
-# Evicts the leader in place of a worker if the set has a disruptionPolicy. It receives all
+# Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io
   admissionReviewVersions: [v1]

@@ -1,4 +1,4 @@
-# Two copies of the service. Each slice has exclusive use of one topology domain, here a node.
+# Two slices, which are copies of all roles. Each has a topology domain, here a node, to itself.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

@@ -1,4 +1,4 @@
-# Divides the groups of `decode` into two sub-roles. A router selects them by the pod label
+# Divides the groups of `decode` into two pools, called sub-roles. A router selects by the pod label
 # disaggregatedset.x-k8s.io/subrole. Moving a group to another sub-role restarts no pod.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet

@@ -1,4 +1,5 @@
-# Three roles. With maxSurge 1 and maxUnavailable 0, no role loses capacity during a rollout.
+# `encode` processes images, `prefill` processes prompts, and `decode` generates tokens.
+# With maxSurge 1 and maxUnavailable 0, no role loses capacity during a rollout.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

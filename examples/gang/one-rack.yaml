@@ -1,4 +1,5 @@
-# Schedules each group as a gang in one rack. Requires TopologyAwareWorkloadScheduling.
+# Schedules all pods of a group together in one rack.
+# Requires the Kubernetes feature gate TopologyAwareWorkloadScheduling.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

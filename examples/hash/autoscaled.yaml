@@ -1,5 +1,5 @@
-# Scales Hash groups by the CPU usage of their leaders. spec.replicas is omitted so that reapplying
-# the manifest does not override the autoscaler.
+# Scales by the CPU usage of the leaders. With Hash identity, groups have generated names.
+# spec.replicas is omitted so that reapplying the manifest does not override the autoscaler.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

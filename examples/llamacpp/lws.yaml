@@ -1,5 +1,5 @@
 # One group of five CPU-only pods. The leader derives the workers' addresses from its own.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

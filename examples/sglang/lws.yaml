@@ -1,5 +1,5 @@
-# Two groups of two hosts. All ranks connect to port 20000 of the leader, which also serves HTTP.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# Two groups of two hosts. All pods connect to port 20000 of the leader, which also serves HTTP.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,5 +1,5 @@
 # One group of two hosts. The leader finds its pods by label and starts MPI through `pods/exec`.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,6 +1,6 @@
 # Two groups of two hosts with eight GPUs each, using vLLM's built-in launcher instead of Ray.
 # This minimal manifest uses only upstream fields. It does not drain requests; see production.yaml.
-# Run with the real engine on CPUs and a small model, but not on GPUs.
+# Run with the real model server on CPUs and a small model, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -12,7 +12,7 @@ spec:
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 1}
   leaderWorkerTemplate:
     size: 2
-    restartPolicy: RecreateGroupOnPodRestart     # a failed rank blocks all others
+    restartPolicy: RecreateGroupOnPodRestart     # a failed process blocks all others
     leaderTemplate:
       metadata:
         labels: {role: leader}

@@ -1,6 +1,7 @@
-# Prefill and decode on separate hosts, which transfer the KV cache with NIXL. It needs a router;
-# see README.md. The policies and the readiness gate are extensions, as in production.yaml.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# `prefill` processes prompts and `decode` generates tokens, on separate hosts. They transfer the
+# model's key-value (KV) cache with NIXL, NVIDIA's transfer library. A router is needed; see
+# README.md. The policies and the readiness gate are not in upstream LWS, as in production.yaml.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

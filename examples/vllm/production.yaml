@@ -1,6 +1,6 @@
 # gpu.yaml plus draining, health checks, and policies for crashes, lost nodes and evictions.
-# The policies and the readiness gate are extensions; see docs/tasks/availability.md.
-# Run with the real engine on CPUs and a small model, but not on GPUs.
+# The policies and the readiness gate are not in upstream LWS; see docs/tasks/availability.md.
+# Run with the real model server on CPUs and a small model, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -21,7 +21,7 @@ spec:
     nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
   leaderWorkerTemplate:
     size: 2
-    restartPolicy: RecreateGroupOnPodRestart     # a failed rank blocks all others
+    restartPolicy: RecreateGroupOnPodRestart     # a failed process blocks all others
     leaderTemplate:
       metadata:
         labels: {role: leader}
@@ -59,7 +59,7 @@ spec:
             httpGet: {path: /health, port: 8080}
             periodSeconds: 2
             timeoutSeconds: 5
-          # /health succeeds while a rank is frozen, so generate a token. An overloaded group may
+          # /health succeeds while a worker is frozen, so generate a token. An overloaded group may
           # queue that request, and is healthy as long as it makes progress on other requests.
           livenessProbe:
             exec:
@@ -122,7 +122,7 @@ spec:
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           lifecycle:
-            # The leader needs every rank to finish its requests, so wait until its port closes.
+            # The leader needs every worker to finish its requests, so wait until its port closes.
             preStop:
               exec:
                 command:

@@ -1,5 +1,5 @@
 # vLLM on Ray. The leader is the head node and waits until all workers have joined.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,11 +1,11 @@
 # Two groups of four hosts. Each group is a 4x4 TPU slice, described by the TPU_* variables.
-# Only applied to a cluster with fake nodes; not run with the real engine.
+# Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
   name: vllm-tpu
 spec:
-  placementPolicy: # newer than upstream v1.0.0
+  placementPolicy: # not in upstream LWS v1.0.0
     type: ExclusiveTopology
     topology: cloud.google.com/gke-nodepool
   replicas: 2

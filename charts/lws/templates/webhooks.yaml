@@ -36,8 +36,8 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-# Applies the rollout budget to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
-# which case the budget applies once the controller observes the change.
+# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
+# which case the limit applies once the controller observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -91,7 +91,7 @@ webhooks:
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 {{- end }}
-# Evicts the leader in place of a worker if the set has a disruptionPolicy. It receives all
+# Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io
   admissionReviewVersions: [v1]
