@@ -179,9 +179,10 @@ impl Progress {
     /// Discards the state of a deleted LeaderWorkerSet or DisaggregatedSet.
     pub fn forget_object(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
         let mut state = self.state.lock();
-        state.blocked.remove(key);
         if kind == "lws" {
             state.counters.remove(key);
+        } else {
+            state.blocked.remove(key);
         }
         if let Some(since) = state.rolling.remove(&(kind, key.clone())) {
             self.record_rollout(kind, "deleted", since, now);
@@ -269,6 +270,17 @@ mod tests {
     use lws_core::plan::Propagation;
 
     use super::*;
+
+    #[test]
+    fn slice_series_survive_the_deletion_of_a_leader_worker_set_with_the_same_name() {
+        let progress = Progress::register(&Registry::new()).unwrap();
+        let key = ObjectKey::new("ns", "demo");
+        progress.state.lock().blocked = [(key.clone(), BTreeMap::new())].into();
+        progress.record_deletion(Controller::LeaderWorkerSet, &key, Timestamp::UNIX_EPOCH);
+        assert!(progress.blocked().contains_key(&key));
+        progress.record_deletion(Controller::DisaggregatedSet, &key, Timestamp::UNIX_EPOCH);
+        assert!(progress.blocked().is_empty());
+    }
 
     #[test]
     fn counts_successful_writes_once_per_leader() {
