@@ -1,4 +1,5 @@
-//! Fuzzes the admission of pods and sets, and checks that the controllers can run what it accepts.
+//! Fuzzes the admission of pods and of sets (LeaderWorkerSets and DisaggregatedSets), and checks
+//! that the controllers can run what it accepts.
 
 use anyhow::{Context, Result, ensure};
 use lws_core::admission::{disaggregatedset, lws};
@@ -48,7 +49,7 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     };
     let set = patched(&sent, lws::mutate(&sent))?;
     let again = lws::mutate(&set);
-    ensure!(again.is_none(), "a complete set is changed: {again:?}");
+    ensure!(again.is_none(), "defaulting is not idempotent: {again:?}");
     check(&set, old.as_ref(), lws::validate)
 }
 
@@ -63,7 +64,7 @@ pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
 /// Validates a set and reconciles it. Even an invalid set can be stored while the webhook is
 /// absent.
 fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
-    let set = &with_identity(set);
+    let set = &with_name(set);
     for capabilities in capability_sets() {
         let errors = validate(set, old, &capabilities);
         let unchanged = validate(set, Some(set), &capabilities);
@@ -80,7 +81,7 @@ fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
 }
 
 /// Sets the name and namespace, which the API server guarantees.
-fn with_identity(set: &Value) -> Value {
+fn with_name(set: &Value) -> Value {
     let mut set = set.clone();
     let name = set.pointer("/metadata/name").and_then(Value::as_str);
     let name = name.filter(|name| !name.is_empty()).unwrap_or("x");

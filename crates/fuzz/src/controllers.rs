@@ -1,7 +1,7 @@
 //! Runs the controllers on arbitrary objects in the simulator's API server.
 //!
 //! Each StatefulSet gets only its first pod and writes have a quota. Few objects therefore exist,
-//! and work that grows with a requested number exceeds the budgets.
+//! and work that grows with a requested number exceeds the fuzzer's time and memory limits.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::api::apps::v1 as apps;
@@ -18,8 +18,7 @@ use lws_core::model::decode::Lenient;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::Failure;
 use lws_core::runtime::{Controller, Runtime};
-use lws_sim::actors::stateful_set;
-use lws_sim::actors::stateful_set::Write;
+use lws_sim::actors::{Write, stateful_set};
 use lws_sim::apiserver::{Key, Kind, Store, api};
 use lws_sim::{direct, replica};
 use serde::de::DeserializeOwned;
@@ -34,8 +33,8 @@ const ROUNDS: usize = 5;
 const CREATES_PER_ROUND: usize = 8;
 /// The JSON bytes after which writes are rejected. The API server keeps every version in memory.
 const STORAGE_BYTES: usize = 512 * 1024;
-/// The steps that a plan may have in addition to those for existing objects: one batch of
-/// children, their dry runs, and a scaler for each of 320 sub-roles.
+/// The limit on planned API operations, in addition to those for existing objects: one batch of
+/// LeaderWorkerSets, their dry runs, and a scaler for each of 32 sub-roles of 10 roles.
 const MAX_STEPS: usize = 512;
 
 /// Reconciles an array of stored objects of any kind.
@@ -180,7 +179,7 @@ impl Harness {
                 Ok(pod) => {
                     self.store.create(ACTOR, key.clone(), pod).ok();
                     let running = json!({"status": {"phase": "Running"}});
-                    self.store.patch("kubelet", &key, true, &running).ok();
+                    self.store.patch_status("kubelet", &key, &running).ok();
                 }
                 // Only pod admission enforces the size limit, because it depends on the final pod.
                 Err(Denial::TooLarge { .. }) => {}

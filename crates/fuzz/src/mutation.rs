@@ -11,10 +11,10 @@ pub fn mutate(document: &mut Value, rng: &mut Rng) {
     let Some(pointer) = rng.choice(&pointers) else {
         return;
     };
-    let donor = rng
+    let copy = rng
         .choice(&pointers)
         .and_then(|pointer| document.pointer(pointer));
-    let donor = donor.cloned().unwrap_or_default();
+    let copy = copy.cloned().unwrap_or_default();
     let Some(value) = document.pointer_mut(pointer) else {
         return;
     };
@@ -24,9 +24,9 @@ pub fn mutate(document: &mut Value, rng: &mut Rng) {
     }
     match rng.usize(..7) {
         0 => *value = edge_case(rng),
-        1 => *value = donor,
+        1 => *value = copy,
         2 => remove(value, rng),
-        3 => insert(value, donor, rng),
+        3 => insert(value, copy, rng),
         4 => insert(value, edge_case(rng), rng),
         5 => set_large_number(value, rng),
         _ => nudge(value, rng),
@@ -112,7 +112,7 @@ fn set_large_number(value: &mut Value, rng: &mut Rng) {
     };
 }
 
-/// Wraps a value in a directive that makes it very long or deeply nested.
+/// Wraps a value in a `$repeat` or `$nest` directive, which makes it very long or deeply nested.
 fn inflate(value: &mut Value, rng: &mut Rng) {
     if rng.usize(..4) == 0 {
         // serde_json stops at 128 levels.

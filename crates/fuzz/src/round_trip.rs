@@ -2,7 +2,7 @@
 //! CRD declares, and that a second round trip changes nothing.
 
 use std::fmt::Debug;
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
 use anyhow::{Result, bail, ensure};
 use lws_api::crd;
@@ -21,7 +21,7 @@ pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let Ok(object) = serde_json::from_slice::<Value>(bytes) else {
         return Ok(());
     };
-    let [sets, disaggregated_sets, scalers] = schemas();
+    let [sets, disaggregated_sets, scalers] = &*SCHEMAS;
     check::<LeaderWorkerSet>(&object, sets)?;
     check::<DisaggregatedSet>(&object, disaggregated_sets)?;
     check::<DisaggregatedSetRoleScaler>(&object, scalers)
@@ -83,19 +83,12 @@ fn lost(input: &Value, written: &Value, schema: &Value) -> Option<String> {
     }
 }
 
-/// Returns the spec schemas, in the order of the CRDs.
-fn schemas() -> &'static [Value; 3] {
-    static SCHEMAS: OnceLock<[Value; 3]> = OnceLock::new();
-    SCHEMAS.get_or_init(|| {
-        let mut published = crd::all().unwrap_or_default().into_iter();
-        [(); 3].map(|()| {
-            let definition = published
-                .next()
-                .map(|crd| crd.definition)
-                .unwrap_or_default();
-            let schema =
-                definition.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec");
-            schema.cloned().unwrap_or_default()
-        })
+/// The spec schemas, in the order of the CRDs.
+static SCHEMAS: LazyLock<[Value; 3]> = LazyLock::new(|| {
+    let crds = crd::all().unwrap_or_default();
+    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+    std::array::from_fn(|index| {
+        let schema = crds.get(index).and_then(|crd| crd.definition.pointer(spec));
+        schema.cloned().unwrap_or_default()
     })
-}
+});

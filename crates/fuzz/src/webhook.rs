@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// The namespace of all requests.
 pub(crate) const NAMESPACE: &str = "default";
 
-/// The budget for a patch: 1 MiB of additions, the shifted parts of the input, and JSON paths.
+/// The size limit of a patch: 1 MiB of additions, the list items that they move, and JSON paths.
 const MAX_PATCH_BYTES: usize = 8 << 20;
 
 /// Returns the configurations without a gang scheduler and with each provider.

@@ -1,6 +1,7 @@
 //! Models of the Kubernetes controllers, the kubelet and users.
 //!
-//! Each actor reads the current store and proposes a single write, so that actors can interleave.
+//! Each model, called an actor, reads the API server's store and proposes a single write, so that
+//! actors can interleave.
 
 pub mod autoscaler;
 pub mod capacity;
@@ -19,14 +20,52 @@ pub mod stateful_set;
 #[cfg(test)]
 mod tests;
 pub mod user;
+mod workload;
 
 use serde_json::Value;
 
-use crate::apiserver::{str_at, value_at};
+use crate::apiserver::{Deletion, Key, Response, Store, api, value_at};
+
+/// A request of a Kubernetes controller.
+#[derive(Clone, Debug)]
+pub enum Write {
+    /// Creates an object.
+    Create(Key, Value),
+    /// Creates a pod, with the key's name as `generateName`.
+    Generate(Key, Value),
+    /// Deletes an object.
+    Delete(Key, Deletion),
+    /// Merge-patches an object.
+    Patch(Key, Value),
+    /// Merge-patches the status subresource.
+    Status(Key, Value),
+}
+
+impl Write {
+    /// Returns a background deletion with a UID precondition.
+    fn delete(key: &Key, object: &Value) -> Self {
+        let deletion = Deletion {
+            uid: Some(uid(object).to_owned()),
+            ..Deletion::default()
+        };
+        Self::Delete(key.clone(), deletion)
+    }
+
+    /// Sends the request as the client named `by`.
+    pub fn perform(self, store: &mut Store, by: &'static str) -> Response {
+        match self {
+            Self::Create(key, body) => api::create(store, by, key, body),
+            Self::Generate(key, body) => api::generate(store, by, &key, body),
+            Self::Delete(key, deletion) => store.delete(by, &key, &deletion),
+            Self::Patch(key, patch) => store.patch(by, &key, &patch),
+            Self::Status(key, patch) => store.patch_status(by, &key, &patch),
+        }
+    }
+}
 
 /// Returns the UID of an object.
 pub fn uid(object: &Value) -> &str {
-    str_at(object, "/metadata/uid").unwrap_or_default()
+    object["metadata"]["uid"].as_str().unwrap_or_default()
 }
 
 /// Returns the owner reference with `controller: true`.
@@ -36,7 +75,7 @@ pub fn controller(object: &Value) -> Option<&Value> {
 
 /// Returns all owner references.
 pub fn owners(object: &Value) -> impl Iterator<Item = &Value> {
-    let owners = value_at(object, "/metadata/ownerReferences").and_then(Value::as_array);
+    let owners = object["metadata"]["ownerReferences"].as_array();
     owners.into_iter().flatten()
 }
 
@@ -63,12 +102,7 @@ pub fn number(object: &Value, pointer: &str) -> i64 {
 
 /// Returns whether a pod is Running and Ready.
 pub fn is_ready(pod: &Value) -> bool {
-    let ready = value_at(pod, "/status/conditions").and_then(Value::as_array);
-    str_at(pod, "/status/phase") == Some("Running")
-        && ready
-            .into_iter()
-            .flatten()
-            .any(|c| c["type"] == "Ready" && c["status"] == "True")
+    pod["status"]["phase"] == "Running" && kubelet::is_condition_true(pod, "Ready")
 }
 
 /// Returns whether a pod is the leader of its group.

@@ -38,7 +38,7 @@ pub enum Change {
     Deleted,
 }
 
-/// An entry of the watch log.
+/// One stored write, which is an entry of the watch log.
 #[derive(Clone, Debug)]
 pub struct Commit {
     /// The store version after the write.
@@ -58,9 +58,10 @@ pub struct Commit {
 }
 
 /// A deletion propagation policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Cascade {
     /// Dependents are deleted after the owner.
+    #[default]
     Background,
     /// The owner waits for its blocking dependents.
     Foreground,
@@ -69,7 +70,7 @@ pub enum Cascade {
 }
 
 /// A delete request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Deletion {
     /// The required UID.
     pub uid: Option<String>,
@@ -159,7 +160,10 @@ impl Store {
 
     /// Returns the objects of a kind, ordered by namespace and name.
     pub fn list(&self, kind: Kind) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
-        self.objects.iter().filter(move |(key, _)| key.kind == kind)
+        self.objects
+            .iter()
+            .skip_while(move |(key, _)| key.kind < kind)
+            .take_while(move |(key, _)| key.kind == kind)
     }
 
     /// Returns all objects.
@@ -189,9 +193,8 @@ impl Store {
 
     /// Creates an object.
     pub fn create(&mut self, by: &'static str, key: Key, mut object: Value) -> Response {
-        if self.objects.contains_key(&key) {
-            let being_deleted = self.objects.get(&key).is_some_and(|o| is_terminating(o));
-            let prefix = if being_deleted {
+        if let Some(existing) = self.get(&key) {
+            let prefix = if is_terminating(existing) {
                 "object is being deleted: "
             } else {
                 ""
@@ -202,11 +205,7 @@ impl Store {
             ));
         }
         let namespace = Key::new(Kind::Namespace, "", &key.namespace);
-        if self
-            .objects
-            .get(&namespace)
-            .is_some_and(|o| is_terminating(o))
-        {
+        if self.get(&namespace).is_some_and(|o| is_terminating(o)) {
             let reason = format!(
                 "{key}: unable to create new content in namespace {} because it is being terminated",
                 key.namespace
@@ -251,10 +250,7 @@ impl Store {
 
     /// Performs a forced server-side apply. The body must carry the UID.
     pub fn apply(&mut self, by: &'static str, key: &Key, body: &Value) -> Response {
-        let uid = body
-            .pointer("/metadata/uid")
-            .and_then(Value::as_str)
-            .unwrap_or_default();
+        let uid = str_at(body, "/metadata/uid").unwrap_or_default();
         let Some(live) = self.objects.get(key).cloned() else {
             return Err(fail(
                 ErrorKind::Conflict,
@@ -263,16 +259,33 @@ impl Store {
                 ),
             ));
         };
-        check_identity(key, &live, body)?;
+        check_preconditions(key, &live, body)?;
         let mut object = (*live).clone();
         apply::apply(by, body, &mut object);
         defaults::fill(key.kind, &mut object);
         self.update(by, key, &live, object)
     }
 
-    /// Merge-patches an object or its status.
-    pub fn patch(&mut self, by: &'static str, key: &Key, status: bool, body: &Value) -> Response {
-        self.admit_patch(by, key, status, body, |_, _| Ok(()))
+    /// Returns an object, or a NotFound error.
+    fn read(&self, key: &Key) -> Response {
+        let not_found = || fail(ErrorKind::NotFound, format!("{key} not found"));
+        self.get(key).cloned().ok_or_else(not_found)
+    }
+
+    /// Merge-patches an object, except for its status.
+    pub fn patch(&mut self, by: &'static str, key: &Key, body: &Value) -> Response {
+        self.admit_patch(by, key, body, |_, _| Ok(()))
+    }
+
+    /// Merge-patches the status subresource.
+    pub fn patch_status(&mut self, by: &'static str, key: &Key, body: &Value) -> Response {
+        let live = self.read(key)?;
+        check_preconditions(key, &live, body)?;
+        let mut object = (*live).clone();
+        if let Some(status) = body.get("status") {
+            json_patch::merge(&mut object["status"], status);
+        }
+        self.update(by, key, &live, object)
     }
 
     /// Merge-patches an object and passes the new and old versions to `admission`.
@@ -280,44 +293,32 @@ impl Store {
         &mut self,
         by: &'static str,
         key: &Key,
-        status: bool,
         body: &Value,
-        admission: impl FnOnce(&mut Value, &Arc<Value>) -> Result<(), Failure>,
+        admission: impl FnOnce(&mut Value, &Value) -> Result<(), Failure>,
     ) -> Response {
-        let Some(live) = self.objects.get(key).cloned() else {
-            return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
-        };
-        check_identity(key, &live, body)?;
+        let live = self.read(key)?;
+        check_preconditions(key, &live, body)?;
         let mut object = (*live).clone();
-        if status {
-            let patch = body.get("status").cloned().unwrap_or_else(|| json!({}));
-            let mut part = object.get("status").cloned().unwrap_or_else(|| json!({}));
-            json_patch::merge(&mut part, &patch);
-            if body.get("status").is_some() {
-                set(&mut object, "status", part);
-            }
-        } else {
-            let mut patch = body.clone();
-            if let Some(fields) = patch.as_object_mut() {
-                fields.remove("status");
-            }
-            json_patch::merge(&mut object, &patch);
-            keep_system_metadata(&live, &mut object);
-            defaults::fill(key.kind, &mut object);
-            admission(&mut object, &live)?;
+        let mut patch = body.clone();
+        if let Some(fields) = patch.as_object_mut() {
+            fields.remove("status");
         }
+        json_patch::merge(&mut object, &patch);
+        keep_system_metadata(&live, &mut object);
+        defaults::fill(key.kind, &mut object);
+        admission(&mut object, &live)?;
         self.update(by, key, &live, object)
     }
 
     /// Deletes an object, or marks it as terminating if it has finalizers or a grace period.
     pub fn delete(&mut self, by: &'static str, key: &Key, deletion: &Deletion) -> Response {
-        let Some(live) = self.objects.get(key).cloned() else {
-            return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
-        };
+        let live = self.read(key)?;
         let desired =
             json!({"metadata": {"uid": deletion.uid, "resourceVersion": deletion.version}});
-        check_identity(key, &live, &desired)?;
-        let grace = deletion.grace.unwrap_or_else(|| own_grace(key.kind, &live));
+        check_preconditions(key, &live, &desired)?;
+        let grace = deletion
+            .grace
+            .unwrap_or_else(|| default_grace_period(key.kind, &live));
         let finalizer = match deletion.cascade {
             Cascade::Background => None,
             Cascade::Foreground => Some(FOREGROUND),
@@ -361,15 +362,11 @@ impl Store {
             return Ok(live.clone());
         }
         validate::check(key.kind, Some(live), &object)?;
-        let is_bound = object.pointer("/spec/nodeName") != live.pointer("/spec/nodeName");
+        let is_bound = object["spec"].get("nodeName") != live["spec"].get("nodeName");
         let is_changed = object.get("spec") != live.get("spec") && !is_bound;
         if key.kind.has_generation() && is_changed {
-            let generation = live
-                .pointer("/metadata/generation")
-                .and_then(Value::as_i64)
-                .unwrap_or(0)
-                .saturating_add(1);
-            metadata(&mut object).insert("generation".into(), json!(generation));
+            let generation = live["metadata"]["generation"].as_i64().unwrap_or(0);
+            object["metadata"]["generation"] = json!(generation.saturating_add(1));
         }
         let is_terminal =
             is_terminating(&object) && finalizers(&object).is_empty() && grace_left(&object) == 0;
@@ -447,27 +444,20 @@ fn init_status(kind: Kind, object: &mut Value) {
                 fields.remove("status");
             }
         }
-        Kind::ControllerRevision
-        | Kind::Service
-        | Kind::Node
-        | Kind::Namespace
-        | Kind::PersistentVolumeClaim
-        | Kind::PodDisruptionBudget
-        | Kind::Lease
-        | Kind::VolcanoPodGroup => {}
         Kind::PodGroup => gang::init_pod_group(object),
+        _ => {}
     }
 }
 
-fn fail(class: ErrorKind, message: String) -> Failure {
+fn fail(kind: ErrorKind, message: String) -> Failure {
     Failure {
-        kind: class,
+        kind,
         message,
         retry_after: None,
     }
 }
 
-fn check_identity(key: &Key, live: &Value, body: &Value) -> Result<(), Failure> {
+fn check_preconditions(key: &Key, live: &Value, body: &Value) -> Result<(), Failure> {
     for (path, what) in [
         ("/metadata/uid", "UID"),
         ("/metadata/resourceVersion", "resourceVersion"),
@@ -493,10 +483,9 @@ fn keep_system_metadata(live: &Value, object: &mut Value) {
         "deletionTimestamp",
         "deletionGracePeriodSeconds",
     ];
-    let old = live.get("metadata").cloned().unwrap_or_default();
     let meta = metadata(object);
     for name in kept {
-        match old.get(name) {
+        match live["metadata"].get(name) {
             Some(value) => meta.insert(name.into(), value.clone()),
             None => meta.remove(name),
         };
@@ -513,13 +502,8 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
         if let Some(generation) = meta.get("generation").and_then(Value::as_i64) {
             meta.insert("generation".into(), json!(generation.saturating_add(1)));
         }
-        meta.insert(
-            "deletionTimestamp".into(),
-            json!(
-                (now + jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into())))
-                    .to_string()
-            ),
-        );
+        let deadline = now + jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into()));
+        meta.insert("deletionTimestamp".into(), json!(deadline.to_string()));
     }
     if shorter {
         meta.insert("deletionGracePeriodSeconds".into(), json!(grace));
@@ -543,7 +527,7 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
     }
 }
 
-fn own_grace(kind: Kind, object: &Value) -> i64 {
+fn default_grace_period(kind: Kind, object: &Value) -> i64 {
     let is_terminal = matches!(
         str_at(object, "/status/phase"),
         Some("Failed" | "Succeeded")
@@ -565,13 +549,13 @@ fn grace_left(object: &Value) -> i64 {
 
 /// Returns whether an object has a deletion timestamp.
 pub fn is_terminating(object: &Value) -> bool {
-    value_at(object, "/metadata/deletionTimestamp").is_some_and(|t| !t.is_null())
+    !object["metadata"]["deletionTimestamp"].is_null()
 }
 
 /// Returns an object's finalizers.
 pub fn finalizers(object: &Value) -> Vec<&str> {
-    value_at(object, "/metadata/finalizers")
-        .and_then(Value::as_array)
+    object["metadata"]["finalizers"]
+        .as_array()
         .into_iter()
         .flatten()
         .filter_map(Value::as_str)

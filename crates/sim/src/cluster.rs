@@ -64,11 +64,13 @@ impl Cluster {
         let key = Key::try_from(object)?;
         let store = &mut self.world.store;
         let stored = match store.get(&key) {
-            Some(_) => store.patch("user", &key, false, object)?,
+            Some(_) => store.patch("user", &key, object)?,
             None => store.create("user", key.clone(), object.clone())?,
         };
         match object.get("status") {
-            Some(status) => store.patch("user", &key, true, &serde_json::json!({"status": status})),
+            Some(status) => {
+                store.patch_status("user", &key, &serde_json::json!({"status": status}))
+            }
             None => Ok(stored),
         }
     }

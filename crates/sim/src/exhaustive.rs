@@ -83,14 +83,14 @@ pub fn explore(
     bound: Bound,
 ) -> Result<Explored, Box<Counterexample>> {
     let started = Instant::now();
-    let lost = |violation| {
+    let without_path = |violation| {
         Box::new(Counterexample {
             violation,
             path: Vec::new(),
         })
     };
     let mut start = World::new(setup.clone());
-    start.run().map_err(lost)?;
+    start.run().map_err(without_path)?;
     start.explore_with(user_actions);
     let search = Search {
         bound,
@@ -118,13 +118,13 @@ impl Search {
     /// Expands the first levels breadth-first and distributes the subtrees over all cores.
     fn all(&self, start: &World) {
         let mut roots = vec![(start.clone(), self.bound.crashes, Vec::new())];
-        let mut left = self.bound.depth;
-        while roots.len() < 64 && left > 0 && !roots.is_empty() {
-            left -= 1;
+        let mut depth_left = self.bound.depth;
+        while roots.len() < 64 && depth_left > 0 && !roots.is_empty() {
+            depth_left -= 1;
             let next = roots
                 .iter()
                 .flat_map(|(world, crashes, path)| self.next(world, *crashes, path))
-                .filter(|(world, crashes, _)| self.is_new(world, *crashes, left))
+                .filter(|(world, crashes, _)| self.is_new(world, *crashes, depth_left))
                 .collect();
             roots = next;
         }
@@ -132,7 +132,7 @@ impl Search {
         let work = || {
             while let Some((world, crashes, path)) = roots.get(next.fetch_add(1, Ordering::Relaxed))
             {
-                self.visit(world, *crashes, left, path);
+                self.visit(world, *crashes, depth_left, path);
             }
         };
         thread::scope(|scope| {
@@ -142,8 +142,8 @@ impl Search {
         });
     }
 
-    fn visit(&self, world: &World, crashes: u8, left: u8, path: &[String]) {
-        if left == 0 {
+    fn visit(&self, world: &World, crashes: u8, depth_left: u8, path: &[String]) {
+        if depth_left == 0 {
             return self.visit_leaf(world, path);
         }
         for (next, crashes, path) in self.next(world, crashes, path) {
@@ -151,13 +151,13 @@ impl Search {
                 return;
             }
             // Most states are leaves, and hashing them would save no further exploration.
-            if left == 1 || self.is_new(&next, crashes, left - 1) {
-                self.visit(&next, crashes, left - 1, &path);
+            if depth_left == 1 || self.is_new(&next, crashes, depth_left - 1) {
+                self.visit(&next, crashes, depth_left - 1, &path);
             }
         }
     }
 
-    /// Returns the successors of a state.
+    /// Returns the successors of a state, each with its remaining crashes and its path.
     fn next(&self, world: &World, crashes: u8, path: &[String]) -> Vec<(World, u8, Vec<String>)> {
         let longer = |step: String| path.iter().cloned().chain([step]).collect::<Vec<_>>();
         let mut all = Vec::new();
@@ -171,29 +171,27 @@ impl Search {
                 Err(violation) => self.record(violation, longer(step)),
             }
         }
-        if crashes > 0 && world.is_running() {
+        if crashes > 0 && world.active_manager().is_some() {
             let mut next = world.clone();
-            next.kill_leader();
+            next.crash_active_manager();
             all.push((next, crashes - 1, longer("crash".to_owned())));
         }
         all
     }
 
-    fn is_new(&self, world: &World, crashes: u8, left: u8) -> bool {
+    fn is_new(&self, world: &World, crashes: u8, depth_left: u8) -> bool {
         let mut hasher = Fingerprint::default();
         hasher.hash(&crashes);
         world.fingerprint(&mut hasher);
         let Ok(mut visited) = self.visited.lock() else {
             return false;
         };
-        let before = visited.insert(hasher.finish(), left);
-        match before {
-            Some(before) if before >= left => {
-                visited.insert(hasher.finish(), before);
-                false
-            }
-            Some(_) | None => true,
+        let hash = hasher.finish();
+        let is_new = visited.get(&hash).is_none_or(|before| *before < depth_left);
+        if is_new {
+            visited.insert(hash, depth_left);
         }
+        is_new
     }
 
     /// Runs a sample of the leaves to convergence.

@@ -7,7 +7,8 @@ pub mod candidate;
 mod watches;
 mod work;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -15,77 +16,18 @@ use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
 use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
 pub use watches::apply as apply_event;
-use watches::{apply, is_selected, relist, writable_kind};
+use watches::{Update, apply, is_selected, writable_kind};
 use work::Phase;
 pub use work::{Decision, RequestState, RunningReconcile};
 
 use crate::apiserver;
-use crate::apiserver::{Commit, Key, Kind, Response, Store};
+use crate::apiserver::{Commit, Kind, Response, Store};
 use crate::fingerprint::Fingerprint;
 use crate::mutants::Mutation;
 use crate::replica::candidate::Candidate;
 
-/// Kinds that are watched for LeaderWorkerSets.
-pub const WATCHED: [Kind; 7] = [
-    Kind::LeaderWorkerSet,
-    Kind::StatefulSet,
-    Kind::ControllerRevision,
-    Kind::Service,
-    Kind::Pod,
-    Kind::Node,
-    Kind::Namespace,
-];
-
-/// Kinds that are watched where Deployments run leaders.
-pub const WATCHED_WITH_DEPLOYMENTS: [Kind; 9] = [
-    Kind::LeaderWorkerSet,
-    Kind::StatefulSet,
-    Kind::Deployment,
-    Kind::ReplicaSet,
-    Kind::ControllerRevision,
-    Kind::Service,
-    Kind::Pod,
-    Kind::Node,
-    Kind::Namespace,
-];
-
-/// The controllers and watches of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EnabledControllers {
-    /// Controllers that it runs.
-    pub controllers: &'static [Controller],
-    /// Kinds that it watches for them.
-    pub watched: &'static [Kind],
-}
-
-impl EnabledControllers {
-    /// LeaderWorkerSets and their groups.
-    pub const ORDINAL: Self = Self {
-        controllers: &[Controller::LeaderWorkerSet, Controller::Group],
-        watched: &WATCHED,
-    };
-
-    /// The same with volume claims.
-    pub const ORDINAL_WITH_CLAIMS: Self = Self {
-        watched: &[
-            Kind::LeaderWorkerSet,
-            Kind::StatefulSet,
-            Kind::ControllerRevision,
-            Kind::Service,
-            Kind::Pod,
-            Kind::Node,
-            Kind::Namespace,
-            Kind::PersistentVolumeClaim,
-        ],
-        ..Self::ORDINAL
-    };
-
-    /// The same with Hash identity.
-    pub const HASH: Self = Self {
-        controllers: &[Controller::LeaderWorkerSet, Controller::Group],
-        watched: &WATCHED_WITH_DEPLOYMENTS,
-    };
-}
+/// The fixed substitute for the random number from 0 to 1 that spreads out retries.
+const JITTER: f64 = 0.5;
 
 /// The state of a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,23 +56,28 @@ pub struct ManagerState {
     /// Stalled watches, with the time at which each resumes.
     pub stalled: BTreeMap<Kind, Duration>,
     /// The kinds whose initial LIST has completed.
-    pub listed: std::collections::BTreeSet<Kind>,
+    pub listed: BTreeSet<Kind>,
     /// The running reconciles.
     pub reconciles: Vec<RunningReconcile>,
-    controllers: EnabledControllers,
+    watched: Vec<Kind>,
     mutation: Mutation,
 }
 
 impl ManagerState {
-    /// Creates a replica that has just started.
-    pub fn new(mutation: Mutation, controllers: EnabledControllers, cooldown: Duration) -> Self {
+    /// Creates a replica that has just started, with four workers per controller. `mutation` is
+    /// the injected bug, if any, and `cooldown` the pause between two reconciles of a set.
+    pub fn new(
+        mutation: Mutation,
+        controllers: &[Controller],
+        watched: Vec<Kind>,
+        cooldown: Duration,
+    ) -> Self {
         Self {
             is_active: false,
             is_shutting_down: false,
             candidate: None,
             runtime: Runtime::new(Config {
                 workers: controllers
-                    .controllers
                     .iter()
                     .map(|controller| (*controller, 4))
                     .collect(),
@@ -138,11 +85,11 @@ impl ManagerState {
                 // Resyncs would hide missing triggers.
                 resync_period: None,
             }),
-            watches: unlisted(controllers),
+            watches: unlisted(&watched),
             stalled: BTreeMap::new(),
-            listed: std::collections::BTreeSet::new(),
+            listed: BTreeSet::new(),
             reconciles: Vec::new(),
-            controllers,
+            watched,
             mutation,
         }
     }
@@ -167,7 +114,7 @@ impl ManagerState {
     }
 
     /// Returns whether writes in flight have passed their deadline.
-    pub fn is_past_fence(&self, now: Duration) -> bool {
+    pub fn is_past_write_deadline(&self, now: Duration) -> bool {
         let Some(candidate) = &self.candidate else {
             return false;
         };
@@ -206,7 +153,7 @@ impl ManagerState {
 
     /// Returns whether the initial LIST of every kind has completed.
     pub fn is_synced(&self) -> bool {
-        self.listed.len() == self.controllers.watched.len()
+        self.listed.len() == self.watched.len()
     }
 
     fn pod_watch_version(&self) -> u64 {
@@ -218,7 +165,7 @@ impl ManagerState {
 
     /// Restarts all watches, as after a lost connection.
     pub fn relist_all(&mut self) {
-        self.watches = unlisted(self.controllers);
+        self.watches = unlisted(&self.watched);
     }
 
     /// Starts the controllers.
@@ -243,7 +190,7 @@ impl ManagerState {
             .filter(|object| is_selected(kind, object))
             .collect();
         self.runtime.apply_list(writable_kind(kind), now, |cache| {
-            relist(cache, kind, &objects)
+            Update::Relisted(&objects).apply(cache, kind)
         });
         self.watches.insert(kind, Watch::At(version));
         self.listed.insert(kind);
@@ -253,11 +200,8 @@ impl ManagerState {
     pub fn deliver(&mut self, kind: Kind, commits: &[Commit], coalesce: bool, now: Duration) {
         for (position, commit) in commits.iter().enumerate() {
             self.watches.insert(kind, Watch::At(commit.version));
-            let is_last = commits
-                .iter()
-                .skip(position + 1)
-                .all(|c| c.key != commit.key);
-            if commit.key.kind == kind && (is_last || !coalesce) {
+            let is_last = || commits[position + 1..].iter().all(|c| c.key != commit.key);
+            if commit.key.kind == kind && (!coalesce || is_last()) {
                 self.apply_commit(commit, now);
             }
         }
@@ -266,10 +210,10 @@ impl ManagerState {
     fn apply_commit(&mut self, commit: &Commit, now: Duration) {
         let kind = commit.key.kind;
         let was_selected = commit.before.as_ref().is_some_and(|o| is_selected(kind, o));
-        let is = is_selected(kind, &commit.object);
-        let is_deleted = commit.change == apiserver::Change::Deleted || (was_selected && !is);
-        if was_selected || is {
-            let key = object_key(&commit.key);
+        let matches = is_selected(kind, &commit.object);
+        let is_deleted = commit.change == apiserver::Change::Deleted || (was_selected && !matches);
+        if was_selected || matches {
+            let key = ObjectKey::new(&commit.key.namespace, &commit.key.name);
             let target = writable_kind(kind).map(|kind| Target { kind, key });
             self.runtime.apply_event(target, now, |cache| {
                 apply(cache, kind, &commit.object, is_deleted)
@@ -312,7 +256,7 @@ impl ManagerState {
         let Some(observed) = self.runtime.observe(controller, &key) else {
             return self
                 .runtime
-                .done(controller, &key, &ReconcileOutcome::NotFound, now, 0.5);
+                .done(controller, &key, &ReconcileOutcome::NotFound, now, JITTER);
         };
         let snapshot = observed.into_snapshot();
         let mut work = RunningReconcile {
@@ -337,9 +281,7 @@ impl ManagerState {
         at: Timestamp,
         check: &mut impl FnMut(Decision<'_>),
     ) -> bool {
-        let Some(work) = self.reconciles.get_mut(index) else {
-            return false;
-        };
+        let work = &mut self.reconciles[index];
         match work.reconcile.next_action() {
             Action::Send(request) => {
                 work.request_state = RequestState::Sent(request);
@@ -353,7 +295,7 @@ impl ManagerState {
                 let work = self.reconciles.remove(index);
                 let outcome = ReconcileOutcome::Completed(work.reconcile.finish(at).into());
                 self.runtime
-                    .done(work.controller, &work.key, &outcome, now, 0.5);
+                    .done(work.controller, &work.key, &outcome, now, JITTER);
             }
         }
         false
@@ -361,21 +303,11 @@ impl ManagerState {
 
     /// Delivers the response to a request.
     pub fn handle_response(&mut self, index: usize, response: Response) {
-        if let Some(work) = self.reconciles.get_mut(index) {
-            work.request_state = RequestState::Idle;
-            work.reconcile
-                .executor
-                .handle_response(response.map(|object| (*object).clone()));
-        }
+        let executor = &mut self.reconciles[index].reconcile.executor;
+        executor.handle_response(response.map(Arc::unwrap_or_clone));
     }
 }
 
-fn unlisted(controllers: EnabledControllers) -> BTreeMap<Kind, Watch> {
-    let kinds = controllers.watched.iter();
-    kinds.map(|kind| (*kind, Watch::Unlisted)).collect()
-}
-
-/// Converts an API server key to a work queue key.
-pub fn object_key(key: &Key) -> ObjectKey {
-    ObjectKey::new(&key.namespace, &key.name)
+fn unlisted(kinds: &[Kind]) -> BTreeMap<Kind, Watch> {
+    kinds.iter().map(|kind| (*kind, Watch::Unlisted)).collect()
 }

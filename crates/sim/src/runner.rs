@@ -87,7 +87,7 @@ fn run_seeds(scenario: &Scenario, seeds: Range<u64>, timeout: Option<Duration>) 
             let mut summary = summary.lock().unwrap();
             summary.runs += 1;
             summary.steps += world.steps;
-            summary.faults.extend(world.coverage.keys());
+            summary.faults.extend(&world.coverage);
             if let Err(report) = result {
                 let replay = format!("replay: cargo xtask replay {name}:{seed}");
                 summary.failures.push(format!("{report}\n{replay}"));
@@ -130,7 +130,7 @@ fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
     if setup.fault_steps == 0 {
         return setup;
     }
-    let drops: [fn(&mut Faults); 20] = [
+    let disablers: [fn(&mut Faults); 20] = [
         |f| f.crash = 0,
         |f| f.lag = 0,
         |f| f.stale_lists = 0,
@@ -163,7 +163,7 @@ fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
         }
         still_fails
     };
-    for disable in drops {
+    for disable in disablers {
         attempt(&|setup| disable(&mut setup.faults));
     }
     for _ in 0..8 {

@@ -8,38 +8,43 @@ mod disaggregated;
 mod fault_injection;
 mod faults;
 mod gangs;
-mod leaders;
+mod groups;
 mod managers;
 mod nodes;
 mod setup;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use faults::Faults;
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
+use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
-use crate::actors::{child_lws, deployment, garbage, namespace, scheduler, stateful_set};
+use crate::actors::{Write, child_lws, scheduler};
 use crate::apiserver::{Key, Kind, Store};
 use crate::invariants::{History, Invariant, Violation, ds, gang, violated};
 use crate::random::Rng;
 use crate::replica::{Controller, ManagerState};
 
-const NAMES: [&str; 2] = ["lws-a", "lws-b"];
+const MANAGERS: [&str; 2] = ["lws-a", "lws-b"];
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
 /// Virtual time of a step.
 const STEP: Duration = Duration::from_millis(5);
 
+/// One step of the simulation. A leading `usize` is the index of a manager replica.
 #[derive(Clone, Debug)]
 enum Action {
+    /// Delivers watch events.
     Deliver(usize, Kind),
+    /// Sends a LIST or delivers its response.
     List(usize, Kind),
+    /// Starts a reconcile.
     Dequeue(usize, Controller),
+    /// Advances the running reconcile at this position.
     Reconcile(usize, usize),
     Start(usize),
     /// Activates a manager without leader election.
@@ -47,18 +52,33 @@ enum Action {
     /// Runs one step of a manager's leader election.
     Elect(usize),
     DeliverLease(usize),
-    StatefulSet(stateful_set::Write),
-    Deployment(deployment::Write),
-    Collect(garbage::Write),
-    Namespace(namespace::Write),
+    /// Sends a request of the named Kubernetes controller.
+    Write(&'static str, Write),
     Kubelet(Key, Event),
+    /// Advances the model of a LeaderWorkerSet that a DisaggregatedSet owns.
     Child(Key, child_lws::Operation),
     Schedule(scheduler::Operation),
-    /// Removes the finalizer of a PodGroup that no pod uses.
-    Release(Key, Value),
-    Scale(Key, i64),
+    /// Marks a pod on an unreachable node as unready, or evicts it.
     Evict(Key),
+    /// Performs the next action of the scenario's script.
     User,
+}
+
+/// A source of actions that faults can pause or slow down as a whole.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::VariantArray)]
+enum Actor {
+    #[default]
+    ManagerStartup,
+    Watches,
+    /// Includes leader election.
+    Reconciles,
+    StatefulSets,
+    /// Includes the namespace and PodGroup protection controllers.
+    GarbageCollector,
+    /// Includes the scheduler, the autoscaler and the node controller.
+    Kubelet,
+    Deployments,
+    ReplicaSets,
 }
 
 /// Faults that last for a period. Durations are virtual times since the start.
@@ -73,11 +93,11 @@ struct ActiveFaults {
     /// The skew of the manager's clock.
     clock_skew: SignedDuration,
     /// A paused actor and the time at which it resumes.
-    paused: (u64, Duration),
+    paused: (Actor, Duration),
     /// An unreachable node.
     outage: Option<nodes::NodeOutage>,
     /// Frozen managers and the times at which they resume.
-    stopped: BTreeMap<usize, Duration>,
+    frozen: BTreeMap<usize, Duration>,
 }
 
 /// The complete state of a simulation.
@@ -101,8 +121,8 @@ pub struct World {
     pub requests: u64,
     /// The reason of each write by a manager, by store version.
     pub reasons: BTreeMap<u64, String>,
-    /// Number of requests hit by a fault, by fault and request reason.
-    pub coverage: BTreeMap<(&'static str, &'static str), u64>,
+    /// The combinations of a fault and the reason of a request that it hit.
+    pub coverage: BTreeSet<(&'static str, &'static str)>,
     /// True once the crash in the setup has happened.
     pub reached_crash_point: bool,
     setup: Setup,
@@ -112,9 +132,10 @@ pub struct World {
     checked_commits: usize,
     last_write: Duration,
     wait_until: Duration,
+    /// The number of failed creates and the end of the backoff, by StatefulSet or ReplicaSet.
     failed_creates: BTreeMap<Key, (u32, Duration)>,
     /// The actor that is chosen less often while the `slow` fault is active.
-    starved: u64,
+    starved: Actor,
     /// Number of versions by which the next manager's initial LISTs are stale.
     first_lists_behind: u64,
     active_faults: ActiveFaults,
@@ -129,7 +150,7 @@ pub struct World {
     /// The scheduler's reservations.
     assumed: scheduler::Assumed,
     /// The actors' possible actions, cached for a store version.
-    cached_actions: (u64, Vec<(Arc<Action>, u64)>),
+    cached_actions: (u64, Vec<(Arc<Action>, Actor)>),
     /// The next time at which the possible actions change without a write.
     pod_timer: Option<Duration>,
 }
@@ -148,7 +169,7 @@ impl World {
             gangs::set_capacity(&mut store, &config.capacity);
         }
         let mut rng = Rng::new(setup.seed);
-        let starved = rng.below(setup.actors());
+        let starved = rng.choose(setup.actors());
         Self {
             checked_commits: store.log().len(),
             store,
@@ -160,7 +181,7 @@ impl World {
             steps: 0,
             requests: 0,
             reasons: BTreeMap::new(),
-            coverage: BTreeMap::new(),
+            coverage: BTreeSet::new(),
             user_actions: setup.user_actions.iter().cloned().collect(),
             rng,
             reached_crash_point: false,
@@ -255,18 +276,21 @@ impl World {
                 work.slow_until = Duration::ZERO;
             }
         }
-        self.one_leader();
+        self.stop_duplicate_manager();
         self.apply_final_capacity();
     }
 
     /// Stops one of two active managers, as losing the Lease would.
-    fn one_leader(&mut self) {
-        if self.setup.election {
-            return;
-        }
-        let is_active = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.is_active);
-        if self.processes.iter().filter(|m| is_active(m)).count() > 1
-            && let Some(first) = self.processes.iter().position(is_active)
+    fn stop_duplicate_manager(&mut self) {
+        let active = self
+            .processes
+            .iter()
+            .flatten()
+            .filter(|m| m.is_active)
+            .count();
+        if !self.setup.election
+            && active > 1
+            && let Some(first) = self.active_manager()
         {
             self.stop_process(first);
         }
@@ -289,10 +313,10 @@ impl World {
                 self.active_faults.pods_rejected,
                 self.active_faults.paused.1,
             ])
-            .chain(self.active_faults.stopped.values().copied())
+            .chain(self.active_faults.frozen.values().copied())
             .filter(|due| *due > self.now)
             .min();
-        let is_converged = self.has_active_manager()
+        let is_converged = (self.active_manager().is_some() || !self.setup.election)
             && deadline.is_none_or(|due| {
                 due > self.last_write.max(self.wait_until) + self.setup.convergence_period()
             });
@@ -319,15 +343,11 @@ impl World {
         }
         Ok(true)
     }
-}
 
-impl World {
-    fn has_active_manager(&self) -> bool {
-        self.processes
-            .iter()
-            .flatten()
-            .any(|manager| manager.is_active)
-            || !self.setup.election
+    /// Returns the index of the first manager whose controllers are running.
+    pub fn active_manager(&self) -> Option<usize> {
+        let mut processes = self.processes.iter();
+        processes.position(|manager| manager.as_ref().is_some_and(|m| m.is_active))
     }
 
     /// Returns the earliest leader election timer.
@@ -339,7 +359,7 @@ impl World {
     }
 }
 
-/// Converts virtual time to the API server's wall clock.
+/// Converts virtual time to the API server's wall clock, which starts on 2026-01-01.
 fn at(now: Duration) -> Timestamp {
     let start = Timestamp::from_second(1_767_225_600).unwrap_or_default();
     start + SignedDuration::try_from(now).unwrap_or_default()

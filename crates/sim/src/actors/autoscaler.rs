@@ -22,9 +22,9 @@ pub fn next(store: &Store, key: &Key, load: i64) -> Option<i64> {
     let pods = pods(store, key);
     let serving = pods.iter().filter(|pod| is_leader(pod) && is_ready(pod));
     let serving = count(serving.count());
-    let found = || pods.iter().filter(|pod| is_selected(pod, selector));
-    let ready = count(found().filter(|pod| is_ready(pod)).count());
-    let others = count(found().count()) - ready;
+    let selected = || pods.iter().filter(|pod| is_selected(pod, selector));
+    let ready = count(selected().filter(|pod| is_ready(pod)).count());
+    let others = count(selected().count()) - ready;
     // The HPA is disabled at zero replicas and does nothing without metrics.
     if desired == 0 || ready == 0 || serving == 0 {
         return None;
@@ -76,7 +76,7 @@ mod tests {
         let body = json!({"spec": {"replicas": desired}});
         store.create("user", key.clone(), body).unwrap();
         let status = json!({"status": {"hpaPodSelector": selector}});
-        store.patch("lws", &key, true, &status).unwrap();
+        store.patch_status("lws", &key, &status).unwrap();
         for (group, is_ready) in groups.iter().enumerate() {
             for index in ["0", "1"] {
                 let pod = Key::new(Kind::Pod, "default", &format!("demo-{group}-{index}"));
@@ -86,7 +86,7 @@ mod tests {
                 let ready = json!([{"type": "Ready", "status": "True"}]);
                 let status = json!({"status": {"phase": "Running", "conditions": ready}});
                 if *is_ready {
-                    store.patch("kubelet", &pod, true, &status).unwrap();
+                    store.patch_status("kubelet", &pod, &status).unwrap();
                 }
             }
         }
@@ -95,6 +95,7 @@ mod tests {
 
     #[test]
     fn replicas_follow_the_load() {
+        // Columns: `spec.replicas`, the readiness of each group, the load, the new replicas.
         for (desired, groups, load, recommended) in [
             (2, vec![true, true], 2, None),
             (2, vec![true, true], 4, Some(4)),
@@ -109,7 +110,7 @@ mod tests {
         ] {
             let (store, key) = set(desired, &groups, LEADERS);
             let found = next(&store, &key, load);
-            assert_eq!(found, recommended, "{desired} {groups:?}, work for {load}");
+            assert_eq!(found, recommended, "{desired} {groups:?}, load {load}");
         }
     }
 

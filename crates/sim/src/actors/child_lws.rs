@@ -1,4 +1,5 @@
-//! A fast model of a DisaggregatedSet's child: a StatefulSet, single-pod groups and a status.
+//! A fast model of a child, which is a LeaderWorkerSet that a DisaggregatedSet owns. It consists of
+//! a StatefulSet, single-pod groups and a status.
 //!
 //! Each of them lags independently. Rollouts are not modeled, because the template of a child never
 //! changes.
@@ -10,10 +11,11 @@ use lws_api::names::{annotation as names, label as labels};
 use serde_json::{Value, json};
 
 use crate::actors::kubelet::{self, Event};
+use crate::actors::workload::{controller_ref, ordinal};
 use crate::actors::{controller, is_ready, label, number, owners, uid};
-use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, is_terminating, str_at};
+use crate::apiserver::{Deletion, Key, Kind, Store, is_terminating, str_at};
 
-const BY: &str = "child-controller";
+const CLIENT: &str = "child-controller";
 
 /// One write.
 #[derive(Clone, Debug)]
@@ -28,7 +30,7 @@ pub enum Operation {
     Observe,
     /// Updates the child's status.
     UpdateStatus(Value),
-    /// Creates a leader.
+    /// Creates the leader pod with this ordinal.
     CreateLeader(i64),
     /// Deletes a leader.
     DeleteLeader(Key),
@@ -39,11 +41,6 @@ pub enum Operation {
 fn descendant_key(child: &Key, kind: Kind, suffix: &str) -> Key {
     let name = format!("{}{suffix}", child.name);
     Key::new(kind, &child.namespace, &name)
-}
-
-fn ordinal(child: &Key, pod: &Key) -> Option<i64> {
-    let number = pod.name.strip_prefix(&*child.name)?.strip_prefix('-')?;
-    number.parse().ok()
 }
 
 /// Returns the leaders that a child's StatefulSet controls, with their ordinals.
@@ -60,13 +57,11 @@ pub fn leaders<'a>(
 
 /// Returns the possible next writes for a child.
 pub fn next_operations(store: &Store, key: &Key, child: &Value) -> Vec<Operation> {
-    let set = store.get(&descendant_key(key, Kind::StatefulSet, ""));
-    let Some(set) = set.filter(|_| !is_terminating(child)) else {
-        let is_missing = set.is_none() && !is_terminating(child);
-        return is_missing
-            .then_some(Operation::CreateStatefulSet)
-            .into_iter()
-            .collect();
+    if is_terminating(child) {
+        return Vec::new();
+    }
+    let Some(set) = store.get(&descendant_key(key, Kind::StatefulSet, "")) else {
+        return vec![Operation::CreateStatefulSet];
     };
     match controller(set) {
         _ if is_terminating(set) => return Vec::new(),
@@ -74,28 +69,28 @@ pub fn next_operations(store: &Store, key: &Key, child: &Value) -> Vec<Operation
         Some(owner) if owner["uid"] != uid(child) => return Vec::new(),
         Some(_) => {}
     }
-    let mut moves = workload_operations(key, child, set, store);
+    let mut operations = workload_operations(key, child, set, store);
     let replicas = number(set, "/spec/replicas");
     for (ordinal, pod, object) in leaders(store, key) {
         let is_terminal = str_at(object, "/status/phase") == Some("Failed");
         if !is_terminating(object) && (is_terminal || ordinal >= replicas) {
-            moves.push(Operation::DeleteLeader(pod.clone()));
+            operations.push(Operation::DeleteLeader(pod.clone()));
         }
     }
     let name = |ordinal: &i64| descendant_key(key, Kind::Pod, &format!("-{ordinal}"));
     let missing = (0..replicas).filter(|ordinal| store.get(&name(ordinal)).is_none());
-    moves.extend(missing.map(Operation::CreateLeader));
-    moves
+    operations.extend(missing.map(Operation::CreateLeader));
+    operations
 }
 
 fn workload_operations(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Operation> {
-    let mut moves = Vec::new();
+    let mut operations = Vec::new();
     if number(set, "/status/observedGeneration") != number(set, "/metadata/generation") {
-        moves.push(Operation::Observe);
+        operations.push(Operation::Observe);
     }
     if number(set, "/spec/replicas") != number(child, "/spec/replicas") {
-        moves.push(Operation::Scale);
-        return moves;
+        operations.push(Operation::Scale);
+        return operations;
     }
     let (mut all, mut ready) = (0, 0);
     for (_, _, pod) in leaders(store, key) {
@@ -105,17 +100,17 @@ fn workload_operations(key: &Key, child: &Value, set: &Value, store: &Store) -> 
     let status = json!({"observedGeneration": number(child, "/metadata/generation"),
         "replicas": all, "readyReplicas": ready, "updatedReplicas": ready});
     if child.get("status") != Some(&status) {
-        moves.push(Operation::UpdateStatus(status));
+        operations.push(Operation::UpdateStatus(status));
     }
-    moves
+    operations
 }
 
 /// Returns a pod's next kubelet event, or as `Err` the write that marks it unschedulable.
 pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Operation> {
     match kubelet::next(pod) {
         Some(Event::Bind) if !has_room => {
-            let is_known = pod.pointer("/status/conditions/0/reason").is_some();
-            if is_known {
+            let is_marked = pod.pointer("/status/conditions/0/reason").is_some();
+            if is_marked {
                 Ok(None)
             } else {
                 Err(Operation::MarkUnschedulable(key.clone()))
@@ -137,58 +132,47 @@ pub fn perform(store: &mut Store, key: &Key, step: Operation, bound: bool, now: 
     };
     // A failed write is recomputed from the new state in a later step.
     let _ = match step {
-        Operation::CreateStatefulSet => store.create(BY, set, workload(key, &child)),
+        Operation::CreateStatefulSet => store.create(CLIENT, set, workload(key, &child)),
         Operation::Adopt => {
-            let patch = json!({"metadata": {"ownerReferences": [owner(key, &child)]}});
-            store.patch(BY, &set, false, &patch)
+            let patch = json!({"metadata": {"ownerReferences": [controller_ref(key, &child)]}});
+            store.patch(CLIENT, &set, &patch)
         }
         Operation::Scale => {
             let patch = json!({"spec": {"replicas": child["spec"]["replicas"]}});
-            store.patch(BY, &set, false, &patch)
+            store.patch(CLIENT, &set, &patch)
         }
         Operation::Observe => {
-            let seen = store
+            let generation = store
                 .get(&set)
                 .map(|set| number(set, "/metadata/generation"));
-            let patch = json!({"status": {"observedGeneration": seen}});
-            store.patch(BY, &set, true, &patch)
+            let patch = json!({"status": {"observedGeneration": generation}});
+            store.patch_status(CLIENT, &set, &patch)
         }
-        Operation::UpdateStatus(status) => store.patch(BY, key, true, &json!({"status": status})),
+        Operation::UpdateStatus(status) => {
+            store.patch_status(CLIENT, key, &json!({"status": status}))
+        }
         Operation::CreateLeader(ordinal) => {
             let Some(workload) = store.get(&set).cloned() else {
                 return;
             };
             let pod = leader(key, &child, &workload, ordinal, bound);
             let name = descendant_key(key, Kind::Pod, &format!("-{ordinal}"));
-            store.create(BY, name, pod)
+            store.create(CLIENT, name, pod)
         }
-        Operation::DeleteLeader(pod) => {
-            let deletion = Deletion {
-                uid: None,
-                version: None,
-                cascade: Cascade::Background,
-                grace: None,
-            };
-            store.delete(BY, &pod, &deletion)
-        }
+        Operation::DeleteLeader(pod) => store.delete(CLIENT, &pod, &Deletion::default()),
         Operation::MarkUnschedulable(pod) => {
             let condition = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
                 "lastTransitionTime": now.to_string()});
             let patch = json!({"status": {"phase": "Pending", "conditions": [condition]}});
-            store.patch(BY, &pod, true, &patch)
+            store.patch_status(CLIENT, &pod, &patch)
         }
     };
-}
-
-fn owner(child: &Key, object: &Value) -> Value {
-    json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": &*child.name,
-        "uid": uid(object), "controller": true, "blockOwnerDeletion": true})
 }
 
 fn workload(key: &Key, child: &Value) -> Value {
     let labels = json!({labels::NAME: &*key.name, labels::WORKER_INDEX: "0"});
     json!({
-        "metadata": {"labels": labels, "ownerReferences": [owner(key, child)]},
+        "metadata": {"labels": labels, "ownerReferences": [controller_ref(key, child)]},
         "spec": {"replicas": child["spec"]["replicas"], "serviceName": &*key.name,
             "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}},
     })
@@ -200,8 +184,7 @@ fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool)
     all[labels::NAME] = json!(&*key.name);
     all[labels::WORKER_INDEX] = json!("0");
     all[labels::GROUP_INDEX] = json!(ordinal.to_string());
-    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": &*key.name, "uid": uid(workload),
-        "controller": true, "blockOwnerDeletion": true});
+    let owner = controller_ref(&descendant_key(key, Kind::StatefulSet, ""), workload);
     let mut spec = template["spec"].clone();
     spec["hostname"] = json!(format!("{}-{ordinal}", key.name));
     if bound {

@@ -5,15 +5,17 @@
 
 use serde_json::{Value, json};
 
-use super::stateful_set::{Write, owner};
-use super::{controller, owners, uid};
+use super::workload::controller_ref;
+use super::{Write, controller, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The claims of one pod.
 pub(super) struct Claims<'a> {
+    /// The key of the StatefulSet `set`.
     pub(super) key: &'a Key,
     pub(super) set: &'a Value,
     pub(super) pod: &'a str,
+    /// False if a scale-down removes the pod.
     pub(super) is_desired: bool,
 }
 
@@ -41,8 +43,8 @@ impl Claims<'_> {
             {
                 return None;
             }
-            let has: Vec<&Value> = owners(claim).map(|owner| &owner["uid"]).collect();
-            let is_expected = has == desired.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
+            let current: Vec<&Value> = owners(claim).map(|owner| &owner["uid"]).collect();
+            let is_expected = current == desired.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
             (!is_expected && !is_terminating(claim)).then_some((name, claim))
         })?;
         let patch = json!({"metadata": {"uid": uid(claim), "ownerReferences": desired}});
@@ -55,8 +57,8 @@ impl Claims<'_> {
     }
 
     fn name(&self, template: &Value) -> Key {
-        let of = str_at(template, "/metadata/name").unwrap_or_default();
-        let name = format!("{of}-{}", self.pod);
+        let prefix = str_at(template, "/metadata/name").unwrap_or_default();
+        let name = format!("{prefix}-{}", self.pod);
         Key::new(Kind::PersistentVolumeClaim, &self.key.namespace, &name)
     }
 
@@ -73,7 +75,7 @@ impl Claims<'_> {
                     json!({"apiVersion": "v1", "kind": "Pod", "name": self.pod, "uid": uid(pod), "controller": true, "blockOwnerDeletion": true}),
                 ]
             }
-            _ if self.deletes("whenDeleted") => vec![owner(self.key, self.set)],
+            _ if self.deletes("whenDeleted") => vec![controller_ref(self.key, self.set)],
             _ => Vec::new(),
         }
     }

@@ -1,13 +1,12 @@
 //! The Deployment controller of Kubernetes 1.37.
 
 use std::cmp::Reverse;
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{annotation, controller, label, number, owners, uid};
+use super::workload::{adopt, controller_ref, hash, selects, update_status};
+use super::{Write, annotation, controller, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The label that identifies the template of a ReplicaSet and its pods.
@@ -16,26 +15,13 @@ const REVISION: &str = "deployment.kubernetes.io/revision";
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 const MAX_REPLICAS: &str = "deployment.kubernetes.io/max-replicas";
 
-/// A write by the Deployment or ReplicaSet controller.
-#[derive(Clone, Debug)]
-pub enum Write {
-    /// Creates a ReplicaSet.
-    Create(Key, Value),
-    /// Creates a pod, with the key's name as `generateName`.
-    Generate(Key, Value),
-    /// Deletes a pod or a ReplicaSet by UID.
-    Delete(Key, String),
-    /// Patches owners, replicas or annotations.
-    Patch(Key, Value),
-    /// Patches the status.
-    Status(Key, Value),
-}
-
 /// One Deployment with its ReplicaSets, oldest first.
 struct Sync<'a> {
     key: &'a Key,
     deployment: &'a Value,
     sets: Vec<(&'a Key, &'a Arc<Value>)>,
+    /// The oldest ReplicaSet with the current template.
+    new: Option<(&'a Key, &'a Arc<Value>)>,
 }
 
 /// Returns the next write for a Deployment.
@@ -53,6 +39,10 @@ pub fn next(store: &Store, key: &Key) -> Option<Write> {
     let sync = Sync {
         key,
         deployment,
+        new: sets
+            .iter()
+            .copied()
+            .find(|(_, set)| has_template(set, &deployment["spec"]["template"])),
         sets,
     };
     let work = if is_terminating(deployment) {
@@ -69,28 +59,14 @@ pub fn next(store: &Store, key: &Key) -> Option<Write> {
     work.or_else(|| sync.clean_up()).or_else(|| sync.status())
 }
 
-/// Returns whether a workload's selector matches an object.
-pub(super) fn selects(set: &Value, object: &Value) -> bool {
-    let selector = set["spec"]["selector"]["matchLabels"].as_object();
-    selector.is_some_and(|desired| {
-        desired
-            .iter()
-            .all(|(name, value)| label(object, name) == value)
-    })
-}
-
-/// Returns the patch that adopts an object.
-pub(super) fn own(key: &Key, object: &Value, kind: &str, set: (&Key, &Value)) -> Write {
-    let all: Vec<Value> = owners(object)
-        .cloned()
-        .chain([owner(kind, set.0, set.1)])
-        .collect();
-    let patch = json!({"metadata": {"uid": uid(object), "ownerReferences": all}});
-    Write::Patch(key.clone(), patch)
-}
-
-pub(super) fn owner(kind: &str, key: &Key, object: &Value) -> Value {
-    json!({"apiVersion": "apps/v1", "kind": kind, "name": &*key.name, "uid": uid(object), "controller": true, "blockOwnerDeletion": true})
+/// Returns whether a ReplicaSet has a template, apart from the hash label.
+fn has_template(set: &Value, template: &Value) -> bool {
+    let own = &set["spec"]["template"];
+    let mut metadata = own["metadata"].clone();
+    if let Some(labels) = metadata["labels"].as_object_mut() {
+        labels.remove(HASH);
+    }
+    metadata == template["metadata"] && own["spec"] == template["spec"]
 }
 
 fn replicas(set: &Value) -> i64 {
@@ -137,25 +113,8 @@ impl Sync<'_> {
         self.deployment["spec"]["paused"] == true
     }
 
-    fn template(set: &Value) -> Value {
-        let mut template = set["spec"]["template"].clone();
-        if let Some(labels) = template["metadata"]["labels"].as_object_mut() {
-            labels.remove(HASH);
-        }
-        template
-    }
-
-    fn is_new(&self, set: &Value) -> bool {
-        Self::template(set) == self.deployment["spec"]["template"]
-    }
-
-    /// Returns the oldest ReplicaSet with the current template.
-    fn newest(&self) -> Option<(&Key, &Arc<Value>)> {
-        self.sets.iter().copied().find(|(_, set)| self.is_new(set))
-    }
-
     fn old(&self) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
-        let new = self.newest().map(|(key, _)| key);
+        let new = self.new.map(|(key, _)| key);
         let sets = self.sets.iter().copied();
         sets.filter(move |(key, _)| Some(*key) != new)
     }
@@ -168,24 +127,23 @@ impl Sync<'_> {
     fn adopt(&self) -> Option<Write> {
         let mut sets = self.sets.iter();
         let (key, set) = sets.find(|(_, set)| controller(set).is_none())?;
-        Some(own(key, set, "Deployment", (self.key, self.deployment)))
+        Some(adopt(key, set, controller_ref(self.key, self.deployment)))
     }
 
     /// Returns whether `spec.replicas` changed since an active ReplicaSet was last sized.
     fn is_scaled(&self) -> bool {
         let expected = self.desired_replicas().to_string();
-        let desired = |set: &Value| annotation(set, DESIRED).to_owned();
         self.active()
-            .map(|(_, set)| desired(set))
+            .map(|(_, set)| annotation(set, DESIRED))
             .any(|desired| !desired.is_empty() && desired != expected)
     }
 
     fn resize(&self, key: &Key, set: &Value, size: i64) -> Option<Write> {
-        let reported = json!({DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string()});
-        let is_reported = annotation(set, DESIRED) == reported[DESIRED]
-            && annotation(set, MAX_REPLICAS) == reported[MAX_REPLICAS];
-        let patch = json!({"metadata": {"uid": uid(set), "annotations": reported}, "spec": {"replicas": size.max(0)}});
-        (replicas(set) != size.max(0) || !is_reported).then(|| Write::Patch(key.clone(), patch))
+        let annotations = json!({DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string()});
+        let is_annotated = annotation(set, DESIRED) == annotations[DESIRED]
+            && annotation(set, MAX_REPLICAS) == annotations[MAX_REPLICAS];
+        let patch = json!({"metadata": {"uid": uid(set), "annotations": annotations}, "spec": {"replicas": size.max(0)}});
+        (replicas(set) != size.max(0) || !is_annotated).then(|| Write::Patch(key.clone(), patch))
     }
 
     /// Scales the ReplicaSets proportionally, unless only one is active or the new one is
@@ -193,17 +151,17 @@ impl Sync<'_> {
     fn scale(&self) -> Option<Write> {
         let mut active: Vec<_> = self.active().collect();
         if active.len() <= 1 {
-            let latest = self.newest().or_else(|| self.sets.last().copied());
+            let latest = self.new.or_else(|| self.sets.last().copied());
             let (key, set) = active.first().copied().or(latest)?;
             return self.resize(key, set, self.desired_replicas());
         }
-        let is_full = |set: &Value| {
+        let is_saturated = |set: &Value| {
             let desired = self.desired_replicas();
             replicas(set) == desired
                 && annotation(set, DESIRED) == desired.to_string()
                 && available(set) == desired
         };
-        if self.newest().is_some_and(|(_, set)| is_full(set)) {
+        if self.new.is_some_and(|(_, set)| is_saturated(set)) {
             let mut old = self.old().filter(|(_, set)| replicas(set) > 0);
             return old.find_map(|(key, set)| self.resize(key, set, 0));
         }
@@ -214,7 +172,6 @@ impl Sync<'_> {
         };
         let add = allowed - active.iter().map(|(_, set)| replicas(set)).sum::<i64>();
         // The largest comes first. Ties favor the newer ReplicaSet in a scale-up.
-        active.sort_by_key(|(key, set)| (str_at(set, "/metadata/creationTimestamp"), *key));
         if add > 0 {
             active.reverse();
         }
@@ -233,6 +190,7 @@ impl Sync<'_> {
         all.find_map(|((key, set), size)| self.resize(key, set, size))
     }
 
+    /// Returns a ReplicaSet's share of `add` pods, of which `added` are already distributed.
     fn share(&self, set: &Value, add: i64, added: i64) -> i64 {
         if add == 0 || add == added {
             return 0;
@@ -256,13 +214,13 @@ impl Sync<'_> {
     }
 
     fn roll(&self, store: &Store) -> Option<Write> {
-        let Some((key, new)) = self.newest() else {
+        let Some((key, new)) = self.new else {
             return Some(self.create(store));
         };
-        self.number(key, new)
+        self.sync_revision(key, new)
             .or_else(|| self.copy_min_ready(key, new))
-            .or_else(|| self.grow(key, new))
-            .or_else(|| self.shrink(new))
+            .or_else(|| self.scale_new(key, new))
+            .or_else(|| self.scale_down_old(new))
     }
 
     /// Copies `minReadySeconds` to the new ReplicaSet. Old ones keep their value.
@@ -276,35 +234,34 @@ impl Sync<'_> {
     }
 
     /// Gives the new ReplicaSet the highest revision number and copies it to the Deployment.
-    fn number(&self, key: &Key, new: &Value) -> Option<Write> {
+    fn sync_revision(&self, key: &Key, new: &Value) -> Option<Write> {
         let newest = self.old().map(|(_, set)| revision(set)).max().unwrap_or(0);
-        let reported = |key: &Key, object: &Value, number: i64| {
+        let annotate = |key: &Key, object: &Value, number: i64| {
             let patch = json!({"metadata": {"uid": uid(object), "annotations": {REVISION: number.to_string()}}});
             Write::Patch(key.clone(), patch)
         };
         if revision(new) <= newest {
-            return Some(reported(key, new, newest + 1));
+            return Some(annotate(key, new, newest + 1));
         }
-        let is_reported = revision(self.deployment) == revision(new);
-        (!is_reported).then(|| reported(self.key, self.deployment, revision(new)))
+        let is_annotated = revision(self.deployment) == revision(new);
+        (!is_annotated).then(|| annotate(self.key, self.deployment, revision(new)))
     }
 
-    fn new_size(&self, now: i64) -> i64 {
+    /// Returns the size to which `maxSurge` lets the new ReplicaSet grow.
+    fn new_size(&self, current: i64) -> i64 {
         let all: i64 = self.sets.iter().map(|(_, set)| replicas(set)).sum();
-        let more = (self.max_replicas() - all).min(self.desired_replicas() - now);
+        let more = (self.max_replicas() - all).min(self.desired_replicas() - current);
         if all >= self.max_replicas() {
-            now
+            current
         } else {
-            now + more
+            current + more
         }
     }
 
     fn create(&self, store: &Store) -> Write {
         let template = &self.deployment["spec"]["template"];
         let collisions = number(self.deployment, "/status/collisionCount");
-        let mut hasher = DefaultHasher::new();
-        (template, collisions).hash(&mut hasher);
-        let hash = format!("{:08x}", hasher.finish() & 0xffff_ffff);
+        let hash = hash((template, collisions));
         let name = format!("{}-{hash}", self.key.name);
         let key = Key::new(Kind::ReplicaSet, &self.key.namespace, &name);
         if store.get(&key).is_some() {
@@ -317,7 +274,7 @@ impl Sync<'_> {
         selector["matchLabels"][HASH] = json!(hash);
         let metadata = json!({"labels": template["metadata"]["labels"],
             "annotations": {DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string(), REVISION: (newest + 1).to_string()},
-            "ownerReferences": [owner("Deployment", self.key, self.deployment)]});
+            "ownerReferences": [controller_ref(self.key, self.deployment)]});
         let mut spec =
             json!({"replicas": self.new_size(0), "selector": selector, "template": template});
         if let Some(seconds) = self.deployment["spec"].get("minReadySeconds") {
@@ -326,28 +283,31 @@ impl Sync<'_> {
         Write::Create(key, json!({"metadata": metadata, "spec": spec}))
     }
 
-    fn grow(&self, key: &Key, new: &Value) -> Option<Write> {
-        let (has, desired) = (replicas(new), self.desired_replicas());
-        let size = if has > desired {
+    fn scale_new(&self, key: &Key, new: &Value) -> Option<Write> {
+        let (current, desired) = (replicas(new), self.desired_replicas());
+        let size = if current > desired {
             desired
         } else {
-            self.new_size(has)
+            self.new_size(current)
         };
-        (size != has).then(|| self.resize(key, new, size)).flatten()
+        (size != current)
+            .then(|| self.resize(key, new, size))
+            .flatten()
     }
 
     /// Scales old ReplicaSets down within `maxUnavailable`, unavailable pods first.
-    fn shrink(&self, new: &Value) -> Option<Write> {
-        let sum = |of: fn(&Value) -> i64| self.sets.iter().map(|(_, set)| of(set)).sum::<i64>();
+    fn scale_down_old(&self, new: &Value) -> Option<Write> {
+        let sum =
+            |count: fn(&Value) -> i64| self.sets.iter().map(|(_, set)| count(set)).sum::<i64>();
         let min = self.desired_replicas() - self.budget().0;
         let spare = sum(replicas) - min - (replicas(new) - available(new));
         if spare <= 0 {
             return None;
         }
-        let broken = |set: &Value| (replicas(set) - available(set)).clamp(0, replicas(set));
+        let unavailable = |set: &Value| (replicas(set) - available(set)).clamp(0, replicas(set));
         let mut old = self.old();
-        if let Some((key, set)) = old.find(|(_, set)| broken(set) > 0) {
-            return self.resize(key, set, replicas(set) - broken(set).min(spare));
+        if let Some((key, set)) = old.find(|(_, set)| unavailable(set) > 0) {
+            return self.resize(key, set, replicas(set) - unavailable(set).min(spare));
         }
         let spare = spare.min(sum(available) - min);
         let mut old = self.old();
@@ -359,12 +319,12 @@ impl Sync<'_> {
 
     fn is_complete(&self) -> bool {
         let status = &self.deployment["status"];
-        let of = |name: &str| status[name].as_i64().unwrap_or(0);
+        let count = |name: &str| status[name].as_i64().unwrap_or(0);
         let counts = ["updatedReplicas", "replicas", "availableReplicas"];
         counts
             .into_iter()
-            .all(|name| of(name) == self.desired_replicas())
-            && of("observedGeneration") >= number(self.deployment, "/metadata/generation")
+            .all(|name| count(name) == self.desired_replicas())
+            && count("observedGeneration") >= number(self.deployment, "/metadata/generation")
     }
 
     /// Deletes empty ReplicaSets beyond `revisionHistoryLimit`.
@@ -374,7 +334,7 @@ impl Sync<'_> {
         }
         let mut old: Vec<_> = self.old().filter(|(_, set)| !is_terminating(set)).collect();
         let limit = number(self.deployment, "/spec/revisionHistoryLimit");
-        let many = old
+        let excess = old
             .len()
             .saturating_sub(usize::try_from(limit).unwrap_or(0));
         old.sort_by_key(|(_, set)| revision(set));
@@ -384,18 +344,21 @@ impl Sync<'_> {
                 && number(set, "/status/replicas") == 0
                 && observed >= number(set, "/metadata/generation")
         };
-        let (key, set) = old.into_iter().take(many).find(|(_, set)| is_empty(set))?;
-        Some(Write::Delete(key.clone(), uid(set).to_owned()))
+        let (key, set) = old
+            .into_iter()
+            .take(excess)
+            .find(|(_, set)| is_empty(set))?;
+        Some(Write::delete(key, set))
     }
 
     /// Computes the status, adding `collisions` to `collisionCount`.
     fn compute_status(&self, collisions: i64) -> Value {
         let sum = |name: &str| {
-            let of = |set: &Value| set["status"][name].as_i64().unwrap_or(0);
-            self.sets.iter().map(|(_, set)| of(set)).sum::<i64>()
+            let count = |set: &Value| set["status"][name].as_i64().unwrap_or(0);
+            self.sets.iter().map(|(_, set)| count(set)).sum::<i64>()
         };
         let updated = self
-            .newest()
+            .new
             .map_or(0, |(_, set)| number(set, "/status/replicas"));
         let collisions = number(self.deployment, "/status/collisionCount") + collisions;
         let mut status = json!({
@@ -411,8 +374,6 @@ impl Sync<'_> {
     }
 
     fn status(&self) -> Option<Write> {
-        let status = self.compute_status(0);
-        (self.deployment.get("status") != Some(&status))
-            .then(|| Write::Status(self.key.clone(), json!({"status": status})))
+        update_status(self.key, self.deployment, self.compute_status(0))
     }
 }

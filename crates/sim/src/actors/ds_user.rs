@@ -31,11 +31,11 @@ pub fn key() -> Key {
 pub struct Role {
     /// The role's name.
     pub name: &'static str,
-    /// Groups per slice.
+    /// Groups in each slice, which is one copy of all roles.
     pub replicas: i64,
     /// `maxSurge` and `maxUnavailable`.
     pub budget: (Value, Value),
-    /// Takes the replicas from a role scaler.
+    /// Takes the replicas from a DisaggregatedSetRoleScaler.
     pub external: bool,
     /// Names and replicas of the sub-roles.
     pub sub_roles: Vec<(&'static str, i64)>,
@@ -94,7 +94,8 @@ impl DsSpec {
         }
     }
 
-    /// Returns a set whose roles `a`, `b` and `c` have these sizes and share one budget.
+    /// Returns a set whose roles `a`, `b` and `c` have these sizes and share one budget, given
+    /// as `(maxSurge, maxUnavailable)`.
     pub fn uniform(sizes: &[i64], budget: (i64, i64)) -> Self {
         let roles = ["a", "b", "c"].into_iter().zip(sizes);
         Self::new(Vec::from_iter(
@@ -123,7 +124,7 @@ pub enum DsEdit {
     Replicas(u64, i64),
     /// Sets the replicas of all roles.
     All(i64),
-    /// Adds a role.
+    /// Adds a role with this name and number of replicas.
     Add(&'static str, i64),
     /// Removes a role.
     Remove(u64),
@@ -147,9 +148,9 @@ impl DsEdit {
     /// Draws a random edit.
     pub fn random(rng: &mut Rng) -> Self {
         let role = rng.below(3);
-        let image = rng.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1");
-        let name = rng.pick(&["c", "e"]).copied().unwrap_or("c");
-        let groups = i64::try_from(rng.below(4)).unwrap_or(0);
+        let image = rng.choose(&["v1", "v2", "v3"]);
+        let name = rng.choose(&["c", "e"]);
+        let groups = rng.between(0, 3);
         match rng.below(20) {
             0..=4 => Self::Image(role, image),
             5 => Self::Images(image),
@@ -235,8 +236,8 @@ fn undo_patch(store: &Store) -> Option<Value> {
     .ok()
 }
 
-fn spec(members: &Value) -> Option<(Key, Value)> {
-    Some((key(), json!({"spec": members})))
+fn spec(fields: &Value) -> Option<(Key, Value)> {
+    Some((key(), json!({"spec": fields})))
 }
 
 /// Draws `maxSurge` and `maxUnavailable`.
@@ -280,8 +281,8 @@ fn set_mode(role: &mut Value, is_external: bool) {
     }
     if is_external {
         role["scaling"] = json!({"mode": "External"});
-    } else if let Some(members) = role.as_object_mut() {
-        members.remove("scaling");
+    } else if let Some(fields) = role.as_object_mut() {
+        fields.remove("scaling");
     }
 }
 
@@ -292,25 +293,28 @@ fn is_accepted(roles: &[Value]) -> bool {
     names.sort_unstable();
     let all = names.len();
     names.dedup();
-    let counted = roles
+    let static_roles = roles
         .iter()
         .filter(|role| role.get("subRoles").is_none() && role.get("scaling").is_none());
-    let empty: Vec<bool> = counted
+    let empty: Vec<bool> = static_roles
         .map(|role| number(role, "/spec/replicas") == 0)
         .collect();
     let is_mixed = empty.contains(&true) && empty.contains(&false);
     names.len() == all && !is_mixed
 }
 
-/// Draws a manual edit of a child.
+/// Draws a manual edit of a child LeaderWorkerSet.
 ///
 /// Children with sub-roles are skipped, because the controller stops planning for a child whose
 /// sub-role counts do not add up to its replicas.
 pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let children = store.list(Kind::LeaderWorkerSet);
-    let is_divided = |child: &Value| !annotation(child, ds_annotation::SUBROLE_REPLICAS).is_empty();
-    let whole: Vec<_> = children.filter(|(_, child)| !is_divided(child)).collect();
-    let (key, child) = rng.pick(&whole)?;
+    let has_sub_roles =
+        |child: &Value| !annotation(child, ds_annotation::SUBROLE_REPLICAS).is_empty();
+    let candidates: Vec<_> = children
+        .filter(|(_, child)| !has_sub_roles(child))
+        .collect();
+    let (key, child) = rng.pick(&candidates)?;
     let patch = if rng.chance(300) {
         let name = ds_annotation::INITIAL_REPLICAS;
         json!({"metadata": {"uid": uid(child), "annotations": {name: null}}})

@@ -10,15 +10,15 @@ use crate::random::Rng;
 
 /// Draws a third-party patch of a Workload or PodGroup.
 pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
-    let of_sets = |kind| {
+    let managed = |kind| {
         let all = store.list(kind);
         all.filter(|(_, object)| !label(object, labels::NAME).is_empty())
     };
-    let all: Vec<_> = of_sets(Kind::PodGroup)
-        .chain(of_sets(Kind::Workload))
+    let all: Vec<_> = managed(Kind::PodGroup)
+        .chain(managed(Kind::Workload))
         .collect();
     let (key, object) = rng.pick(&all).copied()?;
-    let count = 1 + i64::try_from(rng.below(4)).unwrap_or(0);
+    let count = rng.between(1, 4);
     let patch = match (key.kind, rng.below(4)) {
         (Kind::Workload, 0) => json!({"metadata": {"labels": {labels::NAME: "other"}}}),
         (Kind::Workload, _) => {
@@ -42,8 +42,8 @@ pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
 
 /// Draws an edit of `spec.scheduling` or the group size. Admission rejects most of them.
 pub fn edit(lws: &Value, rng: &mut Rng) -> Value {
-    let size = 2 + i64::try_from(rng.below(2)).unwrap_or(0);
-    let is_counted = number(
+    let size = rng.between(2, 3);
+    let has_min_count = number(
         lws,
         "/spec/scheduling/replica/worker/schedulingPolicy/gang/minCount",
     ) > 0;
@@ -51,7 +51,7 @@ pub fn edit(lws: &Value, rng: &mut Rng) -> Value {
         0 => json!({"scheduling": null}),
         1 => json!({"scheduling": {"schedulingPolicy": {"basic": {}}}}),
         2 => json!({"scheduling": {"replica": {"schedulingPolicy": {"gang": {}}}}}),
-        _ if is_counted => {
+        _ if has_min_count => {
             let gang = json!({"schedulingPolicy": {"gang": {"minCount": size - 1}}});
             json!({"leaderWorkerTemplate": {"size": size}, "scheduling": {"replica": {"worker": gang}}})
         }

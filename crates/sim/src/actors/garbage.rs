@@ -5,19 +5,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{owners, uid};
-use crate::apiserver::{Cascade, FOREGROUND, Key, ORPHAN, Store, finalizers, is_terminating};
-
-/// A write by the garbage collector.
-#[derive(Clone, Debug)]
-pub enum Write {
-    /// Deletes an object whose owners are all deleted or in foreground deletion.
-    Delete(Key, String, Cascade),
-    /// Removes the finalizer of an owner whose dependents have been handled.
-    Release(Key, Value),
-    /// Removes an owner reference.
-    Orphan(Key, Value),
-}
+use super::{Write, owners, uid};
+use crate::apiserver::{
+    Cascade, Deletion, FOREGROUND, Key, ORPHAN, Store, finalizers, is_terminating,
+};
 
 /// Indexes all objects by UID.
 pub fn by_uid(store: &Store) -> BTreeMap<&str, &Arc<Value>> {
@@ -25,36 +16,39 @@ pub fn by_uid(store: &Store) -> BTreeMap<&str, &Arc<Value>> {
     all.map(|object| (uid(object), object)).collect()
 }
 
-/// Returns the next write for an object.
+/// Returns the next write for an object. `index` is the result of [`by_uid`].
 pub fn next(
     store: &Store,
-    alive: &BTreeMap<&str, &Arc<Value>>,
+    index: &BTreeMap<&str, &Arc<Value>>,
     key: &Key,
     object: &Value,
 ) -> Option<Write> {
     if is_terminating(object) {
-        let held = finalizers(object);
-        if held.contains(&ORPHAN) {
+        let pending = finalizers(object);
+        if pending.contains(&ORPHAN) {
             return Some(orphan(store, key, object));
         }
-        if held.contains(&FOREGROUND) && !has_blocking_dependents(store, object) {
-            return Some(Write::Release(key.clone(), without(object, FOREGROUND)));
+        if pending.contains(&FOREGROUND) && !has_blocking_dependents(store, object) {
+            return Some(Write::Patch(
+                key.clone(),
+                remove_finalizer(object, FOREGROUND),
+            ));
         }
         return None;
     }
     let owner = |reference: &Value| {
         let uid = reference["uid"].as_str().unwrap_or_default();
-        alive.get(uid).copied()
+        index.get(uid).copied()
     };
-    let mut references = owners(object).peekable();
-    references.peek()?;
     let waits = |o: &Arc<Value>| is_terminating(o) && finalizers(o).contains(&FOREGROUND);
     let is_live_owner = |r: &Value| owner(r).is_some_and(|o| !waits(o));
+    if owners(object).all(is_live_owner) {
+        return None;
+    }
     let live_owners: Vec<&Value> = owners(object).filter(|r| is_live_owner(r)).collect();
     if !live_owners.is_empty() {
-        let is_orphan = live_owners.len() < owners(object).count();
-        let kept = || json!({"metadata": {"ownerReferences": live_owners}});
-        return is_orphan.then(|| Write::Orphan(key.clone(), kept()));
+        let patch = json!({"metadata": {"ownerReferences": live_owners}});
+        return Some(Write::Patch(key.clone(), patch));
     }
     let is_waited_for = owners(object).any(|r| owner(r).is_some_and(waits));
     let cascade = if is_waited_for && dependents(store, object).next().is_some() {
@@ -62,7 +56,12 @@ pub fn next(
     } else {
         Cascade::Background
     };
-    Some(Write::Delete(key.clone(), uid(object).to_owned(), cascade))
+    let deletion = Deletion {
+        uid: Some(uid(object).to_owned()),
+        cascade,
+        ..Deletion::default()
+    };
+    Some(Write::Delete(key.clone(), deletion))
 }
 
 fn dependents<'a>(
@@ -84,16 +83,16 @@ fn orphan(store: &Store, key: &Key, object: &Value) -> Write {
     match dependents(store, object).next() {
         Some((dependent, child)) => {
             let kept: Vec<&Value> = owners(child).filter(|r| r["uid"] != uid(object)).collect();
-            Write::Orphan(
+            Write::Patch(
                 dependent.clone(),
                 json!({"metadata": {"ownerReferences": kept}}),
             )
         }
-        None => Write::Release(key.clone(), without(object, ORPHAN)),
+        None => Write::Patch(key.clone(), remove_finalizer(object, ORPHAN)),
     }
 }
 
-fn without(object: &Value, finalizer: &str) -> Value {
+fn remove_finalizer(object: &Value, finalizer: &str) -> Value {
     let kept: Vec<&str> = finalizers(object)
         .into_iter()
         .filter(|f| *f != finalizer)

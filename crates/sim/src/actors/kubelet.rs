@@ -3,8 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::{annotation, is_leader, is_ready, label, restarts};
-use crate::apiserver::{is_terminating, str_at};
+use super::{Write, annotation, is_leader, is_ready, label, restarts};
+use crate::apiserver::{Key, is_terminating, str_at};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
@@ -48,7 +48,7 @@ pub fn next(pod: &Value) -> Option<Event> {
     if is_terminating(pod) {
         return (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then_some(Event::Exit);
     }
-    match str_at(pod, "/status/phase") {
+    match pod["status"]["phase"].as_str() {
         Some("Failed" | "Succeeded") => None,
         _ if pod["spec"].get("nodeName").is_none() => {
             let is_gated = pod["spec"]["schedulingGates"]
@@ -58,11 +58,11 @@ pub fn next(pod: &Value) -> Option<Event> {
         }
         _ if !annotation(pod, MANUAL).is_empty() => None,
         Some("Running") if is_condition_true(pod, CONTAINERS) => (is_ready(pod)
-            != are_gates_open(pod))
+            != are_gates_true(pod))
         .then_some(Event::SyncReadinessGates)
         .or_else(|| crash_time(pod).map(|_| Event::Restart)),
         Some("Running") => {
-            let image = str_at(pod, "/spec/containers/0/image");
+            let image = pod["spec"]["containers"][0]["image"].as_str();
             (image != Some(BROKEN) && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
         }
         _ => Some(Event::Start),
@@ -92,7 +92,7 @@ pub fn available_at(pod: &Value, seconds: i64) -> Option<Timestamp> {
 
 /// Returns the time at which a ready container with an unstable image crashes.
 pub fn crash_time(pod: &Value) -> Option<Timestamp> {
-    match str_at(pod, "/spec/containers/0/image")? {
+    match pod["spec"]["containers"][0]["image"].as_str()? {
         UNSTABLE_WORKERS if is_leader(pod) => None,
         UNSTABLE | UNSTABLE_WORKERS => {
             Some(true_since(pod, CONTAINERS)? + SignedDuration::from_secs(20))
@@ -106,7 +106,7 @@ fn gates(pod: &Value) -> impl Iterator<Item = &Value> {
     gates.into_iter().flatten()
 }
 
-fn are_gates_open(pod: &Value) -> bool {
+fn are_gates_true(pod: &Value) -> bool {
     gates(pod)
         .all(|gate| is_condition_true(pod, gate["conditionType"].as_str().unwrap_or_default()))
 }
@@ -115,8 +115,8 @@ fn are_gates_open(pod: &Value) -> bool {
 fn with_conditions(pod: &Value, own: &[(&str, bool)], now: Timestamp) -> Vec<Value> {
     let waits_for = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
     let others = conditions(pod).filter(|c| waits_for(&c["type"])).cloned();
-    let own = own.iter().map(|(kind, holds)| {
-        let formatted = if *holds { "True" } else { "False" };
+    let own = own.iter().map(|(kind, is_true)| {
+        let formatted = if *is_true { "True" } else { "False" };
         let unchanged = conditions(pod).find(|c| c["type"] == *kind && c["status"] == formatted);
         unchanged.cloned().unwrap_or_else(
             || json!({"type": kind, "status": formatted, "lastTransitionTime": now.to_string()}),
@@ -137,8 +137,8 @@ pub fn failures(pod: &Value) -> &'static [Event] {
     }
 }
 
-/// Returns whether an event targets the status, and its patch. Container exit has no patch.
-pub fn patch(pod: &Value, event: Event, node: &str, now: Timestamp) -> Option<(bool, Value)> {
+/// Returns the write that reports an event. Container exit has none.
+pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) -> Option<Write> {
     let running = |restarts: i64, ready: bool| {
         let last = if restarts > 0 {
             json!({"terminated": {"exitCode": 1, "reason": "Error"}})
@@ -146,23 +146,20 @@ pub fn patch(pod: &Value, event: Event, node: &str, now: Timestamp) -> Option<(b
             json!({})
         };
         let containers = json!([{"name": "main", "restartCount": restarts, "lastState": last}]);
-        let own = [(READY, ready && are_gates_open(pod)), (CONTAINERS, ready)];
+        let own = [(READY, ready && are_gates_true(pod)), (CONTAINERS, ready)];
         let conditions = with_conditions(pod, &own, now);
-        Some((
-            true,
-            json!({"status": {"phase": "Running", "conditions": conditions, "containerStatuses": containers}}),
-        ))
+        json!({"phase": "Running", "conditions": conditions, "containerStatuses": containers})
     };
-    match event {
-        Event::Bind => Some((false, json!({"spec": {"nodeName": node}}))),
+    let status = match event {
+        Event::Bind => return Some(Write::Patch(key, json!({"spec": {"nodeName": node}}))),
+        Event::Exit => return None,
         Event::Start => running(0, false),
         Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),
         Event::Restart => running(restarts(pod) + 1, false),
         Event::Flap => running(restarts(pod), false),
-        Event::Evict => Some((
-            true,
-            json!({"status": {"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)}}),
-        )),
-        Event::Exit => None,
-    }
+        Event::Evict => {
+            json!({"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)})
+        }
+    };
+    Some(Write::Status(key, json!({"status": status})))
 }

@@ -3,20 +3,11 @@
 
 use serde_json::{Value, json};
 
-use super::uid;
+use super::Write;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating};
 
 /// The finalizer that keeps a namespace until it is empty.
 pub const FINALIZER: &str = "kubernetes";
-
-/// A write by the namespace controller.
-#[derive(Clone, Debug)]
-pub enum Write {
-    /// Deletes an object in a terminating namespace.
-    Delete(Key, String),
-    /// Removes the finalizer of an empty namespace.
-    Release(Key, Value),
-}
 
 /// Returns every write that could come next.
 pub fn next(store: &Store) -> Vec<Write> {
@@ -35,14 +26,14 @@ fn namespace_writes(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
             !is_terminating(object) && (inner.kind == Kind::Pod || !has_pods)
         });
         return left
-            .map(|(inner, object)| Write::Delete(inner.clone(), uid(object).to_owned()))
+            .map(|(inner, object)| Write::delete(inner, object))
             .collect();
     }
     if !finalizers(namespace).contains(&FINALIZER) {
         return Vec::new();
     }
     let patch = json!({"metadata": {"finalizers": null}});
-    vec![Write::Release(key.clone(), patch)]
+    vec![Write::Patch(key.clone(), patch)]
 }
 
 #[cfg(test)]
@@ -51,7 +42,7 @@ mod tests {
     use lws_core::plan::outcome::ErrorKind;
 
     use super::*;
-    use crate::apiserver::{Cascade, Deletion};
+    use crate::apiserver::Deletion;
 
     #[test]
     fn terminating_namespace_rejects_creates_and_is_removed_when_empty() {
@@ -62,23 +53,16 @@ mod tests {
         store.create("user", namespace.clone(), held).unwrap();
         store.create("user", service("a"), json!({})).unwrap();
         assert!(next(&store).is_empty(), "the namespace is active");
-        let deletion = Deletion {
-            uid: None,
-            version: None,
-            cascade: Cascade::Background,
-            grace: None,
-        };
+        let deletion = Deletion::default();
         store.delete("user", &namespace, &deletion).unwrap();
         let rejected = store.create("user", service("b"), json!({}));
         assert_eq!(rejected.unwrap_err().kind, ErrorKind::NamespaceTerminating);
         assert!(matches!(&next(&store)[..], [Write::Delete(key, _)] if *key == service("a")));
         store.delete("user", &service("a"), &deletion).unwrap();
-        let [Write::Release(key, patch)] = &next(&store)[..] else {
+        let [Write::Patch(key, patch)] = &next(&store)[..] else {
             panic!("{:?}", next(&store));
         };
-        store
-            .patch("namespace-controller", key, false, patch)
-            .unwrap();
+        store.patch("namespace-controller", key, patch).unwrap();
         assert!(store.get(&namespace).is_none());
     }
 }

@@ -22,27 +22,31 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         pods.filter(move |(other, pod)| *other != key && is_live(pod))
             .filter_map(|(_, pod)| Some((&**pod, node_name(pod)?)))
     };
-    let is_same_domain = |term: &Value, place: &str| {
+    let is_same_domain = |term: &Value, peer_node: &str| {
         let topology = term["topologyKey"].as_str().unwrap_or_default();
         let here = domain(node, topology);
-        !here.is_empty() && here == domain(place, topology)
+        !here.is_empty() && here == domain(peer_node, topology)
     };
     let selector = pod["spec"]["nodeSelector"].as_object();
     let mut desired = selector.into_iter().flatten();
     desired.all(|(name, value)| domain(node, name) == *value)
         && terms(pod, "podAffinity").all(|term| {
             let found = others().filter(|(other, _)| selects(term, other));
-            let placements: Vec<&str> = found.map(|(_, place)| place).collect();
+            let placements: Vec<&str> = found.map(|(_, peer_node)| peer_node).collect();
             // The first pod that matches its own affinity term can be placed anywhere.
             let is_first = placements.is_empty() && selects(term, pod);
-            is_first || placements.iter().any(|place| is_same_domain(term, place))
+            is_first
+                || placements
+                    .iter()
+                    .any(|peer_node| is_same_domain(term, peer_node))
         })
         && terms(pod, "podAntiAffinity").all(|term| {
-            !others().any(|(other, at)| selects(term, other) && is_same_domain(term, at))
+            !others()
+                .any(|(other, peer_node)| selects(term, other) && is_same_domain(term, peer_node))
         })
-        && others().all(|(other, at)| {
+        && others().all(|(other, peer_node)| {
             terms(other, "podAntiAffinity")
-                .all(|term| !selects(term, pod) || !is_same_domain(term, at))
+                .all(|term| !selects(term, pod) || !is_same_domain(term, peer_node))
         })
 }
 
@@ -100,7 +104,7 @@ mod tests {
         key
     }
 
-    fn pod_capacity(store: &Store, key: &Key) -> Vec<&'static str> {
+    fn feasible_nodes(store: &Store, key: &Key) -> Vec<&'static str> {
         let nodes = ["n0", "n1", "n2"].into_iter();
         nodes.filter(|node| fits(store, key, node)).collect()
     }
@@ -109,9 +113,9 @@ mod tests {
     fn affinity_gives_each_group_its_own_rack() {
         let mut store = cluster();
         let own = pod(&mut store, "a1", "a", json!({}));
-        assert_eq!(pod_capacity(&store, &own), ["n0", "n1"]);
+        assert_eq!(feasible_nodes(&store, &own), ["n0", "n1"]);
         let other = pod(&mut store, "b0", "b", json!({}));
-        assert_eq!(pod_capacity(&store, &other), ["n2"]);
+        assert_eq!(feasible_nodes(&store, &other), ["n2"]);
     }
 
     #[test]
@@ -120,10 +124,10 @@ mod tests {
         let key = Key::new(Kind::Pod, "default", "plain");
         let body = json!({"metadata": {"labels": {"group": "c"}}, "spec": {"nodeSelector": {"rack": "r0"}}});
         store.create("user", key.clone(), body).unwrap();
-        assert_eq!(pod_capacity(&store, &key), Vec::<&str>::new());
+        assert_eq!(feasible_nodes(&store, &key), Vec::<&str>::new());
         let free = Key::new(Kind::Pod, "default", "free");
         let body = json!({"spec": {"nodeSelector": {"rack": "r0"}}});
         store.create("user", free.clone(), body).unwrap();
-        assert_eq!(pod_capacity(&store, &free), ["n0", "n1"]);
+        assert_eq!(feasible_nodes(&store, &free), ["n0", "n1"]);
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::deployment::{Write, own, owner, selects};
 use super::kubelet::available_at;
-use super::{annotation, controller, is_ready, number, owners, restarts, uid};
+use super::scheduler::{is_live, node_name};
+use super::workload::{adopt, controller_ref, release, selects, update_status};
+use super::{Write, annotation, controller, is_ready, number, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The annotation that ranks pods for a scale-down.
@@ -26,12 +27,13 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
     let Some(set) = store.get(key) else {
         return Vec::new();
     };
+    let set_uid = uid(set);
     let is_owned = |pod: &Value| match controller(pod) {
-        Some(owner) => owner["uid"] == uid(set),
+        Some(owner) => owner["uid"] == set_uid,
         None => selects(set, pod) && !is_terminating(set),
     };
     let pods = store.list(Kind::Pod).filter(|(pod, object)| {
-        pod.namespace == key.namespace && is_active(object) && is_owned(object)
+        pod.namespace == key.namespace && is_owned(object) && is_active(object)
     });
     let sync = Sync {
         key,
@@ -55,22 +57,20 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
 }
 
 fn is_active(pod: &Value) -> bool {
-    !is_terminating(pod) && !matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"))
+    !is_terminating(pod) && is_live(pod)
 }
 
 impl Sync<'_> {
     fn adopt(&self) -> Option<Write> {
         let mut pods = self.pods.iter();
         let (key, pod) = pods.find(|(_, pod)| controller(pod).is_none())?;
-        Some(own(key, pod, "ReplicaSet", (self.key, self.set)))
+        Some(adopt(key, pod, controller_ref(self.key, self.set)))
     }
 
     fn release(&self) -> Option<Write> {
         let mut pods = self.pods.iter();
         let (key, pod) = pods.find(|(_, pod)| !selects(self.set, pod))?;
-        let others: Vec<&Value> = owners(pod).filter(|o| o["uid"] != uid(self.set)).collect();
-        let patch = json!({"metadata": {"uid": uid(pod), "ownerReferences": others}});
-        Some(Write::Patch((*key).clone(), patch))
+        Some(release(key, pod, self.set))
     }
 
     fn scale(&self, store: &Store) -> Option<Write> {
@@ -82,10 +82,13 @@ impl Sync<'_> {
             return None;
         }
         let siblings = self.siblings(store);
+        // The pod with the lowest rank is deleted first.
         let rank = |pod: &Value| {
-            let node = |pod: &Value| str_at(pod, "/spec/nodeName").map(str::to_owned);
-            let own = node(pod);
-            let doubled = siblings.iter().filter(|other| node(other) == own).count();
+            let node = node_name(pod);
+            let colocated = siblings
+                .iter()
+                .filter(|other| node_name(other) == node)
+                .count();
             let phase = match str_at(pod, "/status/phase") {
                 Some("Running") => 2,
                 Some("Unknown") => 1,
@@ -93,26 +96,26 @@ impl Sync<'_> {
             };
             let cost: i64 = annotation(pod, COST).parse().unwrap_or(0);
             (
-                own.is_some(),
+                node.is_some(),
                 phase,
                 is_ready(pod),
                 cost,
-                Reverse(doubled),
+                Reverse(colocated),
                 Reverse(restarts(pod)),
                 Reverse(str_at(pod, "/metadata/creationTimestamp").map(str::to_owned)),
             )
         };
         let (key, pod) = self.pods.iter().min_by_key(|(_, pod)| rank(pod))?;
-        Some(Write::Delete((*key).clone(), uid(pod).to_owned()))
+        Some(Write::delete(key, pod))
     }
 
     /// Returns the active pods of all ReplicaSets of the same Deployment.
     fn siblings<'a>(&self, store: &'a Store) -> Vec<&'a Arc<Value>> {
-        let above = |set: &Value| controller(set).map(|owner| owner["uid"].clone());
-        let own = above(self.set);
+        let deployment_uid = |set: &Value| controller(set).map(|owner| owner["uid"].clone());
+        let own = deployment_uid(self.set);
         let sets = store.list(Kind::ReplicaSet);
         let sets: Vec<&str> = sets
-            .filter(|(_, set)| above(set) == own)
+            .filter(|(_, set)| deployment_uid(set) == own)
             .map(|(_, set)| uid(set))
             .collect();
         let is_sibling = |pod: &Value| {
@@ -129,7 +132,7 @@ impl Sync<'_> {
         let template = &self.set["spec"]["template"];
         let prefix = format!("{}-", self.key.name);
         let metadata = json!({"labels": template["metadata"]["labels"], "annotations": template["metadata"]["annotations"],
-            "ownerReferences": [owner("ReplicaSet", self.key, self.set)]});
+            "ownerReferences": [controller_ref(self.key, self.set)]});
         let body = json!({"metadata": metadata, "spec": template["spec"]});
         Write::Generate(Key::new(Kind::Pod, &self.key.namespace, &prefix), body)
     }
@@ -149,7 +152,6 @@ impl Sync<'_> {
             "replicas": self.pods.len(), "fullyLabeledReplicas": self.pods.len(),
             "readyReplicas": ready, "availableReplicas": available,
         });
-        (self.set.get("status") != Some(&status))
-            .then(|| Write::Status(self.key.clone(), json!({"status": status})))
+        update_status(self.key, self.set, status)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{label, number, uid};
+use super::{Write, label, number, uid};
 use crate::apiserver::gang::PROTECTION;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
@@ -38,17 +38,20 @@ struct Node<'a> {
 
 /// Returns whether a pod is in a non-terminal phase and therefore needs capacity.
 pub fn is_live(pod: &Value) -> bool {
-    !matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"))
+    !matches!(
+        pod["status"]["phase"].as_str(),
+        Some("Failed" | "Succeeded")
+    )
 }
 
 /// Returns the node that a pod is bound to.
 pub fn node_name(pod: &Value) -> Option<&str> {
-    str_at(pod, "/spec/nodeName")
+    pod["spec"]["nodeName"].as_str()
 }
 
 /// Returns the name of a pod's PodGroup.
 pub fn pod_group_name(pod: &Value) -> Option<&str> {
-    str_at(pod, "/spec/schedulingGroup/podGroupName")
+    pod["spec"]["schedulingGroup"]["podGroupName"].as_str()
 }
 
 /// Returns a PodGroup's `minCount`, or `None` for the basic policy.
@@ -80,8 +83,8 @@ impl Assumed {
 
     /// Returns the node reserved for a pod.
     fn reserved_node(&self, pod: &Value) -> Option<&str> {
-        let place = self.0.get(uid(pod)).filter(|_| !is_terminating(pod));
-        place.map(String::as_str)
+        let assigned_node = self.0.get(uid(pod)).filter(|_| !is_terminating(pod));
+        assigned_node.map(String::as_str)
     }
 
     /// Drops the reservations of bound and deleted pods.
@@ -96,39 +99,39 @@ impl Assumed {
 
 /// Returns the possible next steps.
 pub fn next(store: &Store, assumed: &Assumed) -> Vec<Operation> {
-    let mut moves = Vec::new();
+    let mut operations = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {
-        let is_free = node_name(pod).is_none() && is_live(pod);
-        match assumed.reserved_node(pod).filter(|_| is_free) {
-            Some(node) => moves.push(Operation::Bind(key.clone(), node.to_owned())),
+        let is_unbound = node_name(pod).is_none() && is_live(pod);
+        match assumed.reserved_node(pod).filter(|_| is_unbound) {
+            Some(node) => operations.push(Operation::Bind(key.clone(), node.to_owned())),
             None if pod_group_name(pod).is_none() && is_candidate(pod, assumed) => {
                 let nodes = nodes(store, assumed);
                 let placements = fill(&nodes, &[uid(pod)]);
                 if !placements.is_empty() {
-                    moves.push(Operation::Reserve(None, placements));
+                    operations.push(Operation::Reserve(None, placements));
                 }
             }
             None => {}
         }
     }
     for (key, group) in store.list(Kind::PodGroup) {
-        moves.extend(cycle(store, assumed, key, group));
+        operations.extend(cycle(store, assumed, key, group));
     }
-    moves
+    operations
 }
 
 fn is_candidate(pod: &Value, assumed: &Assumed) -> bool {
     let gates = pod["spec"]["schedulingGates"].as_array();
     let is_gated = gates.is_some_and(|gates| !gates.is_empty());
-    let is_free = node_name(pod).is_none() && assumed.reserved_node(pod).is_none();
-    is_free && is_live(pod) && !is_gated && !is_terminating(pod)
+    let is_unbound = node_name(pod).is_none() && assumed.reserved_node(pod).is_none();
+    is_unbound && is_live(pod) && !is_gated && !is_terminating(pod)
 }
 
 fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
     let taken = |name: &str| {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| {
-            let place = node_name(pod).or_else(|| assumed.reserved_node(pod));
-            is_live(pod) && place == Some(name)
+            let assigned_node = node_name(pod).or_else(|| assumed.reserved_node(pod));
+            is_live(pod) && assigned_node == Some(name)
         });
         i64::try_from(pods.count()).unwrap_or(i64::MAX)
     };
@@ -176,11 +179,11 @@ fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<O
         .filter(|pod| is_candidate(pod, assumed))
         .map(|pod| uid(pod))
         .collect();
-    let place = |pod: &Arc<Value>| {
+    let assigned_node = |pod: &Arc<Value>| {
         let node = node_name(pod).or_else(|| assumed.reserved_node(pod));
         node.map(str::to_owned)
     };
-    let placed: Vec<String> = all.iter().filter_map(|pod| place(pod)).collect();
+    let placed: Vec<String> = all.iter().filter_map(|pod| assigned_node(pod)).collect();
     if waiting.is_empty() || count(placed.len() + waiting.len()) < min {
         return None;
     }
@@ -203,14 +206,14 @@ fn domains<'a>(group: &Value, nodes: Vec<Node<'a>>, placed: &[String]) -> Vec<Ve
     let Some(topology) = str_at(group, "/spec/schedulingConstraints/topology/0/key") else {
         return vec![nodes];
     };
-    let held = nodes
+    let chosen = nodes
         .iter()
         .find(|node| placed.iter().any(|p| *p == *node.name));
-    let held = held.map(|node| label(node.object, topology).to_owned());
+    let chosen = chosen.map(|node| label(node.object, topology).to_owned());
     let mut domains: BTreeMap<String, Vec<Node<'a>>> = BTreeMap::new();
     for node in nodes {
         let value = label(node.object, topology).to_owned();
-        if held.as_ref().is_none_or(|held| *held == value) && !value.is_empty() {
+        if chosen.as_ref().is_none_or(|chosen| *chosen == value) && !value.is_empty() {
             domains.entry(value).or_default().push(node);
         }
     }
@@ -229,7 +232,7 @@ fn set_condition(key: &Key, status: &str, reason: &str) -> Operation {
 }
 
 /// Returns patches that remove the protection finalizer from terminating, unused PodGroups.
-pub fn released(store: &Store) -> Vec<(Key, Value)> {
+pub fn finalizer_removals(store: &Store) -> Vec<Write> {
     let groups = store.list(Kind::PodGroup);
     let terminating = groups.filter(|(key, group)| {
         is_terminating(group)
@@ -240,7 +243,7 @@ pub fn released(store: &Store) -> Vec<(Key, Value)> {
         .map(|(key, group)| {
             let all = finalizers(group).into_iter();
             let left: Vec<&str> = all.filter(|one| *one != PROTECTION).collect();
-            (key.clone(), json!({"metadata": {"finalizers": left}}))
+            Write::Patch(key.clone(), json!({"metadata": {"finalizers": left}}))
         })
         .collect()
 }
@@ -251,12 +254,13 @@ mod tests {
 
     use super::*;
 
-    fn cluster(placements: &[i64]) -> Store {
+    /// Builds one node per capacity, in pods. Each node is its own rack.
+    fn cluster(capacities: &[i64]) -> Store {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
-        for (number, placements) in placements.iter().enumerate() {
+        for (number, capacity) in capacities.iter().enumerate() {
             let key = Key::new(Kind::Node, "", &format!("n{number}"));
             let labels = json!({"rack": format!("r{number}")});
-            let body = json!({"metadata": {"labels": labels}, "status": {"allocatable": {"pods": placements}}});
+            let body = json!({"metadata": {"labels": labels}, "status": {"allocatable": {"pods": capacity}}});
             store.create("admin", key, body).unwrap();
         }
         store
@@ -287,11 +291,11 @@ mod tests {
                 Operation::Reserve(_, placements) => assumed.assume(placements),
                 Operation::Bind(key, node) => {
                     let body = json!({"spec": {"nodeName": node}});
-                    store.patch("scheduler", &key, false, &body).unwrap();
+                    store.patch("scheduler", &key, &body).unwrap();
                     assumed.prune(store);
                 }
                 Operation::UpdateStatus(key, body) => {
-                    store.patch("scheduler", &key, true, &body).unwrap();
+                    store.patch_status("scheduler", &key, &body).unwrap();
                 }
             }
         }
@@ -311,7 +315,7 @@ mod tests {
         assert_eq!(settle(&mut store), 3);
         let body = json!({"status": {"allocatable": {"pods": 3}}});
         let node = Key::new(Kind::Node, "", "n0");
-        store.patch("admin", &node, true, &body).unwrap();
+        store.patch_status("admin", &node, &body).unwrap();
         assert_eq!(settle(&mut store), 6);
     }
 
@@ -344,7 +348,7 @@ mod tests {
         assert_eq!(settle(&mut store), 0);
         let body = json!({"status": {"allocatable": {"pods": 3}}});
         let node = Key::new(Kind::Node, "", "n1");
-        store.patch("admin", &node, true, &body).unwrap();
+        store.patch_status("admin", &node, &body).unwrap();
         assert_eq!(settle(&mut store), 3);
         let elsewhere = store
             .list(Kind::Pod)
@@ -357,17 +361,12 @@ mod tests {
         let mut store = cluster(&[1]);
         pod_group(&mut store, "a", gang(1));
         pods(&mut store, "a", &["a0"]);
-        let deletion = crate::apiserver::Deletion {
-            uid: None,
-            version: None,
-            cascade: crate::apiserver::Cascade::Background,
-            grace: None,
-        };
+        let deletion = crate::apiserver::Deletion::default();
         let group = Key::new(Kind::PodGroup, "default", "a");
         store.delete("user", &group, &deletion).unwrap();
-        assert!(released(&store).is_empty());
+        assert!(finalizer_removals(&store).is_empty());
         let pod = Key::new(Kind::Pod, "default", "a0");
         store.delete("user", &pod, &deletion).unwrap();
-        assert_eq!(released(&store).len(), 1);
+        assert_eq!(finalizer_removals(&store).len(), 1);
     }
 }

@@ -3,34 +3,11 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::deployment::{self, Write};
-use super::{is_ready, number, replica_set, uid};
-use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, metadata, str_at};
+use super::{Write, deployment, is_ready, number, replica_set, uid};
+use crate::apiserver::{Key, Kind, Store, str_at};
 
 fn key(kind: Kind, name: &str) -> Key {
     Key::new(kind, "ns", name)
-}
-
-fn perform(store: &mut Store, write: Write) {
-    let done = match write {
-        Write::Create(key, body) => store.create("test", key, body),
-        Write::Generate(key, mut body) => {
-            metadata(&mut body).insert("generateName".into(), json!(key.name));
-            store.generate("test", Kind::Pod, "ns", body)
-        }
-        Write::Delete(key, uid) => {
-            let deletion = Deletion {
-                uid: Some(uid),
-                version: None,
-                cascade: Cascade::Background,
-                grace: Some(0),
-            };
-            store.delete("test", &key, &deletion)
-        }
-        Write::Patch(key, patch) => store.patch("test", &key, false, &patch),
-        Write::Status(key, patch) => store.patch("test", &key, true, &patch),
-    };
-    done.unwrap();
 }
 
 fn pods(store: &Store) -> Vec<(Key, bool)> {
@@ -40,27 +17,26 @@ fn pods(store: &Store) -> Vec<(Key, bool)> {
 }
 
 fn next(store: &Store) -> Option<Write> {
-    let sets: Vec<_> = store.list(Kind::ReplicaSet).collect();
-    let of_sets = sets
-        .into_iter()
-        .find_map(|(key, _)| replica_set::next(store, key).into_iter().next());
-    of_sets.or_else(|| deployment::next(store, &key(Kind::Deployment, "demo")))
+    store
+        .list(Kind::ReplicaSet)
+        .find_map(|(key, _)| replica_set::next(store, key).into_iter().next())
+        .or_else(|| deployment::next(store, &key(Kind::Deployment, "demo")))
 }
 
 /// Runs until convergence. Returns the maximum number of pods and the minimum number of ready pods.
 fn settle(store: &mut Store) -> (usize, usize) {
-    let (mut max, mut min_ready) = (0, usize::MAX);
+    let (mut max_pods, mut min_ready) = (0, usize::MAX);
     for _ in 0..2000 {
         let all = pods(store);
-        max = max.max(all.len());
+        max_pods = max_pods.max(all.len());
         min_ready = min_ready.min(all.iter().filter(|(_, ready)| *ready).count());
         if let Some(write) = next(store) {
-            perform(store, write);
+            write.perform(store, "test").unwrap();
         } else if let Some((pod, _)) = all.into_iter().find(|(_, ready)| !ready) {
             let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
-            store.patch("test", &pod, true, &status).unwrap();
+            store.patch_status("test", &pod, &status).unwrap();
         } else {
-            return (max, min_ready);
+            return (max_pods, min_ready);
         }
     }
     panic!("the Deployment did not converge");
@@ -83,7 +59,7 @@ fn deployed(replicas: i64, unavailable: &Value, surge: &Value) -> Store {
 fn edit(store: &mut Store, spec: &Value) {
     let patch = json!({"spec": spec});
     store
-        .patch("test", &key(Kind::Deployment, "demo"), false, &patch)
+        .patch("test", &key(Kind::Deployment, "demo"), &patch)
         .unwrap();
 }
 
@@ -93,7 +69,7 @@ fn image(image: &str) -> Value {
 
 #[test]
 fn rollout_respects_max_surge_and_max_unavailable() {
-    for (replicas, unavailable, surge, max, min_ready) in [
+    for (replicas, unavailable, surge, max_pods, min_ready) in [
         (4, json!(1), json!(0), 4, 3),
         (4, json!("25%"), json!("25%"), 5, 3),
         (3, json!("25%"), json!("25%"), 4, 3),
@@ -105,7 +81,7 @@ fn rollout_respects_max_surge_and_max_unavailable() {
         edit(&mut store, &image("v2"));
         assert_eq!(
             settle(&mut store),
-            (max, min_ready),
+            (max_pods, min_ready),
             "{replicas} {unavailable} {surge}"
         );
         let new = |pod: &Value| str_at(pod, "/spec/containers/0/image") == Some("v2");
@@ -138,7 +114,7 @@ fn replica_sets_shrink_in_proportion() {
     edit(&mut store, &image("broken"));
     // This stalls at 15 pods, of which the 5 new ones are unready.
     while let Some(write) = next(&store) {
-        perform(&mut store, write);
+        write.perform(&mut store, "test").unwrap();
     }
     edit(&mut store, &json!({"replicas": 4}));
     let mut sizes = Vec::new();
@@ -147,9 +123,9 @@ fn replica_sets_shrink_in_proportion() {
         if let Write::Patch(_, patch) = &write {
             sizes.extend(patch["spec"]["replicas"].as_i64());
         }
-        perform(&mut store, write);
+        write.perform(&mut store, "test").unwrap();
     }
-    assert_eq!(sizes, [6, 3], "nine of fifteen");
+    assert_eq!(sizes, [6, 3], "4 replicas and a surge of 5, split 10:5");
 }
 
 #[test]
@@ -178,8 +154,7 @@ fn scale_down_prefers_cheap_unbound_and_unready_pods() {
         ("c", None, None, &json!({})),
         ("d", None, Some("-100"), &json!({})),
     ] {
-        let pod = json!({"metadata": {"labels": labels, "annotations": {replica_set::COST: cost}}, "spec": {"nodeName": node}});
-        let mut pod = pod;
+        let mut pod = json!({"metadata": {"labels": labels, "annotations": {replica_set::COST: cost}}, "spec": {"nodeName": node}});
         if node.is_none() {
             pod["spec"] = json!({});
         }
@@ -189,7 +164,7 @@ fn scale_down_prefers_cheap_unbound_and_unready_pods() {
         store.create("test", key(Kind::Pod, name), pod).unwrap();
         let status = json!({"status": status});
         store
-            .patch("test", &key(Kind::Pod, name), true, &status)
+            .patch_status("test", &key(Kind::Pod, name), &status)
             .unwrap();
     }
     let mut gone = Vec::new();
@@ -197,7 +172,7 @@ fn scale_down_prefers_cheap_unbound_and_unready_pods() {
         if let Write::Delete(key, _) = &write {
             gone.push(key.name.to_string());
         }
-        perform(&mut store, write);
+        write.perform(&mut store, "test").unwrap();
     }
     assert_eq!(gone, ["d", "c", "b", "a"]);
 }

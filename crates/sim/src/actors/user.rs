@@ -72,7 +72,7 @@ impl LwsSpec {
         self.template(json!({"restartBackoff": {"baseSeconds": base, "capSeconds": cap}}))
     }
 
-    /// Selects Hash identity.
+    /// Sets `groupIdentity: Hash`.
     pub fn hash(self) -> Self {
         self.with(json!({"groupIdentity": "Hash"}))
     }
@@ -225,29 +225,38 @@ pub fn place_exclusively(enabled: bool) -> UserAction {
     UserAction::Patch(demo(), json!({"metadata": {"annotations": annotations}}))
 }
 
-/// Returns a random edit of a LeaderWorkerSet with Hash identity.
+/// Returns a random edit of a LeaderWorkerSet with `groupIdentity: Ordinal`.
+pub fn random_ordinal_edit(rng: &mut Rng) -> UserAction {
+    let patch = LwsSpec(json!({}));
+    match rng.below(6) {
+        0 | 1 => scale(rng.between(0, 3)),
+        2 => image(rng.choose(&["v1", "v2", "v3"])),
+        3 => resize(rng.between(1, 3)),
+        4 => UserAction::Edit(patch.budget(rng.between(0, 2), rng.between(1, 2)).0),
+        _ => UserAction::Edit(patch.partition(rng.between(0, 2)).0),
+    }
+}
+
+/// Returns a random edit of a LeaderWorkerSet with `groupIdentity: Hash`.
 pub fn random_hash_edit(rng: &mut Rng) -> UserAction {
     match rng.below(9) {
-        0 | 1 => scale(i64::try_from(rng.below(4)).unwrap_or_default()),
-        2 | 3 => image(rng.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1")),
-        4 => UserAction::Edit(json!({"leaderWorkerTemplate": {"size": 1 + rng.below(3)}})),
+        0 | 1 => scale(rng.between(0, 3)),
+        2 | 3 => image(rng.choose(&["v1", "v2", "v3"])),
+        4 => resize(rng.between(1, 3)),
         5 => {
-            let pairs = [
-                json!([1, 0]),
-                json!([0, 1]),
-                json!([1, 1]),
-                json!([2, 0]),
-                json!(["25%", "25%"]),
-                json!([0, "50%"]),
-                json!(["50%", 0]),
-            ];
-            let pair = rng.pick(&pairs).cloned().unwrap_or_default();
-            UserAction::Edit(json!({"rolloutStrategy": {"rollingUpdateConfiguration":
-                {"maxUnavailable": pair[0], "maxSurge": pair[1]}}}))
+            let (unavailable, surge) = rng.choose(&[
+                (json!(1), json!(0)),
+                (json!(0), json!(1)),
+                (json!(1), json!(1)),
+                (json!(2), json!(0)),
+                (json!("25%"), json!("25%")),
+                (json!(0), json!("50%")),
+                (json!("50%"), json!(0)),
+            ]);
+            UserAction::Edit(LwsSpec(json!({})).budget(surge, unavailable).0)
         }
         6 => {
-            let policies = ["Immediate", "PostTermination"];
-            let policy = rng.pick(&policies).copied().unwrap_or_default();
+            let policy = rng.choose(&["Immediate", "PostTermination"]);
             UserAction::Edit(json!({"groupReplacementPolicy": policy}))
         }
         7 => {

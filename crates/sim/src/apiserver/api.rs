@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
-use lws_core::model::Capabilities;
+use lws_core::model::ErrorList;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Propagation, Subresource};
@@ -14,7 +14,7 @@ use crate::apiserver::{Cascade, Deletion, Key, Kind, Response, Store};
 
 /// Serves a request from the manager.
 pub fn perform(store: &mut Store, by: &'static str, request: &Request) -> Response {
-    let object = change(store, by, request)?;
+    let object = dispatch(store, by, request)?;
     Ok(if request.reads_metadata_only() {
         Arc::new(json!({"metadata": object["metadata"]}))
     } else {
@@ -22,16 +22,19 @@ pub fn perform(store: &mut Store, by: &'static str, request: &Request) -> Respon
     })
 }
 
-fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
+fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response {
     let key = Key::from(request.target());
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
-        Request::Read { .. } => store.get(&key).cloned().ok_or_else(|| not_found(&key)),
+        Request::Read { .. } => store.read(&key),
         Request::Apply { body, .. } => store.apply(by, &key, body),
         Request::Patch {
-            subresource, body, ..
-        } => store.patch(by, &key, *subresource == Subresource::Status, body),
+            subresource: Subresource::Status,
+            body,
+            ..
+        } => store.patch_status(by, &key, body),
+        Request::Patch { body, .. } => store.patch(by, &key, body),
         Request::MergeStatus { body, .. } => merge_status(store, by, &key, body),
         Request::Delete {
             uid,
@@ -40,17 +43,22 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
             grace_period_seconds,
             ..
         } => {
-            let cascade = match propagation {
-                Propagation::Background => Cascade::Background,
-                Propagation::Foreground => Cascade::Foreground,
-            };
             let deletion = Deletion {
                 uid: Some(uid.as_str().to_owned()),
                 version: resource_version.as_deref().map(str::to_owned),
-                cascade,
+                cascade: (*propagation).into(),
                 grace: grace_period_seconds.map(i64::from),
             };
             store.delete(by, &key, &deletion)
+        }
+    }
+}
+
+impl From<Propagation> for Cascade {
+    fn from(propagation: Propagation) -> Self {
+        match propagation {
+            Propagation::Background => Self::Background,
+            Propagation::Foreground => Self::Foreground,
         }
     }
 }
@@ -75,7 +83,7 @@ fn merge_status(store: &mut Store, by: &'static str, key: &Key, body: &Value) ->
     if let Some(conditions) = body.pointer_mut(CONDITIONS) {
         *conditions = merged.into();
     }
-    store.patch(by, key, true, &body)
+    store.patch_status(by, key, &body)
 }
 
 /// Admits and creates an object.
@@ -86,24 +94,13 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
     match key.kind {
         Kind::LeaderWorkerSet => {
             lws::default(&mut body);
-            validate(&body, None, &store.admission())?;
+            require_valid(lws::validate(&body, None, &store.admission()))?;
         }
-        Kind::DisaggregatedSet => validate_ds(&body, None, &store.admission())?,
+        Kind::DisaggregatedSet => {
+            require_valid(disaggregatedset::validate(&body, None, &store.admission()))?
+        }
         Kind::Pod => admit_pod(store, &key.namespace, &mut body)?,
-        Kind::StatefulSet
-        | Kind::Deployment
-        | Kind::ReplicaSet
-        | Kind::ControllerRevision
-        | Kind::Service
-        | Kind::Node
-        | Kind::Namespace
-        | Kind::PersistentVolumeClaim
-        | Kind::PodDisruptionBudget
-        | Kind::Lease
-        | Kind::RoleScaler
-        | Kind::Workload
-        | Kind::PodGroup
-        | Kind::VolcanoPodGroup => {}
+        _ => {}
     }
     store.create(by, key, body)
 }
@@ -147,10 +144,10 @@ pub fn generate(store: &mut Store, by: &'static str, key: &Key, mut body: Value)
 /// Admits and applies a merge patch.
 pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Response {
     let capabilities = store.admission();
-    store.admit_patch(by, key, false, body, |new, old| {
+    store.admit_patch(by, key, body, |new, old| {
         if key.kind == Kind::LeaderWorkerSet {
             lws::default(new);
-            validate(new, Some(old), &capabilities)?;
+            require_valid(lws::validate(new, Some(old), &capabilities))?;
         }
         if key.kind == Kind::StatefulSet
             && let Some(patch) = leader_sts::mutate(new, old)
@@ -158,58 +155,21 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }
         if key.kind == Kind::DisaggregatedSet {
-            validate_ds(new, Some(old), &capabilities)?;
+            require_valid(disaggregatedset::validate(new, Some(old), &capabilities))?;
         }
         Ok(())
     })
 }
 
-/// Patches the scale subresource, which bypasses the webhooks.
-pub fn scale(store: &mut Store, by: &'static str, key: &Key, replicas: i64) -> Response {
-    store.patch(by, key, false, &json!({"spec": {"replicas": replicas}}))
-}
-
-/// Merge-patches a spec as the user.
-pub fn edit(store: &mut Store, key: &Key, spec: &Value) -> Response {
-    patch(store, "user", key, &json!({"spec": spec}))
-}
-
-fn validate(
-    new: &Value,
-    old: Option<&Arc<Value>>,
-    capabilities: &Capabilities,
-) -> Result<(), Failure> {
-    let errors = lws::validate(new, old.map(|old| &**old), capabilities);
+/// Converts the first validation error, if any, into a rejection.
+fn require_valid(errors: ErrorList) -> Result<(), Failure> {
     match errors.iter().next() {
-        Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
+        Some(error) => Err(rejected(format!("{}: {}", error.path, error.detail))),
         None => Ok(()),
     }
 }
 
-fn validate_ds(
-    new: &Value,
-    old: Option<&Arc<Value>>,
-    capabilities: &Capabilities,
-) -> Result<(), Failure> {
-    let errors = disaggregatedset::validate(new, old.map(|old| &**old), capabilities);
-    match errors.iter().next() {
-        Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
-        None => Ok(()),
-    }
-}
-
-fn not_found(key: &Key) -> Failure {
-    Failure {
-        kind: ErrorKind::NotFound,
-        message: format!("{key} not found"),
-        retry_after: None,
-    }
-}
-
+/// Returns the error for a request that admission or validation denies.
 pub fn rejected(message: String) -> Failure {
-    Failure {
-        kind: ErrorKind::Rejected,
-        message,
-        retry_after: None,
-    }
+    apiserver::fail(ErrorKind::Rejected, message)
 }

@@ -30,14 +30,14 @@ pub fn apply(by: &str, body: &Value, object: &mut Value) {
         .and_then(Value::as_array)
         .cloned()
         .unwrap_or_default();
-    let of = |entries: &[Value], operation: &str| {
+    let owned_by = |entries: &[Value], operation: &str| {
         entries
             .iter()
             .find(|e| e["manager"] == manager && e["operation"] == operation)
             .map(|e| e["fieldsV1"].clone())
     };
-    let posted = of(&entries, "Update").unwrap_or_default();
-    if let Some(last) = of(&entries, "Apply") {
+    let posted = owned_by(&entries, "Update").unwrap_or_default();
+    if let Some(last) = owned_by(&entries, "Apply") {
         remove_omitted(object, &last, &body, &posted);
     }
     merge(object, &body);
@@ -150,7 +150,7 @@ mod tests {
             assert_eq!(
                 object["metadata"]["labels"].get("team").is_none(),
                 upgraded,
-                "claimed {upgraded}"
+                "upgraded: {upgraded}"
             );
             assert_eq!(object["spec"]["replicas"], 2);
         }

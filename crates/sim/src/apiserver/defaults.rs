@@ -6,97 +6,53 @@ use super::Kind;
 
 /// Applies the defaults of a kind.
 pub fn fill(kind: Kind, object: &mut Value) {
+    let pod_spec = || json!({"terminationGracePeriodSeconds": 30});
     match kind {
-        Kind::StatefulSet => stateful_set(object),
-        Kind::Deployment => deployment(object),
-        Kind::Pod => default(object, "/spec", "terminationGracePeriodSeconds", json!(30)),
-        Kind::Service => {
-            default(object, "/spec", "publishNotReadyAddresses", json!(false));
-            default(object, "/spec", "sessionAffinity", json!("None"));
-            default(object, "/spec", "type", json!("ClusterIP"));
+        Kind::Pod => add_missing(object, "/spec", pod_spec()),
+        Kind::StatefulSet => {
+            let spec = json!({
+                "replicas": 1,
+                "podManagementPolicy": "OrderedReady",
+                "updateStrategy": {"type": "RollingUpdate"},
+                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
+            });
+            add_missing(object, "/spec", spec);
+            add_missing(object, "/spec/template/spec", pod_spec());
+            if object["spec"]["updateStrategy"]["type"] == "RollingUpdate" {
+                let limits = json!({"partition": 0, "maxUnavailable": 1});
+                add_missing(object, "/spec/updateStrategy", json!({"rollingUpdate": {}}));
+                add_missing(object, "/spec/updateStrategy/rollingUpdate", limits);
+            }
         }
-        Kind::LeaderWorkerSet
-        | Kind::ReplicaSet
-        | Kind::ControllerRevision
-        | Kind::Node
-        | Kind::Namespace
-        | Kind::PersistentVolumeClaim
-        | Kind::PodDisruptionBudget
-        | Kind::Lease
-        | Kind::DisaggregatedSet
-        | Kind::RoleScaler
-        | Kind::Workload
-        | Kind::VolcanoPodGroup => {}
-        Kind::PodGroup => super::gang::fill_pod_group(object),
+        Kind::Deployment => {
+            let spec = json!({
+                "replicas": 1,
+                "revisionHistoryLimit": 10,
+                "progressDeadlineSeconds": 600,
+                "strategy": {"type": "RollingUpdate", "rollingUpdate": {}},
+            });
+            let limits = json!({"maxUnavailable": "25%", "maxSurge": "25%"});
+            add_missing(object, "/spec", spec);
+            add_missing(object, "/spec/template/spec", pod_spec());
+            add_missing(object, "/spec/strategy/rollingUpdate", limits);
+        }
+        Kind::Service => {
+            let spec = json!({"publishNotReadyAddresses": false, "sessionAffinity": "None", "type": "ClusterIP"});
+            add_missing(object, "/spec", spec);
+        }
+        // The PodGroup templates of a Workload have no such default.
+        Kind::PodGroup => add_missing(object, "/spec", json!({"disruptionMode": {"single": {}}})),
+        _ => {}
     }
 }
 
-fn deployment(object: &mut Value) {
-    default(object, "/spec", "replicas", json!(1));
-    default(object, "/spec", "revisionHistoryLimit", json!(10));
-    default(object, "/spec", "progressDeadlineSeconds", json!(600));
-    let rolling = json!({"type": "RollingUpdate", "rollingUpdate": {}});
-    default(object, "/spec", "strategy", rolling);
-    for name in ["maxUnavailable", "maxSurge"] {
-        let parent = "/spec/strategy/rollingUpdate";
-        default(object, parent, name, json!("25%"));
-    }
-    default(
-        object,
-        "/spec/template/spec",
-        "terminationGracePeriodSeconds",
-        json!(30),
-    );
-}
-
-fn stateful_set(object: &mut Value) {
-    default(object, "/spec", "replicas", json!(1));
-    default(
-        object,
-        "/spec",
-        "podManagementPolicy",
-        json!("OrderedReady"),
-    );
-    default(
-        object,
-        "/spec",
-        "updateStrategy",
-        json!({"type": "RollingUpdate"}),
-    );
-    if object
-        .pointer("/spec/updateStrategy/type")
-        .is_some_and(|t| t == "RollingUpdate")
+/// Adds the missing fields of `defaults` to the object at the JSON pointer `parent`, if it exists.
+fn add_missing(object: &mut Value, parent: &str, defaults: Value) {
+    if let Some(Value::Object(fields)) = object.pointer_mut(parent)
+        && let Value::Object(defaults) = defaults
     {
-        default(object, "/spec/updateStrategy", "rollingUpdate", json!({}));
-        default(
-            object,
-            "/spec/updateStrategy/rollingUpdate",
-            "partition",
-            json!(0),
-        );
-        default(
-            object,
-            "/spec/updateStrategy/rollingUpdate",
-            "maxUnavailable",
-            json!(1),
-        );
-    }
-    default(
-        object,
-        "/spec",
-        "persistentVolumeClaimRetentionPolicy",
-        json!({"whenDeleted": "Retain", "whenScaled": "Retain"}),
-    );
-    default(
-        object,
-        "/spec/template/spec",
-        "terminationGracePeriodSeconds",
-        json!(30),
-    );
-}
-
-fn default(object: &mut Value, parent: &str, name: &str, value: Value) {
-    if let Some(fields) = object.pointer_mut(parent).and_then(Value::as_object_mut) {
-        fields.entry(name).or_insert(value);
+        for (name, value) in defaults {
+            fields.entry(name).or_insert(value);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Defaulting and validation of Workloads and PodGroups in Kubernetes 1.37.
+//! Initialization and validation of Workloads and PodGroups in Kubernetes 1.37.
 
 use serde_json::{Map, Value, json};
 
@@ -8,14 +8,6 @@ use super::{finalizers, metadata};
 pub const PROTECTION: &str = "scheduling.k8s.io/podgroup-protection";
 
 const MAX_TEMPLATES: usize = 8;
-
-/// Defaults `disruptionMode`. Workload templates have no such default.
-pub(super) fn fill_pod_group(object: &mut Value) {
-    if let Some(spec) = object.pointer_mut("/spec").and_then(Value::as_object_mut) {
-        spec.entry("disruptionMode")
-            .or_insert_with(|| json!({"single": {}}));
-    }
-}
 
 /// Clears the status of a new PodGroup and adds the protection finalizer.
 pub(super) fn init_pod_group(object: &mut Value) {
@@ -56,11 +48,12 @@ pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'stati
     if old["spec"]["controllerRef"] != new["spec"]["controllerRef"] {
         return Some("spec.controllerRef: field is immutable");
     }
-    let fixed = |workload: &Value| -> Vec<Value> {
+    let immutable_part = |workload: &Value| -> Vec<Value> {
         let templates = self::templates(workload);
-        templates.iter().cloned().map(without_count).collect()
+        templates.iter().cloned().map(without_min_count).collect()
     };
-    (fixed(old) != fixed(new)).then_some("spec.podGroupTemplates: only counts may change")
+    (immutable_part(old) != immutable_part(new))
+        .then_some("spec.podGroupTemplates: only counts may change")
 }
 
 /// Returns the first validation error of a PodGroup.
@@ -73,8 +66,8 @@ pub(super) fn check_pod_group(old: Option<&Value>, new: &Value) -> Option<&'stat
     if topology.is_some_and(|keys| keys.len() > 1) {
         return Some("spec.schedulingConstraints.topology: must have at most 1 item");
     }
-    let fixed = |group: &Value| without_count(group["spec"].clone());
-    (fixed(old?) != fixed(new)).then_some("spec: only the count may change")
+    let immutable_part = |group: &Value| without_min_count(group["spec"].clone());
+    (immutable_part(old?) != immutable_part(new)).then_some("spec: only the count may change")
 }
 
 /// Rejects scheduling gates that are added to an existing pod.
@@ -108,7 +101,7 @@ fn is_policy_valid(spec: &Value) -> bool {
     fields == 1 && (is_basic || count.is_some_and(|count| count >= 1))
 }
 
-fn without_count(mut spec: Value) -> Value {
+fn without_min_count(mut spec: Value) -> Value {
     let gang = spec.pointer_mut("/schedulingPolicy/gang");
     if let Some(gang) = gang.and_then(Value::as_object_mut) {
         gang.remove("minCount");
@@ -122,7 +115,7 @@ mod tests {
     use lws_core::plan::outcome::ErrorKind;
 
     use super::*;
-    use crate::apiserver::{Cascade, Deletion, Key, Kind, Store};
+    use crate::apiserver::{Deletion, Key, Kind, Store};
 
     fn workload(counts: &[i64]) -> Value {
         let template = |(at, count): (usize, &i64)| json!({"name": format!("t{at}"), "schedulingPolicy": {"gang": {"minCount": count}}});
@@ -145,7 +138,7 @@ mod tests {
             .unwrap();
         let mut patch = |templates: Value| {
             let body = json!({"spec": {"podGroupTemplates": templates}});
-            store.patch("user", &key, false, &body).is_ok()
+            store.patch("user", &key, &body).is_ok()
         };
         assert!(patch(
             workload(&[4, 3])["spec"]["podGroupTemplates"].clone()
@@ -167,7 +160,7 @@ mod tests {
         assert_eq!(created.get("status"), None);
         let mut patch = |spec: Value| {
             let body = json!({"spec": spec});
-            store.patch("user", &key, false, &body).is_ok()
+            store.patch("user", &key, &body).is_ok()
         };
         assert!(patch(
             json!({"schedulingPolicy": {"gang": {"minCount": 3}}})
@@ -183,12 +176,7 @@ mod tests {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::PodGroup, "default", "g");
         store.create("user", key.clone(), pod_group()).unwrap();
-        let deletion = Deletion {
-            uid: None,
-            version: None,
-            cascade: Cascade::Background,
-            grace: None,
-        };
+        let deletion = Deletion::default();
         store.delete("user", &key, &deletion).unwrap();
         assert!(
             store
@@ -196,7 +184,7 @@ mod tests {
                 .is_some_and(|group| super::super::is_terminating(group))
         );
         let released = json!({"metadata": {"finalizers": null}});
-        store.patch("protection", &key, false, &released).unwrap();
+        store.patch("protection", &key, &released).unwrap();
         assert_eq!(store.get(&key), None);
     }
 }

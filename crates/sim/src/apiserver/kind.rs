@@ -4,7 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 /// A kind that the fake API server serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter, strum::IntoStaticStr,
+)]
 pub enum Kind {
     /// `leaderworkerset.x-k8s.io/v1`.
     LeaderWorkerSet,
@@ -82,22 +84,9 @@ impl Kind {
     /// Returns the value of the `kind` field.
     pub fn name(self) -> &'static str {
         match self {
-            Self::LeaderWorkerSet => "LeaderWorkerSet",
-            Self::StatefulSet => "StatefulSet",
-            Self::Deployment => "Deployment",
-            Self::ReplicaSet => "ReplicaSet",
-            Self::ControllerRevision => "ControllerRevision",
-            Self::Service => "Service",
-            Self::Pod => "Pod",
-            Self::DisaggregatedSet => "DisaggregatedSet",
             Self::RoleScaler => "DisaggregatedSetRoleScaler",
-            Self::Workload => "Workload",
-            Self::PodGroup | Self::VolcanoPodGroup => "PodGroup",
-            Self::Node => "Node",
-            Self::Namespace => "Namespace",
-            Self::PersistentVolumeClaim => "PersistentVolumeClaim",
-            Self::Lease => "Lease",
-            Self::PodDisruptionBudget => "PodDisruptionBudget",
+            Self::VolcanoPodGroup => "PodGroup",
+            _ => self.into(),
         }
     }
 }

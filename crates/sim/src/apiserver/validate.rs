@@ -23,19 +23,9 @@ pub fn check(kind: Kind, old: Option<&Value>, new: &Value) -> Result<(), Failure
         Kind::Deployment => deployment(old, new),
         Kind::ControllerRevision => revision(old, new),
         Kind::Pod => pod(old, new),
-        Kind::LeaderWorkerSet
-        | Kind::DisaggregatedSet
-        | Kind::RoleScaler
-        | Kind::ReplicaSet
-        | Kind::Service
-        | Kind::Node
-        | Kind::Namespace
-        | Kind::PersistentVolumeClaim
-        | Kind::PodDisruptionBudget
-        | Kind::Lease
-        | Kind::VolcanoPodGroup => None,
         Kind::Workload => gang::check_workload(old, new),
         Kind::PodGroup => gang::check_pod_group(old, new),
+        _ => None,
     };
     let reason = reason.or_else(|| old.and_then(|old| new_finalizer(old, new)));
     match reason {
@@ -81,13 +71,10 @@ fn stateful_set(old: Option<&Value>, new: &Value) -> Option<&'static str> {
         return Some(reason);
     }
     let (old, spec) = (&old?["spec"], &new["spec"]);
-    let fields = |spec: &Value| -> Vec<String> {
-        let fields = spec.as_object().into_iter().flat_map(|spec| spec.keys());
-        fields.cloned().collect()
-    };
-    fields(old)
-        .iter()
-        .chain(&fields(spec))
+    [old, spec]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(|fields| fields.keys())
         .any(|name| old[name] != spec[name] && !MUTABLE_FIELDS.contains(&name.as_str()))
         .then_some("spec: updates to this field are forbidden")
 }
@@ -109,7 +96,7 @@ fn pod(old: Option<&Value>, new: &Value) -> Option<&'static str> {
         }
         spec
     };
-    let old = old?;
+    let old = old.filter(|old| old["spec"] != new["spec"])?;
     if comparable(old) != comparable(new) {
         return Some("spec: pod updates may not change fields");
     }
@@ -127,14 +114,14 @@ fn new_finalizer(old: &Value, new: &Value) -> Option<&'static str> {
 pub fn check_name(kind: Kind, object: &Value) -> Result<(), Failure> {
     let name = str_at(object, "/metadata/name").unwrap_or_default();
     let max_length = if kind == Kind::Service { 63 } else { 253 };
-    let is_edge = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-    let dots = kind != Kind::Service;
+    let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let allows_dots = kind != Kind::Service;
     let is_valid = (1..=max_length).contains(&name.len())
         && name
             .bytes()
-            .all(|byte| is_edge(byte) || byte == b'-' || (dots && byte == b'.'))
-        && name.bytes().next().is_some_and(is_edge)
-        && name.bytes().last().is_some_and(is_edge);
+            .all(|byte| is_alphanumeric(byte) || byte == b'-' || (allows_dots && byte == b'.'))
+        && name.bytes().next().is_some_and(is_alphanumeric)
+        && name.bytes().last().is_some_and(is_alphanumeric);
     if is_valid {
         Ok(())
     } else {

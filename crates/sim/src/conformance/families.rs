@@ -1,7 +1,9 @@
-//! Trace generators. They use few object names, so that requests interact.
+//! Generators of the random request sequences (traces) that compare the simulator with a real
+//! cluster. Each generator is called a family. Few object names are used, so requests interact.
 
 use serde_json::{Value, json};
 
+use super::Precondition::{Absent, Matching, Mismatched};
 use super::{ObjectName, Operation, Precondition};
 use crate::actors::kubelet::MANUAL;
 use crate::apiserver::{Cascade, Kind};
@@ -30,14 +32,13 @@ fn named(kind: Kind, name: &str) -> ObjectName {
     }
 }
 
+/// Returns a patch without preconditions.
+fn merge_patch(target: ObjectName, body: Value) -> Operation {
+    Operation::Patch(target, Absent, Absent, body)
+}
+
 fn precondition(rng: &mut Rng) -> Precondition {
-    rng.choose(&[
-        Precondition::Absent,
-        Precondition::Absent,
-        Precondition::Matching,
-        Precondition::Matching,
-        Precondition::Mismatched,
-    ])
+    rng.choose(&[Absent, Absent, Matching, Matching, Mismatched])
 }
 
 fn cascade(rng: &mut Rng) -> Option<Cascade> {
@@ -49,24 +50,24 @@ fn cascade(rng: &mut Rng) -> Option<Cascade> {
     ])
 }
 
-fn many(rng: &mut Rng, make: impl Fn(&mut Rng) -> Operation) -> Vec<Operation> {
+fn repeat(rng: &mut Rng, make: impl Fn(&mut Rng) -> Operation) -> Vec<Operation> {
     (0..LENGTH).map(|_| make(rng)).collect()
 }
 
 /// Exercises names, preconditions, finalizers and apply on standalone objects.
 fn objects(rng: &mut Rng) -> Vec<Operation> {
-    many(rng, |rng| {
+    repeat(rng, |rng| {
         let target = named(
             rng.choose(&[Kind::Service, Kind::ControllerRevision, Kind::Pod]),
             rng.choose(&["a", "a", "b"]),
         );
         match rng.below(12) {
-            0..4 => Operation::Create(target.clone(), plain(rng, target.kind)),
-            4 => Operation::Generate(named(target.kind, "g-"), plain(rng, target.kind)),
+            0..4 => Operation::Create(target.clone(), create_body(rng, target.kind)),
+            4 => Operation::Generate(named(target.kind, "g-"), create_body(rng, target.kind)),
             5 | 6 => Operation::Apply(
                 target.clone(),
                 apply_precondition(rng),
-                applied(rng, target.kind),
+                apply_body(rng, target.kind),
             ),
             7 | 8 => {
                 let body = json!({"metadata": metadata_patch(rng)});
@@ -93,11 +94,7 @@ fn objects(rng: &mut Rng) -> Vec<Operation> {
 
 fn apply_precondition(rng: &mut Rng) -> Precondition {
     // The manager always sends a UID, because an apply without one could create the object.
-    rng.choose(&[
-        Precondition::Matching,
-        Precondition::Matching,
-        Precondition::Mismatched,
-    ])
+    rng.choose(&[Matching, Matching, Mismatched])
 }
 
 fn image(rng: &mut Rng) -> &'static str {
@@ -123,7 +120,7 @@ fn metadata_patch(rng: &mut Rng) -> Value {
     }
 }
 
-fn plain(rng: &mut Rng, kind: Kind) -> Value {
+fn create_body(rng: &mut Rng, kind: Kind) -> Value {
     let mut metadata = json!({"labels": labels(rng)});
     if rng.chance(300) {
         metadata["finalizers"] = json!(["example.com/hold"]);
@@ -146,7 +143,7 @@ fn headless() -> Value {
     json!({"clusterIP": "None", "selector": {"app": "x"}, "publishNotReadyAddresses": true})
 }
 
-fn applied(rng: &mut Rng, kind: Kind) -> Value {
+fn apply_body(rng: &mut Rng, kind: Kind) -> Value {
     let metadata = json!({"labels": labels(rng)});
     match kind {
         Kind::Service => json!({"metadata": metadata, "spec": headless()}),
@@ -157,18 +154,18 @@ fn applied(rng: &mut Rng, kind: Kind) -> Value {
 /// Exercises garbage collection with Services that own each other.
 fn owners(rng: &mut Rng) -> Vec<Operation> {
     // With finalizers, the deletion of non-blocking dependents is a race, so all of them block.
-    let is_held = rng.chance(400);
+    let has_finalizer = rng.chance(400);
     let mut operations: Vec<Operation> = Vec::new();
     for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
         let mut references = Vec::new();
         for owner in ["a", "b", "c"].into_iter().take(index) {
             if rng.chance(600) {
                 references.push(json!({"apiVersion": "v1", "kind": "Service", "name": owner,
-                    "blockOwnerDeletion": is_held || rng.chance(600), "controller": references.is_empty()}));
+                    "blockOwnerDeletion": has_finalizer || rng.chance(600), "controller": references.is_empty()}));
             }
         }
         let mut body = json!({"metadata": {"ownerReferences": references}, "spec": headless()});
-        if is_held && rng.chance(500) {
+        if has_finalizer && rng.chance(500) {
             body["metadata"]["finalizers"] = json!(["example.com/hold"]);
         }
         operations.push(Operation::Create(named(Kind::Service, name), body));
@@ -176,25 +173,9 @@ fn owners(rng: &mut Rng) -> Vec<Operation> {
     operations.extend((0..5).map(|_| {
         let target = named(Kind::Service, rng.choose(&["a", "a", "b", "c", "d"]));
         match rng.below(5) {
-            0 => Operation::Patch(
-                target,
-                Precondition::Absent,
-                Precondition::Absent,
-                json!({"metadata": {"finalizers": null}}),
-            ),
-            1 => Operation::Patch(
-                target,
-                Precondition::Absent,
-                Precondition::Absent,
-                json!({"metadata": {"ownerReferences": null}}),
-            ),
-            _ => Operation::Delete(
-                target,
-                Precondition::Matching,
-                Precondition::Absent,
-                cascade(rng),
-                None,
-            ),
+            0 => merge_patch(target, json!({"metadata": {"finalizers": null}})),
+            1 => merge_patch(target, json!({"metadata": {"ownerReferences": null}})),
+            _ => Operation::Delete(target, Matching, Absent, cascade(rng), None),
         }
     }));
     operations
@@ -215,7 +196,7 @@ fn stateful_set(rng: &mut Rng) -> Value {
         spec["ordinals"] = json!({"start": 1});
     }
     if rng.chance(500) {
-        let rolling = json!({"partition": rng.below(3), "maxUnavailable": budget(rng)});
+        let rolling = json!({"partition": rng.below(3), "maxUnavailable": max_unavailable(rng)});
         spec["updateStrategy"] = json!({"type": "RollingUpdate", "rollingUpdate": rolling});
     }
     let mut metadata = json!({"labels": {"app": "x"}});
@@ -225,7 +206,7 @@ fn stateful_set(rng: &mut Rng) -> Value {
     json!({"metadata": metadata, "spec": spec})
 }
 
-fn budget(rng: &mut Rng) -> Value {
+fn max_unavailable(rng: &mut Rng) -> Value {
     rng.choose(&[json!(1), json!(2), json!("50%")])
 }
 
@@ -236,23 +217,16 @@ fn template(image: &str) -> Value {
 /// Draws an edit of the StatefulSet, which may be invalid.
 fn edit(rng: &mut Rng) -> Operation {
     let set = named(Kind::StatefulSet, "s");
-    let patch = |body| {
-        Operation::Patch(
-            set.clone(),
-            Precondition::Absent,
-            Precondition::Absent,
-            body,
-        )
-    };
+    let patch = |body| merge_patch(set.clone(), body);
     match rng.below(12) {
         0..4 => patch(template(image(rng))),
         4 => patch(json!({"spec": {"replicas": rng.below(5)}})),
-        5 => Operation::Scale(set, i64::try_from(rng.below(5)).unwrap_or(0)),
+        5 => Operation::Scale(set, rng.between(0, 4)),
         6 | 7 => patch(
             json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.below(4)}}}}),
         ),
         8 => patch(
-            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": budget(rng)}}}}),
+            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": max_unavailable(rng)}}}}),
         ),
         9 => patch(json!({"spec": {"ordinals": {"start": rng.below(3)}}})),
         10 => patch(
@@ -281,8 +255,8 @@ fn sets(rng: &mut Rng) -> Vec<Operation> {
 /// Deletes, fails and relabels the pods of a StatefulSet, and changes their readiness.
 fn pods_of_sets(rng: &mut Rng) -> Vec<Operation> {
     let mut set = stateful_set(rng);
-    let by_hand = rng.chance(500);
-    if by_hand {
+    let has_manual_status = rng.chance(500);
+    if has_manual_status {
         set["spec"]["template"]["metadata"]["annotations"] = json!({MANUAL: "true"});
     }
     let mut operations = vec![Operation::Create(named(Kind::StatefulSet, "s"), set)];
@@ -290,32 +264,18 @@ fn pods_of_sets(rng: &mut Rng) -> Vec<Operation> {
         let pod = named(Kind::Pod, rng.choose(&["s-0", "s-1", "s-1", "s-2", "s-3"]));
         match rng.below(10) {
             0..3 => edit(rng),
-            3 | 4 => {
-                Operation::PatchStatus(pod, precondition(rng), Precondition::Absent, ready(true))
+            3 | 4 => Operation::PatchStatus(pod, precondition(rng), Absent, ready(true)),
+            // A kubelet would restore readiness. KWOK, which simulates the real cluster's nodes,
+            // does not, so this needs a manual status.
+            5 if has_manual_status => Operation::PatchStatus(pod, Absent, Absent, ready(false)),
+            6 => {
+                Operation::PatchStatus(pod, Absent, Absent, json!({"status": {"phase": "Failed"}}))
             }
-            // A kubelet would restore readiness but KWOK does not, so this needs a manual status.
-            5 if by_hand => Operation::PatchStatus(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                ready(false),
-            ),
-            6 => Operation::PatchStatus(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                json!({"status": {"phase": "Failed"}}),
-            ),
-            7 => Operation::Patch(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                json!({"metadata": {"labels": {"one": "1"}}}),
-            ),
+            7 => merge_patch(pod, json!({"metadata": {"labels": {"one": "1"}}})),
             _ => Operation::Delete(
                 pod,
                 precondition(rng),
-                Precondition::Absent,
+                Absent,
                 None,
                 rng.choose(&[None, Some(0)]),
             ),
@@ -339,41 +299,25 @@ fn deletion_of_sets(rng: &mut Rng) -> Vec<Operation> {
     for _ in 0..2 {
         // Edits of a terminating StatefulSet race with the garbage collector, so the finalizer is
         // removed before the next edit.
-        let is_held = rng.chance(300);
+        let has_finalizer = rng.chance(300);
         let pod = named(Kind::Pod, rng.choose(&["s-0", "s-1"]));
-        if is_held {
+        if has_finalizer {
             let hold = json!({"metadata": {"finalizers": ["example.com/hold"]}});
             let pod = pod.clone();
-            operations.push(Operation::Patch(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                hold,
-            ));
+            operations.push(merge_patch(pod, hold));
         }
         operations.push(Operation::Delete(
             set.clone(),
             precondition(rng),
-            Precondition::Absent,
+            Absent,
             cascade(rng),
             None,
         ));
-        if is_held || rng.chance(500) {
+        if has_finalizer || rng.chance(500) {
             let release = json!({"metadata": {"finalizers": null}});
-            operations.push(Operation::Patch(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                release,
-            ));
+            operations.push(merge_patch(pod, release));
         } else {
-            operations.push(Operation::Delete(
-                pod,
-                Precondition::Absent,
-                Precondition::Absent,
-                None,
-                None,
-            ));
+            operations.push(Operation::Delete(pod, Absent, Absent, None, None));
         }
         operations.push(Operation::Create(set.clone(), stateful_set(rng)));
         operations.push(edit(rng));
@@ -386,11 +330,11 @@ fn groups(rng: &mut Rng) -> Vec<Operation> {
     let set = named(Kind::LeaderWorkerSet, "demo");
     let mut operations = vec![Operation::Create(set.clone(), lws_manifest(rng))];
     operations.extend((0..5).map(|_| {
-        let patch = |body| Operation::Patch(set.clone(), Precondition::Absent, Precondition::Absent, json!({"spec": body}));
+        let patch = |body| merge_patch(set.clone(), json!({"spec": body}));
         match rng.below(10) {
-            0 | 1 => patch(json!({"leaderWorkerTemplate": {"workerTemplate": group_pod(rng)}})),
+            0 | 1 => patch(json!({"leaderWorkerTemplate": {"workerTemplate": pod_template(rng)}})),
             2 => patch(json!({"leaderWorkerTemplate": {"size": 1 + rng.below(3)}})),
-            3 => Operation::Scale(set.clone(), i64::try_from(rng.below(4)).unwrap_or(0)),
+            3 => Operation::Scale(set.clone(), rng.between(0, 3)),
             4 => patch(json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": rng.below(3)}}})),
             5 => patch(json!({"networkConfig": {"subdomainPolicy": rng.choose(&["Shared", "UniquePerReplica"])}})),
             6 => delete(rng, Kind::StatefulSet, &["demo", "demo-0", "demo-1"]),
@@ -399,29 +343,17 @@ fn groups(rng: &mut Rng) -> Vec<Operation> {
         }
     }));
     if rng.chance(500) {
-        operations.push(Operation::Delete(
-            set,
-            Precondition::Matching,
-            Precondition::Absent,
-            cascade(rng),
-            None,
-        ));
+        operations.push(Operation::Delete(set, Matching, Absent, cascade(rng), None));
     }
     operations
 }
 
 fn delete(rng: &mut Rng, kind: Kind, names: &[&str]) -> Operation {
     let target = named(kind, rng.choose(names));
-    Operation::Delete(
-        target,
-        Precondition::Matching,
-        Precondition::Absent,
-        None,
-        None,
-    )
+    Operation::Delete(target, Matching, Absent, None, None)
 }
 
-fn group_pod(rng: &mut Rng) -> Value {
+fn pod_template(rng: &mut Rng) -> Value {
     json!({"spec": {"containers": [{"name": "c", "image": image(rng)}]}})
 }
 
@@ -429,10 +361,10 @@ fn lws_manifest(rng: &mut Rng) -> Value {
     let mut group = json!({
         "size": 1 + rng.below(3),
         "restartPolicy": rng.choose(&["RecreateGroupOnPodRestart", "None"]),
-        "workerTemplate": group_pod(rng),
+        "workerTemplate": pod_template(rng),
     });
     if rng.chance(300) {
-        group["leaderTemplate"] = group_pod(rng);
+        group["leaderTemplate"] = pod_template(rng);
     }
     let (surge, partition) = (rng.below(2), rng.below(2));
     // With a partition, a brief initial surge depends on which group becomes ready first.

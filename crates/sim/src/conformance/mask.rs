@@ -1,4 +1,4 @@
-//! The fields that conformance tests ignore, each with its reason.
+//! The fields that are ignored when the simulator is compared with a real cluster.
 
 use serde_json::{Value, json};
 
@@ -17,220 +17,106 @@ enum MaskAction {
 
 use MaskAction::{Ignore, IgnoreIf, Present};
 
-struct Rule {
-    /// The kind, or `None` for all kinds.
-    kind: Option<Kind>,
-    /// A slash-separated path in which `*` matches every list item.
-    path: &'static str,
-    action: MaskAction,
-    #[expect(dead_code, reason = "documents the rule")]
-    reason: &'static str,
-}
-
-const fn rule(
-    kind: Option<Kind>,
-    path: &'static str,
-    action: MaskAction,
-    reason: &'static str,
-) -> Rule {
-    Rule {
-        kind,
-        path,
-        action,
-        reason,
-    }
-}
-
-const NONDETERMINISTIC: &str = "differs between clusters";
-const ELSEWHERE: &str = "compared in another form";
-const DEFAULT: &str = "a default that no simulated component reads";
-const PLACED: &str = "which node or address is up to the scheduler";
-const TOKEN: &str = "admission of service accounts is not simulated";
-const REPORTED: &str = "kubelet status that no simulated component reads";
-
+const ANY: Option<Kind> = None;
 const POD: Option<Kind> = Some(Kind::Pod);
+const SERVICE: Option<Kind> = Some(Kind::Service);
+const LWS: Option<Kind> = Some(Kind::LeaderWorkerSet);
+const STATEFUL_SET: Option<Kind> = Some(Kind::StatefulSet);
+const REVISION: Option<Kind> = Some(Kind::ControllerRevision);
 
-const RULES: [Rule; 50] = [
-    rule(
-        None,
-        "apiVersion",
-        Ignore,
-        "the same for all of a kind; the store does not keep it",
-    ),
-    rule(
-        None,
-        "kind",
-        Ignore,
-        "the same for all of a kind; the store does not keep it",
-    ),
-    rule(None, "metadata/name", Ignore, ELSEWHERE),
-    rule(None, "metadata/namespace", Ignore, NONDETERMINISTIC),
-    rule(None, "metadata/resourceVersion", Ignore, NONDETERMINISTIC),
-    rule(
-        None,
-        "metadata/managedFields",
-        Ignore,
-        "stored in a different format; its effects are compared",
-    ),
-    rule(
-        None,
-        "metadata/creationTimestamp",
-        Present,
-        NONDETERMINISTIC,
-    ),
-    rule(
-        None,
-        "metadata/deletionTimestamp",
-        Present,
-        NONDETERMINISTIC,
-    ),
-    rule(None, "metadata/selfLink", Ignore, DEFAULT),
-    rule(
-        Some(Kind::Service),
-        "spec/publishNotReadyAddresses",
-        IgnoreIf("false"),
-        DEFAULT,
-    ),
-    rule(
-        POD,
-        "metadata/labels/topology.kubernetes.io~1zone",
-        Ignore,
-        PLACED,
-    ),
-    rule(
-        POD,
-        "metadata/labels/topology.kubernetes.io~1region",
-        Ignore,
-        PLACED,
-    ),
-    rule(
+/// The kind, path and treatment of each field. In a path, `*` matches every list item and `~1`
+/// stands for a slash.
+const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
+    // The simulator does not store the type of an object.
+    (ANY, "apiVersion", Ignore),
+    (ANY, "kind", Ignore),
+    // Names are compared as the keys of the objects.
+    (ANY, "metadata/name", Ignore),
+    // Values that differ between clusters.
+    (ANY, "metadata/namespace", Ignore),
+    (ANY, "metadata/resourceVersion", Ignore),
+    (ANY, "metadata/creationTimestamp", Present),
+    (ANY, "metadata/deletionTimestamp", Present),
+    (
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids",
         Ignore,
-        NONDETERMINISTIC,
     ),
-    rule(
+    (
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader",
         Ignore,
-        NONDETERMINISTIC,
     ),
-    rule(
+    (
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending",
         Present,
-        NONDETERMINISTIC,
     ),
-    rule(
-        None,
+    (
+        ANY,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
         Present,
-        NONDETERMINISTIC,
     ),
-    rule(
-        Some(Kind::LeaderWorkerSet),
-        "status/recentFailures",
-        Present,
-        NONDETERMINISTIC,
-    ),
-    rule(POD, "spec/nodeName", Present, PLACED),
-    rule(POD, "spec/volumes", Ignore, TOKEN),
-    rule(POD, "spec/containers/*/volumeMounts", Ignore, TOKEN),
-    rule(POD, "spec/initContainers/*/volumeMounts", Ignore, TOKEN),
-    rule(POD, "spec/serviceAccount", Ignore, TOKEN),
-    rule(POD, "spec/serviceAccountName", Ignore, TOKEN),
-    rule(
-        POD,
-        "spec/tolerations",
-        Ignore,
-        "admission of tolerations is not simulated",
-    ),
-    rule(POD, "spec/priority", IgnoreIf("0"), DEFAULT),
-    rule(POD, "spec/preemptionPolicy", Ignore, DEFAULT),
-    rule(POD, "spec/enableServiceLinks", Ignore, DEFAULT),
-    rule(
-        POD,
-        "status/conditions/*/lastProbeTime",
-        Ignore,
-        NONDETERMINISTIC,
-    ),
-    rule(
-        POD,
-        "status/conditions/*/lastTransitionTime",
-        Ignore,
-        NONDETERMINISTIC,
-    ),
-    rule(
-        POD,
-        "status/conditions/*/observedGeneration",
-        Ignore,
-        REPORTED,
-    ),
-    rule(POD, "status/conditions/*/reason", Ignore, REPORTED),
-    rule(POD, "status/conditions/*/message", Ignore, REPORTED),
-    rule(POD, "status/containerStatuses", Ignore, REPORTED),
-    rule(POD, "status/initContainerStatuses", Ignore, REPORTED),
-    rule(POD, "status/startTime", Ignore, NONDETERMINISTIC),
-    rule(POD, "status/hostIP", Ignore, PLACED),
-    rule(POD, "status/hostIPs", Ignore, PLACED),
-    rule(POD, "status/podIP", Ignore, PLACED),
-    rule(POD, "status/podIPs", Ignore, PLACED),
-    rule(POD, "status/qosClass", Ignore, DEFAULT),
-    rule(POD, "status/observedGeneration", Ignore, REPORTED),
-    rule(
-        Some(Kind::StatefulSet),
-        "spec/revisionHistoryLimit",
-        IgnoreIf("10"),
-        DEFAULT,
-    ),
-    rule(
-        Some(Kind::StatefulSet),
-        "status/collisionCount",
-        IgnoreIf("0"),
-        "the hash of the simulated cluster does not collide",
-    ),
-    rule(
-        Some(Kind::ControllerRevision),
+    (LWS, "status/recentFailures", Present),
+    (POD, "status/conditions/*/lastProbeTime", Ignore),
+    (POD, "status/conditions/*/lastTransitionTime", Ignore),
+    (POD, "status/startTime", Ignore),
+    (
+        REVISION,
         "metadata/labels/controller.kubernetes.io~1hash",
         Present,
-        NONDETERMINISTIC,
     ),
-    rule(
-        Some(Kind::ControllerRevision),
-        "data/spec/template/$patch",
-        Ignore,
-        "the simulator stores the template instead of a patch",
-    ),
-    rule(
-        Some(Kind::Service),
+    (LWS, "status/conditions/*/lastTransitionTime", Ignore),
+    // Stored in a different format; its effects are compared.
+    (ANY, "metadata/managedFields", Ignore),
+    // Defaults that no simulated component reads.
+    (ANY, "metadata/selfLink", Ignore),
+    (SERVICE, "spec/publishNotReadyAddresses", IgnoreIf("false")),
+    (POD, "spec/priority", IgnoreIf("0")),
+    (POD, "spec/preemptionPolicy", Ignore),
+    (POD, "spec/enableServiceLinks", Ignore),
+    (POD, "status/qosClass", Ignore),
+    (STATEFUL_SET, "spec/revisionHistoryLimit", IgnoreIf("10")),
+    (
+        SERVICE,
         "spec/internalTrafficPolicy",
         IgnoreIf("\"Cluster\""),
-        DEFAULT,
     ),
-    rule(
-        Some(Kind::Service),
-        "spec/ipFamilyPolicy",
-        IgnoreIf("\"SingleStack\""),
-        DEFAULT,
-    ),
-    rule(
-        Some(Kind::Service),
-        "spec/ipFamilies",
-        IgnoreIf("[\"IPv4\"]"),
-        DEFAULT,
-    ),
-    rule(
-        Some(Kind::Service),
-        "spec/clusterIPs",
+    (SERVICE, "spec/ipFamilyPolicy", IgnoreIf("\"SingleStack\"")),
+    (SERVICE, "spec/ipFamilies", IgnoreIf("[\"IPv4\"]")),
+    // Nodes and addresses are up to the scheduler.
+    (POD, "metadata/labels/topology.kubernetes.io~1zone", Ignore),
+    (
+        POD,
+        "metadata/labels/topology.kubernetes.io~1region",
         Ignore,
-        "duplicates spec.clusterIP",
     ),
-    rule(
-        Some(Kind::LeaderWorkerSet),
-        "status/conditions/*/lastTransitionTime",
-        Ignore,
-        NONDETERMINISTIC,
-    ),
+    (POD, "spec/nodeName", Present),
+    (POD, "status/hostIP", Ignore),
+    (POD, "status/hostIPs", Ignore),
+    (POD, "status/podIP", Ignore),
+    (POD, "status/podIPs", Ignore),
+    // Admission of service accounts is not simulated.
+    (POD, "spec/volumes", Ignore),
+    (POD, "spec/containers/*/volumeMounts", Ignore),
+    (POD, "spec/initContainers/*/volumeMounts", Ignore),
+    (POD, "spec/serviceAccount", Ignore),
+    (POD, "spec/serviceAccountName", Ignore),
+    // Admission of tolerations is not simulated.
+    (POD, "spec/tolerations", Ignore),
+    // Kubelet status that no simulated component reads.
+    (POD, "status/conditions/*/observedGeneration", Ignore),
+    (POD, "status/conditions/*/reason", Ignore),
+    (POD, "status/conditions/*/message", Ignore),
+    (POD, "status/containerStatuses", Ignore),
+    (POD, "status/initContainerStatuses", Ignore),
+    (POD, "status/observedGeneration", Ignore),
+    // The hash of the simulated cluster does not collide.
+    (STATEFUL_SET, "status/collisionCount", IgnoreIf("0")),
+    // The simulator stores the template instead of a patch.
+    (REVISION, "data/spec/template/$patch", Ignore),
+    // Duplicates spec.clusterIP.
+    (SERVICE, "spec/clusterIPs", Ignore),
 ];
 
 /// Defaults that are ignored in every pod spec.
@@ -264,14 +150,11 @@ const POD_SPECS: [(Kind, &str); 3] = [
     (Kind::ControllerRevision, "data/spec/template/spec"),
 ];
 
-/// The pod conditions that are compared.
-const CONDITIONS: [&str; 1] = ["Ready"];
-
 /// Masks an object.
 pub fn apply(kind: Kind, object: &mut Value) {
-    for rule in RULES {
-        if rule.kind.is_none_or(|of| of == kind) {
-            mask(object, rule.path, rule.action);
+    for &(only, path, action) in RULES {
+        if only.is_none_or(|only| only == kind) {
+            mask(object, path, action);
         }
     }
     for (_, spec) in POD_SPECS.iter().filter(|(of, _)| *of == kind) {
@@ -279,22 +162,13 @@ pub fn apply(kind: Kind, object: &mut Value) {
             mask(object, &format!("{spec}/{path}"), IgnoreIf(value));
         }
     }
-    if kind == Kind::Pod {
-        keep_conditions(object);
+    if kind == Kind::Pod
+        && let Some(Value::Array(conditions)) = object.pointer_mut("/status/conditions")
+    {
+        conditions
+            .retain(|condition| condition["type"] == "Ready" && condition["status"] == "True");
     }
     prune(object);
-}
-
-fn keep_conditions(pod: &mut Value) {
-    if let Some(conditions) = pod
-        .pointer_mut("/status/conditions")
-        .and_then(Value::as_array_mut)
-    {
-        conditions.retain(|condition| {
-            CONDITIONS.iter().any(|kept| condition["type"] == *kept)
-                && condition["status"] == "True"
-        });
-    }
 }
 
 fn mask(value: &mut Value, path: &str, action: MaskAction) {

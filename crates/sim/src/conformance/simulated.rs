@@ -1,4 +1,5 @@
-//! The simulator's side of a conformance test.
+//! The simulator's side of a conformance test, which sends the same random requests (a trace) to
+//! the simulator and to a real cluster.
 
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
@@ -30,7 +31,7 @@ pub struct Simulated {
     world: World,
     namespace: String,
     names: Aliases,
-    with_bug: Option<ApiServerBug>,
+    bug: Option<ApiServerBug>,
 }
 
 impl Simulated {
@@ -45,20 +46,20 @@ impl Simulated {
             world: World::new(setup),
             namespace: namespace.to_owned(),
             names: Aliases::default(),
-            with_bug: None,
+            bug: None,
         }
     }
 
     /// Injects an API server bug.
-    pub fn with_bug(self, rule: ApiServerBug) -> Self {
+    pub fn with_bug(self, bug: ApiServerBug) -> Self {
         Self {
-            with_bug: Some(rule),
+            bug: Some(bug),
             ..self
         }
     }
 
-    fn breaks(&self, rule: ApiServerBug) -> bool {
-        self.with_bug == Some(rule)
+    fn has_bug(&self, bug: ApiServerBug) -> bool {
+        self.bug == Some(bug)
     }
 
     fn key(&self, named: &ObjectName) -> Key {
@@ -76,7 +77,7 @@ impl Simulated {
         let mut body = operation.body(live.as_deref(), owner);
         let is_patch = !matches!(operation, Operation::Apply(..));
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut)
-            && self.breaks(ApiServerBug::Preconditions)
+            && self.has_bug(ApiServerBug::Preconditions)
             && is_patch
         {
             metadata.remove("uid");
@@ -98,27 +99,28 @@ impl Simulated {
         live: Option<&Value>,
         body: Value,
     ) -> Response {
-        let fenced = !self.breaks(ApiServerBug::Preconditions);
-        let by_policy = !self.breaks(ApiServerBug::Propagation);
-        let merges = self.breaks(ApiServerBug::Ownership);
+        let checks_preconditions = !self.has_bug(ApiServerBug::Preconditions);
+        let propagates = !self.has_bug(ApiServerBug::Propagation);
+        let merges = self.has_bug(ApiServerBug::Ownership);
         let store = &mut self.world.store;
         match operation {
-            Operation::Apply(..) if merges => store.patch("applier", &key, false, &body),
+            Operation::Apply(..) if merges => store.patch("applier", &key, &body),
             Operation::Create(..) => api::create(store, "user", key, body),
             Operation::Generate(..) => api::generate(store, "user", &key, body),
             Operation::Apply(..) => store.apply("applier", &key, &body),
             Operation::Patch(..) => api::patch(store, "user", &key, &body),
-            Operation::Scale(_, replicas) => api::scale(store, "user", &key, *replicas),
-            Operation::PatchStatus(..) => store.patch("user", &key, true, &body),
+            // The scale subresource bypasses the webhooks.
+            Operation::Scale(..) => store.patch("user", &key, &body),
+            Operation::PatchStatus(..) => store.patch_status("user", &key, &body),
             Operation::Delete(_, by_uid, by_version, cascade, grace) => {
-                let of = |pointer| live.and_then(|object| str_at(object, pointer));
-                let uid = by_uid.value(of("/metadata/uid"), UNKNOWN_UID);
-                let version = by_version.value(of("/metadata/resourceVersion"), UNKNOWN_VERSION);
+                let field = |pointer| live.and_then(|object| str_at(object, pointer));
+                let uid = by_uid.value(field("/metadata/uid"), UNKNOWN_UID);
+                let version = by_version.value(field("/metadata/resourceVersion"), UNKNOWN_VERSION);
                 let cascade = cascade.unwrap_or_else(|| previous_cascade(live));
                 let deletion = Deletion {
-                    uid: uid.filter(|_| fenced),
-                    version: version.filter(|_| fenced),
-                    cascade: if by_policy {
+                    uid: uid.filter(|_| checks_preconditions),
+                    version: version.filter(|_| checks_preconditions),
+                    cascade: if propagates {
                         cascade
                     } else {
                         Cascade::Background
@@ -154,10 +156,10 @@ impl Simulated {
 
 /// Returns the policy of an earlier deletion, which a request without a policy keeps.
 fn previous_cascade(live: Option<&Value>) -> Cascade {
-    let held = live.map(apiserver::finalizers).unwrap_or_default();
-    if held.contains(&apiserver::ORPHAN) {
+    let finalizers = live.map(apiserver::finalizers).unwrap_or_default();
+    if finalizers.contains(&apiserver::ORPHAN) {
         Cascade::Orphan
-    } else if held.contains(&apiserver::FOREGROUND) {
+    } else if finalizers.contains(&apiserver::FOREGROUND) {
         Cascade::Foreground
     } else {
         Cascade::Background

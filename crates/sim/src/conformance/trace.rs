@@ -31,12 +31,12 @@ impl Trace {
     /// Generates a trace. Consecutive seeds cycle through all generators.
     pub fn generate(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
-        let turn = usize::try_from(seed).unwrap_or(0) % families::ALL.len();
-        let (family, is_leader_sts, make) = families::ALL[turn];
+        let index = usize::try_from(seed).unwrap_or(0) % families::ALL.len();
+        let (family, needs_manager, make) = families::ALL[index];
         Self {
             seed,
             family,
-            needs_manager: is_leader_sts,
+            needs_manager,
             operations: make(&mut rng),
         }
     }
@@ -88,13 +88,13 @@ pub enum Operation {
     Generate(ObjectName, Value),
     /// Forced server-side apply with a UID, as the manager sends it.
     Apply(ObjectName, Precondition, Value),
-    /// Merge patch of the object with UID and version.
+    /// Merge patch of the object with UID and resourceVersion preconditions.
     Patch(ObjectName, Precondition, Precondition, Value),
-    /// Merge patch of its status.
+    /// Merge patch of its status, with the same preconditions.
     PatchStatus(ObjectName, Precondition, Precondition, Value),
     /// Merge patch of its scale subresource.
     Scale(ObjectName, i64),
-    /// DELETE with UID, version, propagation policy and grace period.
+    /// DELETE with UID and resourceVersion preconditions, propagation policy and grace period.
     Delete(
         ObjectName,
         Precondition,
@@ -151,7 +151,7 @@ impl Operation {
             Self::Delete(..) => json!({}),
         };
         let (required_uid, required_version) = match self {
-            Self::Apply(_, fence, _) => (fence.value(uid, UNKNOWN_UID), None),
+            Self::Apply(_, by_uid, _) => (by_uid.value(uid, UNKNOWN_UID), None),
             Self::Patch(_, by_uid, by_version, _) | Self::PatchStatus(_, by_uid, by_version, _) => {
                 (
                     by_uid.value(uid, UNKNOWN_UID),
@@ -168,13 +168,13 @@ impl Operation {
         if let Some(version) = required_version {
             body["metadata"]["resourceVersion"] = json!(version);
         }
-        name_owners(&mut body, owner);
+        set_owner_uids(&mut body, owner);
         body
     }
 }
 
 /// Fills in the current UID of each owner reference.
-fn name_owners(body: &mut Value, owner: impl Fn(&ObjectName) -> Option<String>) {
+fn set_owner_uids(body: &mut Value, owner: impl Fn(&ObjectName) -> Option<String>) {
     let references = body.pointer_mut("/metadata/ownerReferences");
     for reference in references
         .and_then(Value::as_array_mut)

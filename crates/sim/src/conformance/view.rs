@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{ObjectName, mask};
-use crate::apiserver::{Kind, str_at};
+use crate::apiserver::{FOREGROUND, Kind, finalizers, is_terminating, str_at};
 
 /// Stable aliases for the UIDs, revision names and generated names observed in a cluster.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +15,7 @@ pub struct Aliases {
     generated: BTreeMap<String, String>,
 }
 
-/// Masked objects by kind and name.
+/// Objects by kind and name, without the fields that may differ between clusters.
 #[derive(Clone, Debug, PartialEq)]
 pub struct View(BTreeMap<String, Value>);
 
@@ -54,10 +54,7 @@ fn uids(objects: &[(ObjectName, Value)], belongs: impl Fn(&Value) -> bool) -> BT
 
 /// Returns whether an object is in foreground deletion.
 fn is_in_foreground_deletion(object: &Value) -> bool {
-    let finalizers = object.pointer("/metadata/finalizers");
-    let mut finalizers = finalizers.and_then(Value::as_array).into_iter().flatten();
-    object.pointer("/metadata/deletionTimestamp").is_some()
-        && finalizers.any(|finalizer| finalizer == "foregroundDeletion")
+    is_terminating(object) && finalizers(object).contains(&FOREGROUND)
 }
 
 /// Returns whether an object's existence is a race. During foreground deletion of a StatefulSet,
@@ -236,14 +233,14 @@ mod tests {
 
     #[test]
     fn revisions_are_ignored_during_foreground_deletion() {
-        let seen = |finalizer| View::new(&objects(finalizer), &mut Aliases::default()).0;
-        let terminating = seen("foregroundDeletion");
+        let view = |finalizer| View::new(&objects(finalizer), &mut Aliases::default()).0;
+        let terminating = view("foregroundDeletion");
         assert_eq!(terminating.keys().collect::<Vec<_>>(), ["StatefulSet s"]);
         assert_eq!(
             terminating["StatefulSet s"].pointer("/status/currentRevision"),
             None
         );
-        let held = seen("example.com/hold");
+        let held = view("example.com/hold");
         assert_eq!(held.len(), 2);
         assert_eq!(held["StatefulSet s"]["status"]["currentRevision"], "s@1");
     }

@@ -8,6 +8,7 @@ use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::runtime::leader_election::{Decision, Elector, Failed, Fence, Record, Timings};
 use serde_json::{Value, json};
 
+use super::JITTER;
 use crate::apiserver::{Change, Commit, Key, Kind, Store, str_at};
 use crate::mutants::{Mutant, Mutation};
 
@@ -17,6 +18,7 @@ enum LeaseRequest {
     Write(Record),
 }
 
+/// The stage of the current request, with the time at which it was sent.
 #[derive(Clone, Debug)]
 enum RequestState {
     Idle,
@@ -61,7 +63,7 @@ pub fn holder(store: &Store) -> Option<&str> {
 }
 
 impl Candidate {
-    /// Creates a candidate with the default timings.
+    /// Creates a candidate with the default timings. `mutation` is the injected bug, if any.
     pub fn new(identity: String, mutation: Mutation) -> Self {
         let [lease, renew, retry] = [15, 10, 2].map(Duration::from_secs);
         let timings = Timings::new(lease, renew, retry).expect("the default timings are valid");
@@ -110,9 +112,9 @@ impl Candidate {
 
     /// Returns whether leadership was lost, after which the process must exit.
     pub fn has_lost(&self, now: Duration) -> bool {
-        let stays = matches!(self.request_state, RequestState::Idle)
+        let is_idle = matches!(self.request_state, RequestState::Idle)
             && self.release_state == ReleaseState::NotStarted;
-        stays && self.decide(now) == Decision::Lost
+        is_idle && self.decide(now) == Decision::Lost
     }
 
     /// Starts releasing the Lease and cancels any renewal in flight.
@@ -145,14 +147,14 @@ impl Candidate {
         };
         self.watched = Some(delivered);
         self.elector
-            .observe(record.map(|lease| read(&lease)), now, 0.5);
-        self.elector.watching(true, now, 0.5);
+            .observe(record.map(|lease| read(&lease)), now, JITTER);
+        self.elector.watching(true, now, JITTER);
     }
 
     /// Disconnects the watch.
     pub fn disconnect_watch(&mut self, now: Duration) {
         self.watched = None;
-        self.elector.watching(false, now, 0.5);
+        self.elector.watching(false, now, JITTER);
     }
 
     /// Returns whether the candidate considers itself the leader.
@@ -232,7 +234,7 @@ impl Candidate {
         now: Duration,
     ) {
         match (request, response) {
-            (LeaseRequest::Read, Ok(record)) => self.elector.read(record, now, 0.5),
+            (LeaseRequest::Read, Ok(record)) => self.elector.read(record, now, JITTER),
             (LeaseRequest::Read, Err(_)) => self.elector.read_failed(sent),
             (LeaseRequest::Write(_), Ok(Some(record))) => self.elector.succeeded(record, sent),
             (LeaseRequest::Write(_), Ok(None)) => self.elector.failed(Failed::Other, sent),
@@ -266,7 +268,7 @@ fn perform(
         store.create(by, key, json!({"spec": spec}))
     } else {
         let body = json!({"metadata": {"resourceVersion": &*record.version}, "spec": spec});
-        store.patch(by, &key, false, &body)
+        store.patch(by, &key, &body)
     };
     match response {
         Ok(lease) => Ok(Some(read(&lease))),
@@ -281,10 +283,10 @@ fn perform(
 /// Returns the Lease at a resource version.
 fn lease_at(store: &Store, number: u64) -> Option<Arc<Value>> {
     let number = number.to_string();
-    let of_lease = |commit: &&Commit| {
+    let has_version = |commit: &&Commit| {
         commit.key == key() && str_at(&commit.object, "/metadata/resourceVersion") == Some(&number)
     };
-    let commit = store.log().iter().rev().find(of_lease)?;
+    let commit = store.log().iter().rev().find(has_version)?;
     (commit.change != Change::Deleted).then(|| commit.object.clone())
 }
 
@@ -313,7 +315,7 @@ mod tests {
     use super::*;
 
     /// Runs a candidate between two times, in seconds, and returns when it became the leader.
-    fn until(candidate: &mut Candidate, store: &mut Store, from: u64, to: u64) -> Option<Duration> {
+    fn run(candidate: &mut Candidate, store: &mut Store, from: u64, to: u64) -> Option<Duration> {
         let mut now = Duration::from_secs(from);
         while now < Duration::from_secs(to) {
             if candidate.is_due(now) && !candidate.has_lost(now) {
@@ -331,11 +333,11 @@ mod tests {
     fn standby_waits_for_the_lease_to_expire() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
-        assert!(until(&mut first, &mut store, 0, 1).is_some());
+        assert!(run(&mut first, &mut store, 0, 1).is_some());
         assert_eq!(holder(&store), Some("a"));
         let mut second = Candidate::new("b".to_owned(), Mutation::default());
-        assert_eq!(until(&mut second, &mut store, 1, 15), None);
-        assert!(until(&mut second, &mut store, 15, 20).is_some());
+        assert_eq!(run(&mut second, &mut store, 1, 15), None);
+        assert!(run(&mut second, &mut store, 15, 20).is_some());
         assert_eq!(holder(&store), Some("b"));
         assert!(first.has_lost(Duration::from_secs(20)));
     }
@@ -344,7 +346,7 @@ mod tests {
     fn released_lease_is_acquired_immediately() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
-        assert!(until(&mut first, &mut store, 0, 1).is_some());
+        assert!(run(&mut first, &mut store, 0, 1).is_some());
         let mut second = Candidate::new("b".to_owned(), Mutation::default());
         second.deliver_event(&store, Duration::from_secs(1));
         first.start_release();
@@ -362,7 +364,7 @@ mod tests {
         while second.has_pending_event(&store) {
             second.deliver_event(&store, Duration::from_secs(2));
         }
-        assert!(until(&mut second, &mut store, 2, 5).is_some());
+        assert!(run(&mut second, &mut store, 2, 5).is_some());
     }
 
     #[test]
@@ -371,7 +373,7 @@ mod tests {
         let mut candidate = Candidate::new("a".to_owned(), Mutation::default());
         candidate.deliver_event(&store, Duration::ZERO);
         assert!(!candidate.has_pending_event(&store));
-        assert!(until(&mut candidate, &mut store, 0, 1).is_some());
+        assert!(run(&mut candidate, &mut store, 0, 1).is_some());
         assert!(candidate.has_pending_event(&store));
         candidate.disconnect_watch(Duration::from_secs(1));
         candidate.deliver_event(&store, Duration::from_secs(1));

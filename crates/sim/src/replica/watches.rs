@@ -12,8 +12,8 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Triggers};
-use lws_core::model::{Meta, Node, VolcanoGroup, VolumeClaim, wire};
-use serde::Deserialize;
+use lws_core::model::{Meta, VolcanoGroup, VolumeClaim, wire};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::apiserver::Kind;
@@ -55,145 +55,79 @@ pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
     }
 }
 
-fn typed<T: for<'a> Deserialize<'a>>(object: &Value) -> T {
-    T::deserialize(object).unwrap_or_else(|error| panic!("{error}: {object}"))
-}
-
-fn node(object: &Value) -> Node {
-    typed::<wire::Node>(object).into()
-}
-
-fn claim(object: &Value) -> VolumeClaim {
-    VolumeClaim::new(&typed::<ObjectMeta>(&object["metadata"]))
-}
-
-fn namespace(object: &Value) -> Meta {
-    Meta::filtered(&typed::<ObjectMeta>(&object["metadata"]))
-}
-
-fn volcano_group(object: &Value) -> VolcanoGroup {
-    VolcanoGroup::new(&typed::<ObjectMeta>(&object["metadata"]))
-}
-
-fn change<T>(object: T, is_deleted: bool) -> Change<T> {
-    if is_deleted {
-        Change::Deleted(object)
-    } else {
-        Change::Applied(object)
-    }
-}
-
+/// Applies a watch event, and returns the keys to reconcile.
 pub fn apply(cache: &mut Cache, kind: Kind, object: &Value, is_deleted: bool) -> Triggers {
-    match kind {
-        Kind::LeaderWorkerSet => cache
-            .apply_leader_worker_sets(change(typed::<LeaderWorkerSet>(object).into(), is_deleted)),
-        Kind::StatefulSet => cache.apply_stateful_sets(change(
-            typed::<wire::StatefulSet>(object).into(),
-            is_deleted,
-        )),
-        Kind::Deployment => {
-            cache.apply_deployments(change(typed::<wire::Deployment>(object).into(), is_deleted))
+    let update = if is_deleted {
+        Update::Deleted(object)
+    } else {
+        Update::Applied(object)
+    };
+    update.apply(cache, kind)
+}
+
+/// A watch event or a LIST response that has not been decoded yet.
+pub(super) enum Update<'a> {
+    Applied(&'a Value),
+    Deleted(&'a Value),
+    Relisted(&'a [Arc<Value>]),
+}
+
+impl Update<'_> {
+    /// Updates the cache, and returns the keys to reconcile.
+    pub(super) fn apply(self, cache: &mut Cache, kind: Kind) -> Triggers {
+        match kind {
+            Kind::LeaderWorkerSet => {
+                cache.apply_leader_worker_sets(self.map(decode::<LeaderWorkerSet, _>))
+            }
+            Kind::StatefulSet => {
+                cache.apply_stateful_sets(self.map(decode::<wire::StatefulSet, _>))
+            }
+            Kind::Deployment => cache.apply_deployments(self.map(decode::<wire::Deployment, _>)),
+            Kind::ReplicaSet => cache.apply_replica_sets(self.map(decode::<wire::ReplicaSet, _>)),
+            Kind::ControllerRevision => {
+                cache.apply_revisions(self.map(decode::<apps::ControllerRevision, _>))
+            }
+            Kind::Service => cache.apply_services(self.map(decode::<core::Service, _>)),
+            Kind::PodDisruptionBudget => {
+                cache.apply_pdbs(self.map(decode::<PodDisruptionBudget, _>))
+            }
+            Kind::Pod => cache.apply_pods(self.map(decode::<wire::Pod, _>)),
+            Kind::DisaggregatedSet => {
+                cache.apply_disaggregated_sets(self.map(decode::<DisaggregatedSet, _>))
+            }
+            Kind::RoleScaler => {
+                cache.apply_scalers(self.map(decode::<DisaggregatedSetRoleScaler, _>))
+            }
+            Kind::Workload => cache.apply_workloads(self.map(decode::<scheduling::Workload, _>)),
+            Kind::PodGroup => cache.apply_pod_groups(self.map(decode::<scheduling::PodGroup, _>)),
+            Kind::VolcanoPodGroup => {
+                cache.apply_volcano_groups(self.map(|o| VolcanoGroup::new(&metadata(o))))
+            }
+            Kind::Node => cache.apply_nodes(self.map(decode::<wire::Node, _>)),
+            Kind::PersistentVolumeClaim => {
+                cache.apply_claims(self.map(|o| VolumeClaim::new(&metadata(o))))
+            }
+            Kind::Namespace => cache.apply_namespaces(self.map(|o| Meta::filtered(&metadata(o)))),
+            Kind::Lease => Triggers::default(),
         }
-        Kind::ReplicaSet => {
-            cache.apply_replica_sets(change(typed::<wire::ReplicaSet>(object).into(), is_deleted))
+    }
+
+    fn map<T>(self, decode: impl Fn(&Value) -> T) -> Change<T> {
+        match self {
+            Self::Applied(object) => Change::Applied(decode(object)),
+            Self::Deleted(object) => Change::Deleted(decode(object)),
+            Self::Relisted(all) => Change::relisted(all.iter().map(|o| decode(o)).collect()),
         }
-        Kind::ControllerRevision => cache.apply_revisions(change(
-            typed::<apps::ControllerRevision>(object).into(),
-            is_deleted,
-        )),
-        Kind::Service => {
-            cache.apply_services(change(typed::<core::Service>(object).into(), is_deleted))
-        }
-        Kind::PodDisruptionBudget => cache.apply_pdbs(change(
-            typed::<PodDisruptionBudget>(object).into(),
-            is_deleted,
-        )),
-        Kind::Pod => cache.apply_pods(change(typed::<wire::Pod>(object).into(), is_deleted)),
-        Kind::DisaggregatedSet => cache
-            .apply_disaggregated_sets(change(typed::<DisaggregatedSet>(object).into(), is_deleted)),
-        Kind::RoleScaler => cache.apply_scalers(change(
-            typed::<DisaggregatedSetRoleScaler>(object).into(),
-            is_deleted,
-        )),
-        Kind::Workload => cache.apply_workloads(change(
-            typed::<scheduling::Workload>(object).into(),
-            is_deleted,
-        )),
-        Kind::PodGroup => cache.apply_pod_groups(change(
-            typed::<scheduling::PodGroup>(object).into(),
-            is_deleted,
-        )),
-        Kind::VolcanoPodGroup => {
-            cache.apply_volcano_groups(change(volcano_group(object), is_deleted))
-        }
-        Kind::Node => cache.apply_nodes(change(node(object), is_deleted)),
-        Kind::PersistentVolumeClaim => cache.apply_claims(change(claim(object), is_deleted)),
-        Kind::Namespace => cache.apply_namespaces(change(namespace(object), is_deleted)),
-        Kind::Lease => Triggers::default(),
     }
 }
 
-pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> Triggers {
-    let all = || objects.iter();
-    match kind {
-        Kind::LeaderWorkerSet => cache.apply_leader_worker_sets(Change::relisted(
-            all().map(|o| typed::<LeaderWorkerSet>(o).into()).collect(),
-        )),
-        Kind::StatefulSet => cache.apply_stateful_sets(Change::relisted(
-            all()
-                .map(|o| typed::<wire::StatefulSet>(o).into())
-                .collect(),
-        )),
-        Kind::Deployment => cache.apply_deployments(Change::relisted(
-            all().map(|o| typed::<wire::Deployment>(o).into()).collect(),
-        )),
-        Kind::ReplicaSet => cache.apply_replica_sets(Change::relisted(
-            all().map(|o| typed::<wire::ReplicaSet>(o).into()).collect(),
-        )),
-        Kind::ControllerRevision => cache.apply_revisions(Change::relisted(
-            all()
-                .map(|o| typed::<apps::ControllerRevision>(o).into())
-                .collect(),
-        )),
-        Kind::Service => cache.apply_services(Change::relisted(
-            all().map(|o| typed::<core::Service>(o).into()).collect(),
-        )),
-        Kind::PodDisruptionBudget => cache.apply_pdbs(Change::relisted(
-            all()
-                .map(|o| typed::<PodDisruptionBudget>(o).into())
-                .collect(),
-        )),
-        Kind::Pod => cache.apply_pods(Change::relisted(
-            all().map(|o| typed::<wire::Pod>(o).into()).collect(),
-        )),
-        Kind::DisaggregatedSet => cache.apply_disaggregated_sets(Change::relisted(
-            all().map(|o| typed::<DisaggregatedSet>(o).into()).collect(),
-        )),
-        Kind::RoleScaler => cache.apply_scalers(Change::relisted(
-            all()
-                .map(|o| typed::<DisaggregatedSetRoleScaler>(o).into())
-                .collect(),
-        )),
-        Kind::Workload => cache.apply_workloads(Change::relisted(
-            all()
-                .map(|o| typed::<scheduling::Workload>(o).into())
-                .collect(),
-        )),
-        Kind::PodGroup => cache.apply_pod_groups(Change::relisted(
-            all()
-                .map(|o| typed::<scheduling::PodGroup>(o).into())
-                .collect(),
-        )),
-        Kind::VolcanoPodGroup => {
-            cache.apply_volcano_groups(Change::relisted(all().map(|o| volcano_group(o)).collect()))
-        }
-        Kind::Node => cache.apply_nodes(Change::relisted(all().map(|o| node(o)).collect())),
-        Kind::PersistentVolumeClaim => {
-            cache.apply_claims(Change::relisted(all().map(|o| claim(o)).collect()))
-        }
-        Kind::Namespace => {
-            cache.apply_namespaces(Change::relisted(all().map(|o| namespace(o)).collect()))
-        }
-        Kind::Lease => Triggers::default(),
-    }
+/// Decodes an object as `K`, and converts it to the type that the cache stores. The types in
+/// [`wire`] decode only the fields that the controllers read.
+fn decode<K: DeserializeOwned + Into<T>, T>(object: &Value) -> T {
+    let decoded = K::deserialize(object).unwrap_or_else(|error| panic!("{error}: {object}"));
+    decoded.into()
+}
+
+fn metadata(object: &Value) -> ObjectMeta {
+    decode::<ObjectMeta, _>(&object["metadata"])
 }

@@ -1,4 +1,4 @@
-//! A running reconcile, and the hooks for mutants and invariants around the production driver.
+//! A running reconcile, and the hooks that inject bugs ([`crate::mutants`]) and check invariants.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,20 +1,23 @@
-//! Enumerates, weights and performs actions.
+//! Lists the possible next steps of the simulation with their probabilities, and performs one.
 
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::actors::capacity::Capacity;
-use crate::actors::child_lws;
 use crate::actors::kubelet::{self, Event};
 use crate::actors::user::UserAction;
-use crate::actors::{deployment, garbage, namespace, stateful_set};
-use crate::apiserver::{Key, Kind};
+use crate::actors::{
+    Write, autoscaler, child_lws, deployment, garbage, namespace, replica_set, stateful_set,
+};
+use crate::apiserver::Kind;
 use crate::invariants::{Violation, WriteContext};
 use crate::replica::{ManagerState, RequestState, RunningReconcile, Watch};
 
-use super::leaders::{DEPLOYMENTS, REPLICA_SETS};
-use super::{Action, World, at};
+use super::{Action, Actor, World, at};
 
 impl World {
+    /// Returns the actions that can happen now, each with its weight, a relative probability.
     pub(super) fn enabled(&mut self) -> Vec<(Arc<Action>, u64)> {
         let is_expired = self.pod_timer.is_some_and(|due| due <= self.now);
         if is_expired || self.cached_actions.0 != self.store.version() {
@@ -23,10 +26,12 @@ impl World {
             let all = all.map(|(action, actor)| (Arc::new(action), actor));
             self.cached_actions = (self.store.version(), all.collect());
         }
-        let mut of_managers = Vec::new();
-        self.manager_actions(&mut of_managers);
-        let of_managers = of_managers.into_iter().filter(|(_, weight)| *weight > 0);
-        let mut actions: Vec<_> = of_managers
+        let mut manager_actions = Vec::new();
+        self.manager_actions(&mut manager_actions);
+        let manager_actions = manager_actions
+            .into_iter()
+            .filter(|(_, weight)| *weight > 0);
+        let mut actions: Vec<_> = manager_actions
             .map(|(action, weight)| (Arc::new(action), weight))
             .collect();
         if self.is_server_down() {
@@ -41,18 +46,19 @@ impl World {
             Some(UserAction::Settle) | None => {}
             Some(_) if self.now < self.wait_until => {}
             Some(UserAction::UntilAvailable) if !self.is_available() => {}
-            Some(UserAction::UntilRolloutStep(rows)) if self.ds_history.steps.len() < *rows => {}
+            Some(UserAction::UntilRolloutStep(count)) if self.ds_history.steps.len() < *count => {}
             Some(_) => actions.push((Arc::new(Action::User), 1)),
         }
         self.enforce_lockstep(&mut actions);
         actions
     }
 
-    fn is_paused(&self, actor: u64) -> bool {
+    fn is_paused(&self, actor: Actor) -> bool {
         self.active_faults.paused.0 == actor && self.active_faults.paused.1 > self.now
     }
 
-    fn weight(&self, actor: u64, weight: u64) -> u64 {
+    /// Scales a weight, so that a slowed-down actor is at least 20 times less likely than others.
+    fn weight(&self, actor: Actor, weight: u64) -> u64 {
         if self.is_paused(actor) {
             0
         } else if self.setup.faults.slow && self.is_faulty() && self.starved == actor {
@@ -65,21 +71,21 @@ impl World {
     fn manager_actions(&self, actions: &mut Vec<(Action, u64)>) {
         for (index, process) in self.processes.iter().enumerate() {
             let Some(manager) = process else {
-                actions.push((Action::Start(index), self.weight(0, 1)));
+                actions.push((Action::Start(index), self.weight(Actor::ManagerStartup, 1)));
                 continue;
             };
-            let is_stopped = self.is_stopped(index);
+            let is_frozen = self.is_frozen(index);
             for (position, work) in manager.reconciles.iter().enumerate() {
-                if self.can_advance(manager, work, is_stopped) {
+                if self.can_advance(manager, work, is_frozen) {
                     // A pause does not hold back a request that was sent under the Lease. Leader
                     // election assumes that requests arrive before the Lease expires.
                     let is_in_transit =
                         self.setup.election && matches!(work.request_state, RequestState::Sent(_));
-                    let weight = self.weight(2, 6).max(is_in_transit.into());
+                    let weight = self.weight(Actor::Reconciles, 6).max(is_in_transit.into());
                     actions.push((Action::Reconcile(index, position), weight));
                 }
             }
-            if is_stopped {
+            if is_frozen {
                 continue;
             }
             self.election_actions(index, manager, actions);
@@ -87,22 +93,27 @@ impl World {
                 match watch {
                     _ if self.is_stalled(manager, *kind) => {}
                     Watch::Unlisted | Watch::Listing(_) => {
-                        actions.push((Action::List(index, *kind), self.weight(1, 4)));
+                        actions.push((Action::List(index, *kind), self.weight(Actor::Watches, 4)));
                     }
                     Watch::At(version) if *version < self.store.version() => {
-                        actions.push((Action::Deliver(index, *kind), self.weight(1, 4)));
+                        actions.push((
+                            Action::Deliver(index, *kind),
+                            self.weight(Actor::Watches, 4),
+                        ));
                     }
                     Watch::At(_) => {}
                 }
             }
-            let has_active_manager = self.processes.iter().flatten().any(|m| m.is_active);
-            let is_free = manager.candidate.is_none() && !has_active_manager;
-            if !manager.is_active && is_free && manager.is_synced() {
-                actions.push((Action::Lead(index), self.weight(0, 2)));
+            if manager.candidate.is_none() && self.active_manager().is_none() && manager.is_synced()
+            {
+                actions.push((Action::Lead(index), self.weight(Actor::ManagerStartup, 2)));
             }
-            for controller in self.setup.controllers().controllers.iter().copied() {
+            for controller in self.setup.controllers().iter().copied() {
                 if manager.is_synced() && manager.has_work(controller, self.now) {
-                    actions.push((Action::Dequeue(index, controller), self.weight(2, 4)));
+                    actions.push((
+                        Action::Dequeue(index, controller),
+                        self.weight(Actor::Reconciles, 4),
+                    ));
                 }
             }
         }
@@ -119,21 +130,21 @@ impl World {
         };
         let is_cut_off = candidate.needs_server() && self.is_server_down();
         if (candidate.is_due(self.now) || manager.can_release()) && !is_cut_off {
-            actions.push((Action::Elect(index), self.weight(2, 6)));
+            actions.push((Action::Elect(index), self.weight(Actor::Reconciles, 6)));
         }
         if candidate.has_pending_event(&self.store) && !self.is_stalled(manager, Kind::Lease) {
-            actions.push((Action::DeliverLease(index), self.weight(1, 4)));
+            actions.push((Action::DeliverLease(index), self.weight(Actor::Watches, 4)));
         }
     }
 
     fn is_stalled(&self, manager: &ManagerState, kind: Kind) -> bool {
-        let held = manager.stalled.get(&kind);
-        self.is_server_down() || held.is_some_and(|until| *until > self.now)
+        let until = manager.stalled.get(&kind);
+        self.is_server_down() || until.is_some_and(|until| *until > self.now)
     }
 
     /// Returns whether a manager process is frozen.
-    fn is_stopped(&self, index: usize) -> bool {
-        let until = self.active_faults.stopped.get(&index);
+    fn is_frozen(&self, index: usize) -> bool {
+        let until = self.active_faults.frozen.get(&index);
         until.is_some_and(|until| *until > self.now)
     }
 
@@ -143,91 +154,102 @@ impl World {
         &self,
         manager: &ManagerState,
         work: &RunningReconcile,
-        is_stopped: bool,
+        is_frozen: bool,
     ) -> bool {
         let is_sent = matches!(work.request_state, RequestState::Sent(_));
         let is_idle = matches!(work.request_state, RequestState::Idle);
         let waits = work.slow_until > self.now
             || (is_sent && self.is_server_down())
-            || (is_stopped && !is_sent);
+            || (is_frozen && !is_sent);
         !waits && (!is_idle || manager.may_write(self.now))
     }
 
-    /// Returns the possible actions of Kubernetes, each with the index of its actor.
-    fn cluster_actions(&self) -> Vec<(Action, u64)> {
-        if let Some(ds) = self.ds() {
-            return self.enabled_with_ds(&ds);
+    /// Returns the possible actions of Kubernetes.
+    fn cluster_actions(&self) -> Vec<(Action, Actor)> {
+        if let Some(ds) = &self.setup.ds {
+            return self.enabled_with_ds(ds);
         }
-        let mut actions = self.stateful_set_actions();
-        if self.setup.hash {
-            actions.extend(self.deployment_actions());
-        }
+        let mut actions = self.workload_actions(self.setup.hash);
         actions.extend(self.garbage_collector_actions());
         actions.extend(self.scheduler_actions());
-        actions.extend(self.autoscaler_actions());
+        for (key, _) in self.store.list(Kind::LeaderWorkerSet) {
+            if let Some(load) = self.load
+                && let Some(replicas) = autoscaler::next(&self.store, key, load)
+            {
+                let write = Write::Patch(key.clone(), json!({"spec": {"replicas": replicas}}));
+                actions.push((Action::Write("autoscaler", write), Actor::Kubelet));
+            }
+        }
         actions.extend(self.node_actions());
-        actions.extend(
-            namespace::next(&self.store)
-                .into_iter()
-                .map(|write| (Action::Namespace(write), 4)),
-        );
+        for write in namespace::next(&self.store) {
+            let action = Action::Write("namespace-controller", write);
+            actions.push((action, Actor::GarbageCollector));
+        }
         for (key, pod) in self.store.list(Kind::Pod) {
+            // The gang scheduler binds pods itself.
             let binds = |event: &Event| *event == Event::Bind && self.setup.gangs.is_some();
             if let Some(event) = kubelet::next(pod).filter(|event| !binds(event)) {
-                actions.push((Action::Kubelet(key.clone(), event), 5));
+                actions.push((Action::Kubelet(key.clone(), event), Actor::Kubelet));
             }
         }
         actions
     }
 
-    pub(super) fn stateful_set_actions(&self) -> Vec<(Action, u64)> {
-        let sets = self.store.list(Kind::StatefulSet);
-        sets.filter_map(|(key, _)| {
-            stateful_set::next(&self.store, key, self.setup.max_unavailable_gate)
-        })
-        .map(|write| (Action::StatefulSet(write), 3))
-        .collect()
+    /// Returns the actions for StatefulSets, and optionally for Deployments and ReplicaSets.
+    pub(super) fn workload_actions(&self, deployments: bool) -> Vec<(Action, Actor)> {
+        let (store, gate) = (&self.store, self.setup.max_unavailable_gate);
+        let keys = move |kind| store.list(kind).map(|(key, _)| key);
+        let mut actions = Vec::new();
+        let mut add =
+            |actor, by: &'static str, write| actions.push((Action::Write(by, write), actor));
+        for write in keys(Kind::StatefulSet).filter_map(|key| stateful_set::next(store, key, gate))
+        {
+            add(Actor::StatefulSets, "statefulset-controller", write);
+        }
+        if deployments {
+            for write in keys(Kind::Deployment).filter_map(|key| deployment::next(store, key)) {
+                add(Actor::Deployments, "deployment-controller", write);
+            }
+            for write in keys(Kind::ReplicaSet).flat_map(|key| replica_set::next(store, key)) {
+                add(Actor::ReplicaSets, "replicaset-controller", write);
+            }
+        }
+        actions
     }
 
-    pub(super) fn garbage_collector_actions(&self) -> Vec<(Action, u64)> {
-        let alive = garbage::by_uid(&self.store);
+    pub(super) fn garbage_collector_actions(&self) -> Vec<(Action, Actor)> {
+        let index = garbage::by_uid(&self.store);
         let all = self.store.all();
-        all.filter_map(|(key, object)| garbage::next(&self.store, &alive, key, object))
-            .map(|write| (Action::Collect(write), 4))
+        all.filter_map(|(key, object)| garbage::next(&self.store, &index, key, object))
+            .map(|write| Action::Write("garbage-collector", write))
+            .map(|action| (action, Actor::GarbageCollector))
             .collect()
     }
 
     /// Returns whether an action is delayed by backoff, termination time, capacity or a node
     /// outage.
     fn is_waiting(&self, action: &Action) -> bool {
-        if self.waits_for_node(action) || self.lacks_capacity(action) {
-            return true;
+        let capacity = self.setup.capacity;
+        match action {
+            _ if self.waits_for_node(action) => true,
+            Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
+            Action::Kubelet(key, Event::Restart) => {
+                let due = self.store.get(key).and_then(|pod| kubelet::crash_time(pod));
+                due.is_some_and(|due| due > self.store.now())
+            }
+            Action::Kubelet(key, Event::Exit) => {
+                self.exit_time(key).is_some_and(|end| end > self.now)
+            }
+            Action::Child(_, child_lws::Operation::CreateLeader(_)) => {
+                !capacity.admits(&self.store) || self.active_faults.pods_rejected > self.now
+            }
+            // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
+            Action::Write(_, Write::Create(key, pod) | Write::Generate(key, pod)) => {
+                key.kind == Kind::Pod
+                    && (!capacity.admits(&self.store) || self.is_backing_off(key, pod))
+            }
+            _ => false,
         }
-        if let Action::Kubelet(key, Event::Restart) = action {
-            let due = self.store.get(key).and_then(|pod| kubelet::crash_time(pod));
-            return due.is_some_and(|due| due > self.store.now());
-        }
-        if let Action::Kubelet(key, Event::Exit) = action {
-            return self.exit_time(key).is_some_and(|end| end > self.now);
-        }
-        if let Action::Child(_, child_lws::Operation::CreateLeader(_)) = action {
-            return self.active_faults.pods_rejected > self.now;
-        }
-        if let Action::Deployment(deployment::Write::Generate(_, body)) = action {
-            return self.is_backing_off(body);
-        }
-        let Action::StatefulSet(stateful_set::Write::Create(key, body)) = action else {
-            return false;
-        };
-        // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
-        if key.kind != Kind::Pod {
-            return false;
-        }
-        let owner = crate::actors::controller(body).and_then(|o| o["name"].as_str());
-        let set = Key::new(Kind::StatefulSet, &key.namespace, owner.unwrap_or_default());
-        self.failed_creates
-            .get(&set)
-            .is_some_and(|(_, until)| *until > self.now)
     }
 
     fn is_available(&self) -> bool {
@@ -239,36 +261,13 @@ impl World {
             .is_some_and(|(_, set)| kubelet::is_condition_true(set, "Available"))
     }
 
-    fn lacks_capacity(&self, action: &Action) -> bool {
-        let capacity = self.setup.capacity;
-        match action {
-            Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
-            Action::Child(_, child_lws::Operation::CreateLeader(_)) => {
-                !capacity.admits(&self.store)
-            }
-            Action::StatefulSet(stateful_set::Write::Create(key, _))
-            | Action::Deployment(deployment::Write::Generate(key, _)) => {
-                key.kind == Kind::Pod && !capacity.admits(&self.store)
-            }
-            _ => false,
-        }
-    }
-
     pub(super) fn perform(&mut self, action: Action) -> Result<(), Violation> {
         match action {
             Action::Deliver(index, kind) => self.deliver(index, kind),
             Action::List(index, kind) => self.list(index, kind),
             Action::Dequeue(index, controller) => return self.dequeue(index, controller),
-            Action::Reconcile(index, work) => return self.work(index, work),
-            Action::Start(index) => {
-                let behind = if self.is_faulty() && self.rng.chance(self.setup.faults.stale_lists) {
-                    self.rng.below(50)
-                } else {
-                    0
-                };
-                self.first_lists_behind = self.first_lists_behind.max(behind);
-                self.start(index);
-            }
+            Action::Reconcile(index, position) => return self.advance(index, position),
+            Action::Start(index) => self.start(index),
             Action::Elect(index) => return self.elect(index),
             Action::DeliverLease(index) => self.deliver_lease(index),
             Action::Lead(index) => {
@@ -277,18 +276,13 @@ impl World {
                     manager.lead(now);
                 }
             }
-            Action::StatefulSet(write) => self.stateful_set(write),
-            Action::Deployment(write) => self.leaders(write),
-            Action::Collect(write) => self.collect(write),
-            Action::Namespace(write) => self.write_namespace(write),
+            Action::Write(by, write) => self.write(by, write),
             Action::Kubelet(key, event) => self.kubelet(&key, event),
             Action::Child(key, step) => {
                 let is_bound = self.setup.capacity == Capacity::Unlimited;
                 child_lws::perform(&mut self.store, &key, step, is_bound, at(self.now));
             }
             Action::Schedule(step) => self.schedule(step),
-            Action::Release(key, patch) => self.release(&key, &patch),
-            Action::Scale(key, replicas) => self.scale(&key, replicas),
             Action::Evict(key) => self.evict(&key),
             Action::User => {
                 if let Some(user_action) = self.user_actions.pop_front() {
@@ -300,10 +294,11 @@ impl World {
     }
 }
 
-/// Returns the relative probability of an actor's actions.
-fn weight_of(actor: u64) -> u64 {
+/// Returns the relative probability of the actions of a Kubernetes component.
+fn weight_of(actor: Actor) -> u64 {
     match actor {
-        DEPLOYMENTS | REPLICA_SETS => 3,
-        actor => 6_u64.saturating_sub(actor),
+        Actor::Kubelet => 1,
+        Actor::GarbageCollector => 2,
+        _ => 3,
     }
 }

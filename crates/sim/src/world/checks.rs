@@ -1,4 +1,4 @@
-//! Passes writes and converged states to the invariants.
+//! Passes stored writes (commits) and converged states to the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use lws_core::model::ObjectKey;
 
 use super::{World, at};
-use crate::actors::{label, uid};
+use crate::actors::{controller, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, violated,
@@ -25,7 +25,7 @@ impl World {
             if self.setup.standalone {
                 continue;
             }
-            if let Some(ds) = self.ds() {
+            if let Some(ds) = self.setup.ds {
                 self.check_ds_commit(&ds, &commit, context)?;
                 continue;
             }
@@ -35,9 +35,9 @@ impl World {
             };
             check_commit(&self.store, &mut self.history, &commit, context)?;
             self.check_gang_commit(&commit, context)?;
-            let deletions = commit.change == Change::Deleted || is_terminating(&commit.object);
-            if commit.key.kind == Kind::StatefulSet && deletions {
-                let leader = crate::actors::controller(&commit.object);
+            let is_deleted = commit.change == Change::Deleted || is_terminating(&commit.object);
+            if commit.key.kind == Kind::StatefulSet && is_deleted {
+                let leader = controller(&commit.object);
                 self.history
                     .required_recreations
                     .remove(leader.and_then(|o| o["uid"].as_str()).unwrap_or_default());
@@ -87,11 +87,7 @@ impl World {
 
     /// Records that a group must be recreated, if its restart policy requires that and a synced
     /// manager had the failed pod in its cache.
-    fn require_recreation(
-        &mut self,
-        commit: &crate::apiserver::Commit,
-        before: &BTreeMap<String, u32>,
-    ) {
+    fn require_recreation(&mut self, commit: &Commit, before: &BTreeMap<String, u32>) {
         if !is_terminating(&commit.object)
             && failure_policy::has_action(&self.store, commit, "Ignore")
         {
@@ -99,17 +95,18 @@ impl World {
         }
         let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
         // A pod can be traced to its leader only while its StatefulSet exists.
-        let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());
-        let knows = |manager: &ManagerState| {
-            let known = manager.runtime.cache().pod(&pod);
+        let owner = controller(&commit.object).and_then(|o| o["uid"].as_str());
+        let has_cached_pod = |manager: &ManagerState| {
+            let cached = manager.runtime.cache().pod(&pod);
             manager.is_synced()
-                && known.is_some_and(|known| {
-                    known.meta.uid.as_str() == uid(&commit.object)
-                        && owner.is_some_and(|owner| known.meta.is_controlled_by(&owner.into()))
+                && cached.is_some_and(|cached| {
+                    cached.meta.uid.as_str() == uid(&commit.object)
+                        && owner.is_some_and(|owner| cached.meta.is_controlled_by(&owner.into()))
                 })
         };
         let processes = self.processes.iter().enumerate();
-        let observers = processes.filter(|(_, manager)| manager.as_ref().is_some_and(knows));
+        let observers =
+            processes.filter(|(_, manager)| manager.as_ref().is_some_and(has_cached_pod));
         let observers: BTreeSet<usize> = observers.map(|(index, _)| index).collect();
         let set = label(&commit.object, lws_api::names::label::NAME);
         let lws = self
@@ -164,6 +161,7 @@ impl World {
         if self.setup.hash {
             return self.deleted_leaders().len().try_into().unwrap_or(u64::MAX);
         }
+        // Leaders are named `demo-0`, and their workers `demo-0-1`.
         let is_leader = |name: &str| name.matches('-').count() == 1;
         let deletions = self.history.pod_deletions.iter();
         deletions
@@ -172,7 +170,8 @@ impl World {
             .sum()
     }
 
-    /// Formats the most recent writes, except Lease renewals.
+    /// Formats the most recent writes, except Lease renewals. The symbols mean created (`+`),
+    /// updated (`~`), terminating (`x`) and deleted (`-`).
     pub fn last_commits(&self, number: usize) -> String {
         let renews = |c: &&Commit| c.key.kind == Kind::Lease && c.change == Change::Modified;
         let reported: Vec<_> = self.store.log().iter().filter(|c| !renews(c)).collect();
@@ -180,7 +179,7 @@ impl World {
             .iter()
             .skip(reported.len().saturating_sub(number))
             .map(|c| {
-                let what = match c.change {
+                let symbol = match c.change {
                     Change::Added => "+",
                     Change::Modified if is_terminating(&c.object) => "x",
                     Change::Modified => "~",
@@ -188,7 +187,7 @@ impl World {
                 };
                 let reason = self.reasons.get(&c.version).map_or("", String::as_str);
                 format!(
-                    "{:>6} {:>10.3}s {what} {:<24} {:<40} {} {reason}\n",
+                    "{:>6} {:>10.3}s {symbol} {:<24} {:<40} {} {reason}\n",
                     c.version,
                     c.at.duration_since(at(Duration::ZERO)).as_secs_f64(),
                     c.by,

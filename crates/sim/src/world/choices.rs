@@ -73,21 +73,13 @@ impl World {
                 (name, result.and_then(|()| self.finish_startup()))
             }
             None => {
-                let rest = self.idle().and_then(|can_advance| match can_advance {
+                let result = self.idle().and_then(|can_advance| match can_advance {
                     true => Ok(()),
                     false => self.check_converged(),
                 });
-                ("time passes".to_owned(), rest)
+                ("time passes".to_owned(), result)
             }
         }
-    }
-
-    /// Returns whether a manager is active.
-    pub fn is_running(&self) -> bool {
-        self.processes
-            .iter()
-            .flatten()
-            .any(|manager| manager.is_active)
     }
 
     /// Hashes the state that affects future behavior.

@@ -4,73 +4,72 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
-use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::{Value, json};
 
-use super::{Action, NODES, World, at};
+use super::{NODES, World, at};
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
-use crate::actors::{
-    autoscaler, controller, garbage, kubelet, label, namespace, number, stateful_set, uid, user,
-};
+use crate::actors::{Write, controller, kubelet, label, number, uid, user};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
 
 impl World {
-    pub(super) fn stateful_set(&mut self, write: stateful_set::Write) {
-        let by = "statefulset-controller";
+    /// Performs a write as the client named `by`.
+    pub(super) fn write(&mut self, by: &'static str, write: Write) {
+        let rejects_pods = self.active_faults.pods_rejected > self.now;
         match write {
-            stateful_set::Write::Create(key, body) => {
-                let owner = controller(&body)
-                    .and_then(|o| o["name"].as_str())
-                    .unwrap_or_default();
-                let set = Key::new(Kind::StatefulSet, &key.namespace, owner);
-                let is_rejected =
-                    key.kind == Kind::Pod && self.active_faults.pods_rejected > self.now;
-                let created = if is_rejected {
-                    Err(quota_error())
-                } else {
-                    let body = self.gated(body);
-                    api::create(&mut self.store, by, key.clone(), body)
-                };
-                match created {
-                    Ok(_) => {
-                        self.failed_creates.remove(&set);
-                    }
-                    Err(_) => {
-                        let of_group = self.store.get(&set).is_some_and(|set| {
-                            let is_from_stale_cache =
-                                self.history.planned_from_stale_cache.contains(uid(set));
-                            let owner = controller(set);
-                            !is_from_stale_cache && owner.is_some_and(|o| o["kind"] == "Pod")
-                        });
-                        let (attempts, until) = self.failed_creates.entry(set).or_default();
-                        *attempts += 1;
-                        *until = self.now
-                            + Duration::from_millis(5)
-                                .saturating_mul(1 << (*attempts).min(17))
-                                .min(Duration::from_secs(1000));
-                        // The manager does not wait for orphans, so conflicts with them are exempt.
-                        let holder = self.store.get(&key);
-                        let is_owned = holder.is_some_and(|pod| controller(pod).is_some());
-                        if !of_group || is_rejected || !is_owned {
-                            return;
-                        }
-                        let at = self.now.as_secs();
-                        let all = self
-                            .history
-                            .failed_creates
-                            .entry(key.name.to_string())
-                            .or_default();
-                        all.retain(|second| second + 60 > at);
-                        all.push(at);
-                    }
+            // Only the StatefulSet controller creates the other kinds by name.
+            Write::Create(key, body) if key.kind != Kind::ReplicaSet => {
+                let set = workload_key(&key, &body);
+                let body = self.gated(body);
+                let is_rejected = rejects_pods && key.kind == Kind::Pod;
+                let is_created =
+                    !is_rejected && api::create(&mut self.store, by, key.clone(), body).is_ok();
+                if !is_created && !is_rejected {
+                    self.record_name_conflict(&set, &key);
                 }
+                self.update_backoff(set, is_created);
             }
-            stateful_set::Write::Delete(key, uid) => {
-                self.delete(by, &key, Some(uid), Cascade::Background, None)
+            Write::Generate(key, body) => {
+                let set = workload_key(&key, &body);
+                let is_created =
+                    !rejects_pods && api::generate(&mut self.store, by, &key, body).is_ok();
+                self.update_backoff(set, is_created);
             }
-            stateful_set::Write::Patch(key, patch) => self.patch(by, &key, false, &patch),
-            stateful_set::Write::Status(key, patch) => self.patch(by, &key, true, &patch),
+            // A failed write is recomputed from the new state in a later step.
+            write => drop(write.perform(&mut self.store, by)),
+        }
+    }
+
+    /// Resets or doubles a workload's backoff, like client-go's default rate limiter.
+    fn update_backoff(&mut self, workload: Key, is_created: bool) {
+        if is_created {
+            self.failed_creates.remove(&workload);
+            return;
+        }
+        let (attempts, until) = self.failed_creates.entry(workload).or_default();
+        *attempts += 1;
+        *until = self.now + Duration::from_millis(5 << (*attempts).min(17));
+    }
+
+    /// Returns whether a pod's workload is backing off after a failed create.
+    pub(super) fn is_backing_off(&self, key: &Key, pod: &Value) -> bool {
+        let mut backoffs = self.failed_creates.iter();
+        backoffs.any(|(set, (_, until))| *until > self.now && *set == workload_key(key, pod))
+    }
+
+    /// Records that a worker StatefulSet could not create a pod because its name is taken.
+    fn record_name_conflict(&mut self, set: &Key, pod: &Key) {
+        let is_avoidable = self.store.get(set).is_some_and(|set| {
+            !self.history.planned_from_stale_cache.contains(uid(set))
+                && controller(set).is_some_and(|owner| owner["kind"] == "Pod")
+        });
+        // The manager does not wait for orphans, so conflicts with them are exempt.
+        let existing = self.store.get(pod);
+        if is_avoidable && existing.is_some_and(|pod| controller(pod).is_some()) {
+            let (name, now) = (pod.name.to_string(), self.now.as_secs());
+            let last_minute = self.history.failed_creates.entry(name).or_default();
+            last_minute.retain(|second| second + 60 > now);
+            last_minute.push(now);
         }
     }
 
@@ -123,56 +122,17 @@ impl World {
         Duration::try_from(next.duration_since(at(Duration::ZERO))).ok()
     }
 
-    pub(super) fn collect(&mut self, write: garbage::Write) {
-        let by = "garbage-collector";
-        match write {
-            garbage::Write::Delete(key, uid, cascade) => {
-                self.delete(by, &key, Some(uid), cascade, None)
-            }
-            garbage::Write::Release(key, patch) | garbage::Write::Orphan(key, patch) => {
-                self.patch(by, &key, false, &patch);
-            }
-        }
-    }
-
-    pub(super) fn write_namespace(&mut self, write: namespace::Write) {
-        let by = "namespace-controller";
-        match write {
-            namespace::Write::Delete(key, uid) => {
-                self.delete(by, &key, Some(uid), Cascade::Background, None);
-            }
-            namespace::Write::Release(key, patch) => self.patch(by, &key, false, &patch),
-        }
-    }
-
     pub(super) fn kubelet(&mut self, key: &Key, event: Event) {
-        let node = *self.rng.pick(&NODES).unwrap_or(&"node-a");
+        let node = self.rng.choose(&NODES);
         let node = self.place(key, node).unwrap_or(node);
-        let patch = self
-            .store
-            .get(key)
-            .and_then(|pod| kubelet::patch(pod, event, node, self.store.now()));
-        match patch {
-            Some((status, patch)) => self.patch("kubelet", key, status, &patch),
+        let pod = self.store.get(key);
+        match pod.and_then(|pod| kubelet::write(key.clone(), pod, event, node, self.store.now())) {
+            Some(write) => self.write("kubelet", write),
             None => self.store.finish_termination("kubelet", key),
         }
     }
 
-    pub(super) fn autoscaler_actions(&self) -> Vec<(Action, u64)> {
-        let Some(work) = self.load else {
-            return Vec::new();
-        };
-        let sets = self.store.list(Kind::LeaderWorkerSet);
-        sets.filter_map(|(key, _)| Some((key.clone(), autoscaler::next(&self.store, key, work)?)))
-            .map(|(key, replicas)| (Action::Scale(key, replicas), 5))
-            .collect()
-    }
-
-    pub(super) fn scale(&mut self, key: &Key, replicas: i64) {
-        // The object may have been deleted.
-        let _ = api::scale(&mut self.store, "autoscaler", key, replicas);
-    }
-
+    /// Sets the load that the autoscaler observes, as the number of groups that it needs.
     pub(super) fn set_load(&mut self, groups: i64) {
         self.load = Some(groups);
         // Invalidate the cached actions, which changed without a write.
@@ -180,91 +140,69 @@ impl World {
     }
 
     pub(super) fn user_action(&mut self, user_action: UserAction) {
-        let demo = user::key(Kind::LeaderWorkerSet, "demo");
-        // Random edits are often invalid, so rejections are ignored.
-        let _ = match user_action {
-            UserAction::Apply(desired) => {
-                let created = api::create(&mut self.store, "user", demo, desired.manifest());
-                assert!(
-                    created.is_ok(),
-                    "the scenario's manifest was rejected: {created:?}"
-                );
-                created
+        let now = self.now;
+        let after = |seconds| now + Duration::from_secs(seconds);
+        match user_action {
+            UserAction::Apply(spec) => {
+                api::create(&mut self.store, "user", user::demo(), spec.manifest())
+                    .expect("the scenario's manifest is valid");
             }
-            UserAction::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
-            UserAction::Patch(key, patch) => self.store.patch("user", &key, false, &patch),
-            UserAction::AdmittedPatch(key, patch) => {
-                api::patch(&mut self.store, "user", &key, &patch)
-            }
-            UserAction::Create(key, body) => api::create(&mut self.store, "user", key, body),
-            UserAction::Delete(key, cascade, grace) => {
-                return self.delete("user", &key, None, cascade, grace);
-            }
-            UserAction::Wait(seconds) => {
-                self.wait_until = self.now + Duration::from_secs(seconds);
-                return;
-            }
+            UserAction::Edit(spec) => self.user_patch(&user::demo(), &json!({"spec": spec})),
+            UserAction::Patch(key, patch) => self.write("user", Write::Patch(key, patch)),
+            UserAction::AdmittedPatch(key, patch) => self.user_patch(&key, &patch),
+            UserAction::Create(key, body) => drop(api::create(&mut self.store, "user", key, body)),
+            UserAction::Delete(key, cascade, grace) => self.delete("user", &key, cascade, grace),
+            UserAction::Wait(seconds) => self.wait_until = after(seconds),
             UserAction::StallWatch(kind, seconds) => {
-                let until = self.now + Duration::from_secs(seconds);
                 for manager in self.processes.iter_mut().flatten() {
-                    manager.stalled.insert(kind, until);
+                    manager.stalled.insert(kind, after(seconds));
                 }
-                return;
             }
-            UserAction::Pod(key, event) => return self.kubelet(&key, event),
-            UserAction::Group(place, member, fault) => return self.fail_pod(place, member, fault),
-            UserAction::CrashManager => return self.kill_leader(),
-            UserAction::StopManager => return self.stop_leader(),
-            UserAction::RejectPods(seconds) => {
-                self.active_faults.pods_rejected = self.now + Duration::from_secs(seconds);
-                return;
+            UserAction::Pod(key, event) => self.kubelet(&key, event),
+            UserAction::Group(group, worker, fault) => self.fail_pod(group, worker, fault),
+            UserAction::CrashManager => self.crash_active_manager(),
+            UserAction::StopManager => self.shut_down_active_manager(),
+            UserAction::RejectPods(seconds) => self.active_faults.pods_rejected = after(seconds),
+            UserAction::FailRequests(seconds) => self.active_faults.requests_fail = after(seconds),
+            UserAction::SetLoad(groups) => self.set_load(groups),
+            UserAction::SetCapacity(pods) => super::gangs::set_capacity(&mut self.store, &pods),
+            UserAction::EditDs(edit) => {
+                if let Some((key, patch)) = edit.patch(&self.store) {
+                    self.user_patch(&key, &patch);
+                }
             }
-            UserAction::FailRequests(seconds) => {
-                self.active_faults.requests_fail = self.now + Duration::from_secs(seconds);
-                return;
-            }
-            UserAction::SetLoad(groups) => return self.set_load(groups),
-            UserAction::SetCapacity(capacity) => {
-                return super::gangs::set_capacity(&mut self.store, &capacity);
-            }
-            UserAction::EditDs(change) => return self.change(&change),
-            UserAction::Settle | UserAction::UntilAvailable | UserAction::UntilRolloutStep(_) => {
-                return;
-            }
-        };
+            UserAction::Settle | UserAction::UntilAvailable | UserAction::UntilRolloutStep(_) => {}
+        }
+    }
+
+    fn user_patch(&mut self, key: &Key, patch: &Value) {
+        // Random edits are often invalid, so rejections are ignored.
+        let _ = api::patch(&mut self.store, "user", key, patch);
     }
 
     pub(super) fn delete(
         &mut self,
         by: &'static str,
         key: &Key,
-        uid: Option<String>,
         cascade: Cascade,
         grace: Option<i64>,
     ) {
-        // The object may have been deleted or replaced.
-        let _ = self.store.delete(
-            by,
-            key,
-            &Deletion {
-                uid,
-                version: None,
-                cascade,
-                grace,
-            },
-        );
-    }
-
-    pub(super) fn patch(&mut self, by: &'static str, key: &Key, status: bool, patch: &Value) {
-        // The actor retries after a conflict in a later step.
-        let _ = self.store.patch(by, key, status, patch);
+        let deletion = Deletion {
+            cascade,
+            grace,
+            ..Deletion::default()
+        };
+        self.write(by, Write::Delete(key.clone(), deletion));
     }
 }
 
-pub(super) fn quota_error() -> Failure {
-    Failure {
-        kind: ErrorKind::Rejected,
-        message: "exceeded quota".to_owned(),
-        retry_after: None,
-    }
+/// Returns the key of the ReplicaSet or StatefulSet that controls an object.
+fn workload_key(key: &Key, object: &Value) -> Key {
+    let owner = controller(object).unwrap_or(&Value::Null);
+    let kind = match owner["kind"].as_str() {
+        Some("ReplicaSet") => Kind::ReplicaSet,
+        _ => Kind::StatefulSet,
+    };
+    let name = owner["name"].as_str().unwrap_or_default();
+    Key::new(kind, &key.namespace, name)
 }

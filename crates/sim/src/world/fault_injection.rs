@@ -1,15 +1,13 @@
-//! Injects random faults between steps.
+//! Injects random faults between steps. All probabilities are in thousandths.
 
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use serde_json::json;
+use serde_json::Value;
 
 use super::World;
-use crate::actors::ds_user;
-use crate::actors::kubelet::{self, Event};
-use crate::actors::label;
-use crate::actors::user::{UserAction, random_hash_edit};
+use crate::actors::user::{UserAction, random_hash_edit, random_ordinal_edit};
+use crate::actors::{ds_user, kubelet, label};
 use crate::apiserver::{Cascade, Key, Kind};
 use crate::invariants::{Violation, WriteContext};
 use crate::replica::Watch;
@@ -20,10 +18,7 @@ impl World {
     pub(super) fn inject_faults(&mut self) -> Result<(), Violation> {
         let faults = self.setup.faults.clone();
         let index = usize::try_from(self.rng.below(self.processes.len() as u64)).unwrap_or(0);
-        let kind = *self
-            .rng
-            .pick(self.setup.controllers().watched)
-            .unwrap_or(&Kind::Pod);
+        let kind = self.rng.choose(&self.setup.watched());
         let now = self.now;
         if self.rng.chance(faults.crash) {
             self.crash(index);
@@ -61,7 +56,7 @@ impl World {
                 self.history.may_repeat = true;
             }
         } else if self.rng.chance(faults.two_leaders * 5) {
-            self.one_leader();
+            self.stop_duplicate_manager();
         }
         self.inject_lasting_faults(&faults)?;
         if self.rng.chance(faults.pod_failure) {
@@ -74,7 +69,7 @@ impl World {
             self.edit();
         }
         if self.load.is_some() && self.rng.chance(10) {
-            let groups = i64::try_from(self.rng.below(5)).unwrap_or(0);
+            let groups = self.rng.between(0, 4);
             self.set_load(groups);
         }
         self.disturb_gangs(&faults);
@@ -86,21 +81,21 @@ impl World {
         let now = self.now;
         if self.rng.chance(faults.two_leaders) {
             let until = now + Duration::from_secs(5 + self.rng.below(55));
-            self.active_faults.stopped.insert(index, until);
+            self.active_faults.frozen.insert(index, until);
         }
         if self.rng.chance(faults.two_leaders) {
-            self.stop_leader();
+            self.shut_down_active_manager();
         }
         let lags = self.rng.chance(faults.lag);
         let until = now + Duration::from_millis(20 * self.rng.below(3000));
-        let breaks = self.rng.chance(faults.disconnect);
+        let disconnects = self.rng.chance(faults.disconnect);
         let Some(manager) = self.process(index) else {
             return;
         };
         if lags {
             manager.stalled.insert(Kind::Lease, until);
         }
-        if let Some(candidate) = manager.candidate.as_mut().filter(|_| breaks) {
+        if let Some(candidate) = manager.candidate.as_mut().filter(|_| disconnects) {
             candidate.disconnect_watch(now);
         }
     }
@@ -113,18 +108,12 @@ impl World {
             self.active_faults.pods_rejected = self.now + Duration::from_secs(self.rng.below(120));
         }
         if self.rng.chance(faults.clock) {
-            let steps = [-3600, -5, 0, 5, 3600];
-            let seconds = self.rng.pick(&steps).copied().unwrap_or_default();
+            let seconds = self.rng.choose(&[-3600, -5, 0, 5, 3600]);
             self.active_faults.clock_skew = SignedDuration::from_secs(seconds);
             self.history.clock_stepped = true;
         }
         if faults.node_outage > 0 && self.rng.chance(faults.node_outage) {
-            let pods: Vec<Key> = self
-                .store
-                .list(Kind::Pod)
-                .map(|(key, _)| key.clone())
-                .collect();
-            let pod = self.rng.pick(&pods).cloned();
+            let pod = self.pick_object(|kind, _| kind == Kind::Pod);
             let seconds = self.rng.below(900);
             if let Some(pod) = pod {
                 self.start_node_outage(&pod, seconds);
@@ -132,40 +121,38 @@ impl World {
         }
         if self.rng.chance(faults.pause) {
             let until = self.now + Duration::from_secs(self.rng.below(600));
-            self.active_faults.paused = (self.rng.below(self.setup.actors()), until);
+            self.active_faults.paused = (self.rng.choose(self.setup.actors()), until);
         }
         Ok(())
     }
 
-    fn pod_failure(&mut self) {
-        let pods: Vec<(Key, &'static [Event])> = self
-            .store
-            .list(Kind::Pod)
-            .map(|(key, pod)| (key.clone(), kubelet::failures(pod)))
+    /// Draws one of the objects that match a filter.
+    pub(super) fn pick_object(&mut self, filter: impl Fn(Kind, &Value) -> bool) -> Option<Key> {
+        let all = self.store.all();
+        let matching: Vec<_> = all
+            .filter(|(key, object)| filter(key.kind, object))
             .collect();
-        let Some((key, events)) = self.rng.pick(&pods).cloned() else {
-            return;
-        };
-        if let Some(event) = self.rng.pick(events).copied() {
+        self.rng.pick(&matching).map(|&(key, _)| key.clone())
+    }
+
+    fn pod_failure(&mut self) {
+        if let Some(key) = self.pick_object(|kind, _| kind == Kind::Pod)
+            && let Some(pod) = self.store.get(&key)
+            && let Some(&event) = self.rng.pick(kubelet::failures(pod))
+        {
             self.kubelet(&key, event);
         }
     }
 
     /// Deletes a random child object with a random propagation policy.
     fn delete_random_child(&mut self) {
-        if self.ds().is_some() {
+        if self.setup.ds.is_some() {
             return self.disturb_ds_children();
         }
-        let targets: Vec<Key> = self
-            .store
-            .all()
-            .filter(|(key, object)| {
-                !label(object, lws_api::names::label::NAME).is_empty()
-                    && key.kind != Kind::ControllerRevision
-            })
-            .map(|(key, _)| key.clone())
-            .collect();
-        let Some(key) = self.rng.pick(&targets).cloned() else {
+        let Some(key) = self.pick_object(|kind, object| {
+            kind != Kind::ControllerRevision
+                && !label(object, lws_api::names::label::NAME).is_empty()
+        }) else {
             return;
         };
         let cascade = match (key.kind, self.rng.below(4)) {
@@ -174,36 +161,19 @@ impl World {
             (_, _) => Cascade::Orphan,
         };
         let grace = (key.kind == Kind::Pod && self.rng.chance(400)).then_some(0);
-        self.delete("chaos", &key, None, cascade, grace);
+        self.delete("chaos", &key, cascade, grace);
     }
 
     /// Applies a random edit to the spec.
-    pub(super) fn edit(&mut self) {
-        if self.ds().is_some() {
-            let change = ds_user::DsEdit::random(&mut self.rng);
-            return self.change(&change);
-        }
-        if self.setup.hash {
-            let user_action = random_hash_edit(&mut self.rng);
-            return self.user_action(user_action);
-        }
-        if self.edit_gangs() {
-            return;
-        }
-        let spec = match self.rng.below(6) {
-            0 | 1 => json!({"replicas": self.rng.below(4)}),
-            2 => {
-                let image = *self.rng.pick(&["v1", "v2", "v3"]).unwrap_or(&"v1");
-                json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "main", "image": image}]}}}})
-            }
-            3 => json!({"leaderWorkerTemplate": {"size": 1 + self.rng.below(3)}}),
-            4 => {
-                json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": self.rng.below(3), "maxUnavailable": 1 + self.rng.below(2)}}})
-            }
-            _ => {
-                json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": self.rng.below(3)}}})
-            }
+    fn edit(&mut self) {
+        let edit = if self.setup.ds.is_some() {
+            UserAction::EditDs(ds_user::DsEdit::random(&mut self.rng))
+        } else if self.setup.hash {
+            random_hash_edit(&mut self.rng)
+        } else {
+            self.scheduling_edit()
+                .unwrap_or_else(|| random_ordinal_edit(&mut self.rng))
         };
-        self.user_action(UserAction::Edit(spec));
+        self.user_action(edit);
     }
 }

@@ -23,7 +23,7 @@ pub struct Faults {
     pub lost_response: u64,
     /// A second manager becomes active. With leader election, one freezes or shuts down instead.
     pub two_leaders: u64,
-    /// One actor is starved.
+    /// One component, such as the kubelet, runs much less often than the others.
     pub slow: bool,
     /// A pod restarts, becomes unready or is evicted.
     pub pod_failure: u64,
@@ -37,7 +37,7 @@ pub struct Faults {
     pub reject_pods: u64,
     /// The manager's clock jumps by up to an hour.
     pub clock: u64,
-    /// An actor pauses for up to 10 minutes.
+    /// One component pauses for up to 10 minutes.
     pub pause: u64,
     /// A request takes 1 to 5 seconds.
     pub latency: u64,

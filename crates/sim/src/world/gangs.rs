@@ -1,8 +1,8 @@
 //! Actions, faults and checks of runs with gang scheduling.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{Action, NODES, World};
+use super::{Action, Actor, NODES, World};
 use crate::actors::external_edits;
 use crate::actors::scheduler::{self, Operation};
 use crate::actors::user::{self, NodeCapacity, UserAction};
@@ -17,52 +17,45 @@ pub(super) fn set_capacity(store: &mut Store, capacity: &NodeCapacity) {
         let key = Key::new(Kind::Node, "", name);
         let status = json!({"status": {"allocatable": {"pods": capacity}}});
         // Nodes are never deleted.
-        let _ = store.patch("kubelet", &key, true, &status);
+        let _ = store.patch_status("kubelet", &key, &status);
     }
 }
 
 impl World {
-    pub(super) fn scheduler_actions(&self) -> Vec<(Action, u64)> {
+    pub(super) fn scheduler_actions(&self) -> Vec<(Action, Actor)> {
         if self.setup.gangs.is_none() {
             return Vec::new();
         }
-        let operations = scheduler::next(&self.store, &self.assumed);
-        let released = scheduler::released(&self.store);
-        operations
-            .into_iter()
-            .map(|step| (Action::Schedule(step), 5))
-            .chain(
-                released
-                    .into_iter()
-                    .map(|(key, patch)| (Action::Release(key, patch), 4)),
-            )
-            .collect()
+        let mut actions = Vec::new();
+        for step in scheduler::next(&self.store, &self.assumed) {
+            actions.push((Action::Schedule(step), Actor::Kubelet));
+        }
+        for write in scheduler::finalizer_removals(&self.store) {
+            let action = Action::Write("podgroup-protection", write);
+            actions.push((action, Actor::GarbageCollector));
+        }
+        actions
     }
 
     pub(super) fn schedule(&mut self, step: Operation) {
         let by = "scheduler";
         // The scheduler retries after a conflict in a later step.
         let _ = match step {
-            Operation::Reserve(group, capacity) => {
+            Operation::Reserve(group, placements) => {
                 self.gang_history.placed.extend(group);
-                self.assumed.assume(capacity);
+                self.assumed.assume(placements);
                 // Invalidate the cached actions, which changed without a write.
                 self.cached_actions.0 = 0;
                 return;
             }
             Operation::Bind(key, node) => {
                 let bound = json!({"spec": {"nodeName": node}});
-                let response = self.store.patch(by, &key, false, &bound);
+                let response = self.store.patch(by, &key, &bound);
                 self.assumed.prune(&self.store);
                 response
             }
-            Operation::UpdateStatus(key, status) => self.store.patch(by, &key, true, &status),
+            Operation::UpdateStatus(key, status) => self.store.patch_status(by, &key, &status),
         };
-    }
-
-    pub(super) fn release(&mut self, key: &Key, patch: &Value) {
-        // The PodGroup may have been deleted.
-        let _ = self.store.patch("podgroup-protection", key, false, patch);
     }
 
     pub(super) fn apply_final_capacity(&mut self) {
@@ -77,7 +70,7 @@ impl World {
             return;
         };
         if config.capacity_changes && self.rng.chance(8) {
-            let capacity = [(); 3].map(|()| i64::try_from(self.rng.below(7)).unwrap_or(0));
+            let capacity = [(); 3].map(|()| self.rng.between(0, 6));
             set_capacity(&mut self.store, &capacity);
         }
         if config.external_edits
@@ -85,22 +78,17 @@ impl World {
             && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.rng)
         {
             // Random edits are often invalid, so rejections are ignored.
-            let _ = self.store.patch("chaos", &key, false, &patch);
+            let _ = self.store.patch("chaos", &key, &patch);
         }
     }
 
-    /// Replaces a quarter of the random edits with scheduling edits. Returns whether it did.
-    pub(super) fn edit_gangs(&mut self) -> bool {
+    /// Draws an edit that affects gang scheduling, in a quarter of the calls.
+    pub(super) fn scheduling_edit(&mut self) -> Option<UserAction> {
         if self.setup.gangs.is_none() || !self.rng.chance(250) {
-            return false;
+            return None;
         }
-        let demo = user::key(Kind::LeaderWorkerSet, "demo");
-        let Some(lws) = self.store.get(&demo).cloned() else {
-            return false;
-        };
-        let spec = external_edits::edit(&lws, &mut self.rng);
-        self.user_action(UserAction::Edit(spec));
-        true
+        let lws = self.store.get(&user::demo())?;
+        Some(UserAction::Edit(external_edits::edit(lws, &mut self.rng)))
     }
 
     pub(super) fn check_gang_commit(

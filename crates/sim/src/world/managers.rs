@@ -1,4 +1,6 @@
 //! Advances the manager replicas' watches, reconciles and requests, and injects request faults.
+//!
+//! `index` selects a replica, and `position` one of its running reconciles.
 
 use std::time::Duration;
 
@@ -7,45 +9,48 @@ use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Intent, Reason};
 use lws_core::runtime::COOLDOWN;
 
-use super::{CrashPoint, NAMES, World};
-use crate::apiserver::{Cascade, Deletion, Key, Kind, api};
+use super::{CrashPoint, MANAGERS, World};
+use crate::apiserver::{Deletion, Key, Kind, Response, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision, violated};
 use crate::mutants::Mutant;
 use crate::replica::candidate::{Candidate, RequestFault};
-use crate::replica::{Controller, ManagerState, RequestState, Watch, candidate};
+use crate::replica::{Controller, ManagerState, RequestState, RunningReconcile, Watch, candidate};
 
 impl World {
     /// Starts a manager, with a new holder identity if leader election is enabled.
     pub(super) fn start(&mut self, index: usize) {
+        if self.is_faulty() && self.rng.chance(self.setup.faults.stale_lists) {
+            self.first_lists_behind = self.first_lists_behind.max(self.rng.below(50));
+        }
         let mutation = self.setup.mutation;
-        // The cooldown lets the cache catch up, which hides races. Odd seeds run without it.
+        // The cooldown between reconciles lets the cache catch up, which hides races. Odd seeds run
+        // without it.
         let cooldown = if self.setup.seed.is_multiple_of(2) {
             COOLDOWN
         } else {
             Duration::ZERO
         };
-        let mut manager = ManagerState::new(mutation, self.setup.controllers(), cooldown);
+        let (controllers, watched) = (self.setup.controllers(), self.setup.watched());
+        let mut manager = ManagerState::new(mutation, controllers, watched, cooldown);
         manager
             .runtime
             .cache_mut()
             .set_capabilities(self.store.admission());
         if self.setup.election {
             self.started += 1;
-            let name = NAMES.get(index).copied().unwrap_or("lws");
+            let name = MANAGERS[index];
             manager.candidate = Some(Candidate::new(format!("{name}-{}", self.started), mutation));
         }
-        self.set_process(index, Some(manager));
+        self.processes[index] = Some(manager);
     }
 
     /// Advances leader election by one step.
     pub(super) fn elect(&mut self, index: usize) -> Result<(), Violation> {
         let lease_fault = self.lease_fault();
         let (now, wall) = (self.now, self.manager_clock());
-        let by = NAMES.get(index).copied().unwrap_or("lws");
-        let Some(Some(manager)) = self.processes.get_mut(index) else {
-            return Ok(());
-        };
-        let (can_leave, is_done) = (manager.can_release(), manager.reconciles.is_empty());
+        let by = MANAGERS[index];
+        let manager = running(&mut self.processes[index]);
+        let (can_release, is_done) = (manager.can_release(), manager.reconciles.is_empty());
         let Some(candidate) = &mut manager.candidate else {
             return Ok(());
         };
@@ -57,7 +62,7 @@ impl World {
             self.stop_process(index);
             return Ok(());
         }
-        if can_leave {
+        if can_release {
             candidate.start_release();
         }
         candidate.step(&mut self.store, by, (now, wall), lease_fault);
@@ -70,23 +75,16 @@ impl World {
     /// Starts the Lease watch or delivers its next event.
     pub(super) fn deliver_lease(&mut self, index: usize) {
         let now = self.now;
-        let Some(Some(manager)) = self.processes.get_mut(index) else {
-            return;
-        };
+        let manager = running(&mut self.processes[index]);
         if let Some(candidate) = &mut manager.candidate {
             candidate.deliver_event(&self.store, now);
         }
     }
 
     /// Starts a graceful shutdown of the active manager.
-    pub(super) fn stop_leader(&mut self) {
-        let leader = self
-            .processes
-            .iter_mut()
-            .flatten()
-            .find(|manager| manager.is_active);
-        if let Some(manager) = leader {
-            manager.is_shutting_down = true;
+    pub(super) fn shut_down_active_manager(&mut self) {
+        if let Some(index) = self.active_manager() {
+            running(&mut self.processes[index]).is_shutting_down = true;
         }
     }
 
@@ -101,7 +99,7 @@ impl World {
         }
     }
 
-    fn only_the_holder_writes(&self, index: usize) -> Result<(), Violation> {
+    fn check_lease_holder(&self, index: usize) -> Result<(), Violation> {
         let manager = self.processes.get(index).and_then(Option::as_ref);
         let writer = manager.and_then(|manager| manager.candidate.as_ref());
         let holder = candidate::holder(&self.store);
@@ -118,12 +116,8 @@ impl World {
     }
 
     /// Crashes the active manager.
-    pub fn kill_leader(&mut self) {
-        let mut processes = self.processes.iter();
-        let is_active = |manager: &Option<ManagerState>| {
-            manager.as_ref().is_some_and(|manager| manager.is_active)
-        };
-        if let Some(index) = processes.position(is_active) {
+    pub fn crash_active_manager(&mut self) {
+        if let Some(index) = self.active_manager() {
             self.crash(index);
         }
     }
@@ -132,53 +126,34 @@ impl World {
         self.processes.get_mut(index).and_then(Option::as_mut)
     }
 
-    pub(super) fn set_process(&mut self, index: usize, manager: Option<ManagerState>) {
-        if let Some(process) = self.processes.get_mut(index) {
-            *process = manager;
-        }
+    fn reconcile(&mut self, index: usize, position: usize) -> &mut RunningReconcile {
+        &mut running(&mut self.processes[index]).reconciles[position]
     }
 
+    /// Delivers a random number of watch events.
     pub(super) fn deliver(&mut self, index: usize, kind: Kind) {
-        let (now, coalesce) = (
-            self.now,
-            self.is_faulty() && self.rng.chance(self.setup.faults.coalesce),
-        );
+        let coalesce = self.is_faulty() && self.rng.chance(self.setup.faults.coalesce);
         let burst = match (self.exploring, coalesce) {
             (true, _) => 1,
             (false, true) => 1 + self.rng.below(12),
             (false, false) => 1 + self.rng.below(3),
         };
-        let Some(Watch::At(version)) = self
-            .processes
-            .get(index)
-            .and_then(Option::as_ref)
-            .and_then(|m| m.watches.get(&kind))
-            .copied()
-        else {
+        let manager = running(&mut self.processes[index]);
+        let Watch::At(version) = manager.watches[&kind] else {
             return;
         };
-        let mut commits = Vec::new();
-        let mut of_kind = 0;
-        for commit in self.store.since(version) {
-            let is_of_kind = commit.key.kind == kind;
-            if is_of_kind && of_kind == burst {
-                break;
-            }
-            of_kind += u64::from(is_of_kind);
-            commits.push(commit.clone());
-        }
-        if let Some(manager) = self.process(index) {
-            manager.deliver(kind, &commits, coalesce, now);
-        }
+        let log = self.store.log();
+        let pending = &log[log.partition_point(|commit| commit.version <= version)..];
+        let mut events = (0..pending.len()).filter(|&n| pending[n].key.kind == kind);
+        let end = events.nth(burst as usize).unwrap_or(pending.len());
+        manager.deliver(kind, &pending[..end], coalesce, self.now);
     }
 
     pub(super) fn list(&mut self, index: usize, kind: Kind) {
         let now = self.now;
         let newest = self.store.version();
         let behind = self.first_lists_behind;
-        let Some(Some(manager)) = self.processes.get_mut(index) else {
-            return;
-        };
+        let manager = running(&mut self.processes[index]);
         match manager.watches.get(&kind) {
             Some(Watch::Unlisted) => {
                 // Only an initial LIST can be stale. A relist never moves the cache backwards.
@@ -220,21 +195,17 @@ impl World {
     }
 
     /// Advances a reconcile's current request by one stage.
-    pub(super) fn work(&mut self, index: usize, work: usize) -> Result<(), Violation> {
+    pub(super) fn advance(&mut self, index: usize, position: usize) -> Result<(), Violation> {
         let (now, time) = (self.now, self.manager_clock());
-        let Some(Some(manager)) = self.processes.get_mut(index) else {
-            return Ok(());
-        };
-        let Some((request_state, mut request)) =
-            (manager.reconciles.get(work)).map(|w| (w.request_state.clone(), w.request))
-        else {
-            return Ok(());
-        };
+        let manager = running(&mut self.processes[index]);
+        let reconcile = &mut manager.reconciles[position];
+        let request_state = std::mem::replace(&mut reconcile.request_state, RequestState::Idle);
+        let mut request = reconcile.request;
         let mut result = Ok(());
         let mut point = None;
         match request_state {
             RequestState::Idle => {
-                let is_sent = manager.send(work, now, time, &mut |decision| {
+                let is_sent = manager.send(position, now, time, &mut |decision| {
                     if !self.setup.standalone {
                         result = check_decision(&decision).and_then(|()| {
                             Self::check_ds_decision(&mut self.ds_history, &decision)
@@ -244,8 +215,8 @@ impl World {
                 if is_sent {
                     self.requests += 1;
                     request = self.requests;
-                    self.slow_down(index, work);
-                    self.number(index, work, request);
+                    self.slow_down(index, position);
+                    self.reconcile(index, position).request = request;
                     point = Some(CrashPoint::Sent);
                     if self.is_crash(CrashPoint::Unsent, request) {
                         self.crash(index);
@@ -253,18 +224,15 @@ impl World {
                     }
                 }
             }
-            RequestState::Sent(_) if manager.is_past_fence(now) => {
-                if let Some(work) = manager.reconciles.get_mut(work) {
-                    work.request_state =
-                        RequestState::Committed(Err(failure(ErrorKind::Unknown, None)));
-                }
+            RequestState::Sent(_) if manager.is_past_write_deadline(now) => {
+                self.fail_request(index, position)
             }
             RequestState::Sent(sent) => {
-                self.commit(index, work, &sent)?;
+                self.commit(index, position, &sent)?;
                 point = Some(CrashPoint::Committed);
             }
             RequestState::Committed(response) => {
-                manager.handle_response(work, response);
+                manager.handle_response(position, response);
                 point = Some(CrashPoint::Answered);
             }
         }
@@ -275,33 +243,21 @@ impl World {
     }
 
     /// Adds latency to a request at random.
-    fn slow_down(&mut self, index: usize, work: usize) {
+    fn slow_down(&mut self, index: usize, position: usize) {
         if !self.is_faulty() || !self.rng.chance(self.setup.faults.latency) {
             return;
         }
         let until = self.now + Duration::from_millis(1000 + self.rng.below(4000));
-        let Some(work) = self
-            .process(index)
-            .and_then(|manager| manager.reconciles.get_mut(work))
-        else {
-            return;
-        };
-        work.slow_until = until;
-        let reason = work.step().map(|step| step.reason);
+        let reconcile = self.reconcile(index, position);
+        reconcile.slow_until = until;
+        let reason = reconcile.step().map(|step| step.reason);
         self.record_fault("slow", reason);
     }
 
-    /// Counts a fault that hit a request.
+    /// Records a fault that hit a request.
     pub(super) fn record_fault(&mut self, fault: &'static str, reason: Option<Reason>) {
         if let Some(reason) = reason {
-            *self.coverage.entry((fault, reason.as_str())).or_default() += 1;
-        }
-    }
-
-    fn number(&mut self, index: usize, work: usize, request: u64) {
-        let manager = self.process(index);
-        if let Some(work) = manager.and_then(|manager| manager.reconciles.get_mut(work)) {
-            work.request = request;
+            self.coverage.insert((fault, reason.as_str()));
         }
     }
 
@@ -324,7 +280,7 @@ impl World {
 
     /// Stops a manager. Failures that only it could observe no longer require a recreation.
     pub(super) fn stop_process(&mut self, index: usize) {
-        self.set_process(index, None);
+        self.processes[index] = None;
         self.history.may_repeat = true;
         self.history.required_recreations.retain(|_, observers| {
             observers.remove(&index);
@@ -332,26 +288,26 @@ impl World {
         });
     }
 
-    fn commit(&mut self, index: usize, work: usize, request: &Request) -> Result<(), Violation> {
-        let by = NAMES.get(index).copied().unwrap_or("lws");
-        let in_flight = self
-            .processes
-            .get(index)
-            .and_then(Option::as_ref)
-            .and_then(|m| m.reconciles.get(work));
-        let observed_revision = in_flight
-            .and_then(|w| w.observed_revision())
-            .map(str::to_owned);
-        let pod_watch_version = in_flight.map_or(0, |work| work.pod_watch_version);
-        let ds_snapshot = in_flight.and_then(|w| w.ds_snapshot()).cloned();
-        let step = in_flight.and_then(|w| w.step());
+    /// Lets the API server process a request, unless a fault is injected.
+    fn commit(
+        &mut self,
+        index: usize,
+        position: usize,
+        request: &Request,
+    ) -> Result<(), Violation> {
+        let by = MANAGERS[index];
+        let reconcile = self.reconcile(index, position);
+        let observed_revision = reconcile.observed_revision().map(str::to_owned);
+        let pod_watch_version = reconcile.pod_watch_version;
+        let ds_snapshot = reconcile.ds_snapshot().cloned();
+        let step = reconcile.step();
         let reason = step.map(|step| step.reason);
         let cause = step.and_then(|step| step.cause.as_ref().map(ToString::to_string));
         let planned_uid = match step.map(|step| &step.intent) {
             Some(Intent::Delete { uid, .. }) => Some(uid.as_str().to_owned()),
             _ => None,
         };
-        let fault = self.fault_of(request);
+        let fault = self.draw_fault(request);
         if let Some(fault) = fault {
             self.history.may_repeat |= fault == "lost response";
             self.record_fault(fault, reason);
@@ -367,7 +323,7 @@ impl World {
             None => self.send_to_store(by, request),
         };
         if self.store.log().len() > self.checked_commits {
-            self.only_the_holder_writes(index)?;
+            self.check_lease_holder(index)?;
             let text = format!(
                 "{}{}",
                 reason.map_or("", Reason::as_str),
@@ -375,11 +331,7 @@ impl World {
             );
             self.reasons.insert(self.store.version(), text);
         }
-        if let Some(manager) = self.process(index)
-            && let Some(work) = manager.reconciles.get_mut(work)
-        {
-            work.request_state = RequestState::Committed(response);
-        }
+        self.reconcile(index, position).request_state = RequestState::Committed(response);
         self.check_commits(&WriteContext {
             reason,
             planned_uid,
@@ -389,16 +341,16 @@ impl World {
         })
     }
 
-    /// Counts a fault for every request in flight, of one manager or of all.
+    /// Records a fault for every request in flight, of one manager or of all.
     pub(super) fn record_fault_for_all(&mut self, fault: &'static str, only: Option<usize>) {
         let processes = self.processes.iter().enumerate();
         let hit = processes.filter(|(index, _)| only.is_none_or(|only| only == *index));
-        let works = hit
+        let reconciles = hit
             .flat_map(|(_, manager)| manager)
             .flat_map(|manager| &manager.reconciles);
-        let reasons: Vec<Option<Reason>> = works
-            .filter(|work| !matches!(work.request_state, RequestState::Idle))
-            .map(|work| work.step().map(|step| step.reason))
+        let reasons: Vec<Option<Reason>> = reconciles
+            .filter(|reconcile| !matches!(reconcile.request_state, RequestState::Idle))
+            .map(|reconcile| reconcile.step().map(|step| step.reason))
             .collect();
         for reason in reasons {
             self.record_fault(fault, reason);
@@ -422,47 +374,38 @@ impl World {
             if let Some(candidate) = &mut manager.candidate {
                 candidate.disconnect_watch(now);
             }
-            for work in 0..manager.reconciles.len() {
-                self.cut_off(index, work)?;
+            for position in 0..manager.reconciles.len() {
+                self.interrupt_request(index, position)?;
             }
         }
         Ok(())
     }
 
-    fn cut_off(&mut self, index: usize, work: usize) -> Result<(), Violation> {
-        let manager = self.processes.get(index).and_then(Option::as_ref);
-        let request_state = manager
-            .and_then(|manager| manager.reconciles.get(work))
-            .map(|work| work.request_state.clone());
-        match request_state {
-            Some(RequestState::Sent(request)) if self.rng.chance(500) => {
-                self.commit(index, work, &request)?;
+    /// Fails a request in flight. If it is not committed yet, it has a 50% chance to be.
+    fn interrupt_request(&mut self, index: usize, position: usize) -> Result<(), Violation> {
+        match self.reconcile(index, position).request_state.clone() {
+            RequestState::Idle => return Ok(()),
+            RequestState::Sent(request) if self.rng.chance(500) => {
+                self.commit(index, position, &request)?
             }
-            Some(RequestState::Sent(_) | RequestState::Committed(_)) => {}
-            Some(RequestState::Idle) | None => return Ok(()),
+            RequestState::Sent(_) | RequestState::Committed(_) => {}
         }
-        if let Some(work) = self
-            .process(index)
-            .and_then(|manager| manager.reconciles.get_mut(work))
-        {
-            work.request_state = RequestState::Committed(Err(failure(ErrorKind::Unknown, None)));
-        }
+        self.fail_request(index, position);
         Ok(())
     }
 
-    fn send_to_store(&mut self, by: &'static str, request: &Request) -> crate::apiserver::Response {
+    fn fail_request(&mut self, index: usize, position: usize) {
+        let response = Err(failure(ErrorKind::Unknown, None));
+        self.reconcile(index, position).request_state = RequestState::Committed(response);
+    }
+
+    fn send_to_store(&mut self, by: &'static str, request: &Request) -> Response {
         if let Request::Delete { propagation, .. } = request
             && self.setup.mutation.is(Mutant::DeletesWithoutUid)
         {
-            let cascade = match propagation {
-                lws_core::plan::Propagation::Background => Cascade::Background,
-                lws_core::plan::Propagation::Foreground => Cascade::Foreground,
-            };
             let deletion = Deletion {
-                uid: None,
-                version: None,
-                cascade,
-                grace: None,
+                cascade: (*propagation).into(),
+                ..Deletion::default()
             };
             return self
                 .store
@@ -471,16 +414,16 @@ impl World {
         api::perform(&mut self.store, by, request)
     }
 
-    fn fault_of(&mut self, request: &Request) -> Option<&'static str> {
+    fn draw_fault(&mut self, request: &Request) -> Option<&'static str> {
         if self.active_faults.requests_fail > self.now {
             return Some("error");
         }
         if !self.is_faulty() {
             return None;
         }
-        let is_fenced = matches!(request, Request::Patch { body, .. } if body["metadata"].get("resourceVersion").is_some());
+        let can_conflict = matches!(request, Request::Patch { body, .. } if body["metadata"].get("resourceVersion").is_some());
         let faults = self.setup.faults.clone();
-        if is_fenced && self.rng.chance(faults.conflict) {
+        if can_conflict && self.rng.chance(faults.conflict) {
             return Some("conflict");
         }
         if self.rng.chance(faults.error) {
@@ -494,9 +437,14 @@ impl World {
     }
 }
 
-fn failure(class: ErrorKind, retry_after: Option<Duration>) -> Failure {
+/// Returns a replica that has an enabled action, and therefore is not down.
+fn running(process: &mut Option<ManagerState>) -> &mut ManagerState {
+    process.as_mut().expect("the manager is running")
+}
+
+fn failure(kind: ErrorKind, retry_after: Option<Duration>) -> Failure {
     Failure {
-        kind: class,
+        kind,
         message: "injected".to_owned(),
         retry_after,
     }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Action, NODES, World, at};
+use super::{Action, Actor, NODES, World, at};
 use crate::actors::kubelet::Event;
 use crate::actors::scheduler::{is_live, node_name};
-use crate::actors::{is_ready, placement};
+use crate::actors::{Write, is_ready, placement};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating};
 use crate::invariants::{Violation, WriteContext};
 
@@ -25,8 +25,8 @@ pub(super) struct NodeOutage {
 impl World {
     /// Starts an outage of a pod's node.
     pub(super) fn start_node_outage(&mut self, pod: &Key, seconds: u64) {
-        let place = self.store.get(pod).and_then(|pod| node_name(pod));
-        let node = NODES.into_iter().find(|node| place == Some(*node));
+        let name = self.store.get(pod).and_then(|pod| node_name(pod));
+        let node = NODES.into_iter().find(|node| name == Some(*node));
         self.active_faults.outage = node.map(|node| NodeOutage {
             node,
             since: self.now,
@@ -53,12 +53,8 @@ impl World {
             let Some(node) = node else { continue };
             let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": at(self.now).to_string()});
             let patch = json!({"status": {"conditions": [ready]}});
-            self.patch(
-                "node-controller",
-                &Key::new(Kind::Node, "", node),
-                true,
-                &patch,
-            );
+            let key = Key::new(Kind::Node, "", node);
+            self.write("node-controller", Write::Status(key, patch));
         }
         self.check_commits(&WriteContext::default())
     }
@@ -70,14 +66,14 @@ impl World {
     }
 
     /// Returns the node controller's actions, which mark pods unready and later evict them.
-    pub(super) fn node_actions(&self) -> Vec<(Action, u64)> {
+    pub(super) fn node_actions(&self) -> Vec<(Action, Actor)> {
         let Some(outage) = self.outage() else {
             return Vec::new();
         };
         let pods = self.store.list(Kind::Pod).filter(|(_, pod)| {
             node_name(pod) == Some(outage.node) && is_live(pod) && !is_terminating(pod)
         });
-        pods.map(|(key, _)| (Action::Evict(key.clone()), 5))
+        pods.map(|(key, _)| (Action::Evict(key.clone()), Actor::Kubelet))
             .collect()
     }
 
@@ -85,7 +81,7 @@ impl World {
         let by = "node-controller";
         let pod = self.store.get(key).filter(|pod| is_ready(pod));
         let Some(mut conditions) = pod.map(|pod| pod["status"]["conditions"].clone()) else {
-            return self.delete(by, key, None, Cascade::Background, None);
+            return self.delete(by, key, Cascade::Background, None);
         };
         // ContainersReady belongs to the kubelet and stays True.
         for condition in conditions.as_array_mut().into_iter().flatten() {
@@ -94,12 +90,8 @@ impl World {
                 condition["lastTransitionTime"] = json!(at(self.now).to_string());
             }
         }
-        self.patch(
-            by,
-            key,
-            true,
-            &json!({"status": {"conditions": conditions}}),
-        );
+        let patch = json!({"status": {"conditions": conditions}});
+        self.write(by, Write::Status(key.clone(), patch));
     }
 
     /// Returns whether an action must wait for a node or for the eviction timeout.
@@ -107,8 +99,8 @@ impl World {
         let outage = self.outage();
         match action {
             Action::Evict(key) => outage.is_none_or(|outage| {
-                let is_reported = self.store.get(key).is_none_or(|pod| !is_ready(pod));
-                is_reported && outage.since + EVICTION_TIMEOUT > self.now
+                let is_unready = self.store.get(key).is_none_or(|pod| !is_ready(pod));
+                is_unready && outage.since + EVICTION_TIMEOUT > self.now
             }),
             Action::Kubelet(key, Event::Bind) => {
                 (outage.is_some() || self.setup.racks) && self.place(key, NODES[0]).is_none()

@@ -3,20 +3,21 @@
 use std::time::Duration;
 
 use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds};
+use strum::VariantArray;
 
-use super::Faults;
+use super::{Actor, Faults};
 use crate::actors::capacity::Capacity;
 use crate::actors::user::{NodeCapacity, UserAction};
 use crate::apiserver::Kind;
 use crate::mutants::Mutation;
-use crate::replica::{Controller, EnabledControllers};
+use crate::replica::Controller;
 
 /// Everything that determines a run.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// Seed of the interleaving and the faults.
     pub seed: u64,
-    /// The script.
+    /// The actions of the user, in order.
     pub user_actions: Vec<UserAction>,
     /// Rates of random faults.
     pub faults: Faults,
@@ -42,7 +43,7 @@ pub struct Setup {
     pub election: bool,
     /// Runs and checks the DisaggregatedSet controller.
     pub ds: Option<DsConfig>,
-    /// Runs the Deployment and ReplicaSet controllers, which Hash identity needs.
+    /// Runs the Deployment and ReplicaSet controllers, which `groupIdentity: Hash` needs.
     pub hash: bool,
     /// Watches PersistentVolumeClaims.
     pub claims: bool,
@@ -84,87 +85,57 @@ impl Default for Setup {
 }
 
 impl Setup {
-    /// Returns the controllers and watches that the run needs. Unused watches would waste steps.
-    pub fn controllers(&self) -> EnabledControllers {
-        use Kind::*;
-        let all = &[
-            Controller::DisaggregatedSet,
-            Controller::LeaderWorkerSet,
-            Controller::Group,
-        ];
-        match self.ds.map(|ds| ds.children) {
-            _ if self.standalone || self.pdbs || (self.ds.is_some() && self.claims) => {
-                EnabledControllers {
-                    controllers: all,
-                    watched: &[
-                        DisaggregatedSet,
-                        RoleScaler,
-                        LeaderWorkerSet,
-                        StatefulSet,
-                        Deployment,
-                        ReplicaSet,
-                        ControllerRevision,
-                        Service,
-                        Pod,
-                        Node,
-                        Namespace,
-                        PersistentVolumeClaim,
-                        PodDisruptionBudget,
-                        Workload,
-                        PodGroup,
-                    ],
-                }
-            }
-            Some(ChildMode::Real) => EnabledControllers {
-                controllers: all,
-                watched: &[
-                    DisaggregatedSet,
-                    RoleScaler,
-                    LeaderWorkerSet,
-                    StatefulSet,
-                    Deployment,
-                    ReplicaSet,
-                    ControllerRevision,
-                    Service,
-                    Pod,
-                    Node,
-                    Namespace,
-                ],
-            },
-            Some(ChildMode::Modeled) => EnabledControllers {
-                controllers: &[Controller::DisaggregatedSet],
-                watched: &[
-                    DisaggregatedSet,
-                    RoleScaler,
-                    LeaderWorkerSet,
-                    StatefulSet,
-                    ControllerRevision,
-                    Pod,
-                ],
-            },
-            None if self.gangs.is_some() => EnabledControllers {
-                watched: &[
-                    LeaderWorkerSet,
-                    StatefulSet,
-                    ControllerRevision,
-                    Service,
-                    Pod,
-                    Node,
-                    Namespace,
-                    Workload,
-                    PodGroup,
-                ],
-                ..EnabledControllers::ORDINAL
-            },
-            None if self.hash => EnabledControllers::HASH,
-            None if self.claims => EnabledControllers::ORDINAL_WITH_CLAIMS,
-            None => EnabledControllers::ORDINAL,
+    fn needs_all_controllers(&self) -> bool {
+        self.standalone || self.pdbs || (self.ds.is_some() && self.claims)
+    }
+
+    /// Returns the controllers that the run needs.
+    pub(super) fn controllers(&self) -> &'static [Controller] {
+        use Controller::{DisaggregatedSet, Group, LeaderWorkerSet};
+        match (self.needs_all_controllers(), self.ds.map(|ds| ds.children)) {
+            (true, _) | (_, Some(ChildMode::Real)) => &[DisaggregatedSet, LeaderWorkerSet, Group],
+            (false, Some(ChildMode::Modeled)) => &[DisaggregatedSet],
+            (false, None) => &[LeaderWorkerSet, Group],
         }
     }
 
-    /// Returns the number of actors that can be starved or paused.
-    pub(super) fn actors(&self) -> u64 {
-        if self.hash { 8 } else { 6 }
+    /// Returns the kinds that the run must watch. Unused watches would waste steps.
+    pub(super) fn watched(&self) -> Vec<Kind> {
+        let ds = self.ds.is_some();
+        let groups = self.controllers().contains(&Controller::Group);
+        let gangs = !ds && self.gangs.is_some();
+        let deployments = if ds { groups } else { self.hash && !gangs };
+        let claims = self.claims && !self.hash && !gangs;
+        [
+            (Kind::DisaggregatedSet, ds),
+            (Kind::RoleScaler, ds),
+            (Kind::LeaderWorkerSet, true),
+            (Kind::StatefulSet, true),
+            (Kind::Deployment, deployments),
+            (Kind::ReplicaSet, deployments),
+            (Kind::ControllerRevision, true),
+            (Kind::Service, groups),
+            (Kind::Pod, true),
+            (Kind::Node, groups),
+            (Kind::Namespace, groups),
+            (Kind::PersistentVolumeClaim, claims),
+            (Kind::PodDisruptionBudget, self.pdbs),
+            (Kind::Workload, gangs),
+            (Kind::PodGroup, gangs),
+        ]
+        .into_iter()
+        .filter_map(|(kind, is_needed)| (is_needed || self.needs_all_controllers()).then_some(kind))
+        .collect()
+    }
+
+    /// Returns the actors that faults can slow down or pause.
+    pub(super) fn actors(&self) -> &'static [Actor] {
+        let last = if self.hash {
+            Actor::ReplicaSets
+        } else {
+            Actor::Kubelet
+        };
+        &Actor::VARIANTS[..=last as usize]
     }
 
     /// Returns the time without writes after which the cluster counts as converged.
@@ -213,11 +184,11 @@ pub enum ChildMode {
 pub struct DsConfig {
     /// The implementation of the children.
     pub children: ChildMode,
-    /// The cluster may be too small for the budgets, so a rollout need not finish.
+    /// The cluster may be too small for `maxSurge` and `maxUnavailable`, so a rollout can stall.
     pub may_stall: bool,
-    /// Reconciles only when all other actors are idle, which makes rollout steps predictable.
+    /// Reconciles only when the rest of the cluster is idle, which makes rollout steps predictable.
     pub lockstep: bool,
-    /// Only the controller removes ready groups, so the budgets must hold after every write.
+    /// Only the controller removes ready groups, so `maxSurge` and `maxUnavailable` always hold.
     pub strict_budgets: bool,
 }
 

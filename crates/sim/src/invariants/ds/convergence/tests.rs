@@ -51,7 +51,7 @@ impl Fixture {
 
     fn scale(&mut self, key: &Key, groups: i64) {
         let body = json!({"spec": {"replicas": groups}});
-        self.store.patch("lws-a", key, false, &body).unwrap();
+        self.store.patch("lws-a", key, &body).unwrap();
     }
 
     fn violated_invariant(&self) -> Option<Invariant> {
