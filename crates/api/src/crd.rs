@@ -38,35 +38,25 @@ pub struct PublishedCrd {
 /// Fails if an embedded schema is not valid JSON.
 pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
     let fragments = Fragments::read()?;
+    let lws = Root {
+        rules: rules::leader_worker_set(),
+        defaults_status: true,
+        ..Root::default()
+    };
+    let disaggregated_set = Root {
+        required: &["spec"],
+        defaults_status: true,
+        ..Root::default()
+    };
     Ok(vec![
-        publish::<LeaderWorkerSet>(
-            &fragments,
-            Root {
-                required: &[],
-                rules: rules::leader_worker_set(),
-                defaults_status: true,
-            },
-        )?,
-        publish::<DisaggregatedSet>(
-            &fragments,
-            Root {
-                required: &["spec"],
-                rules: Vec::new(),
-                defaults_status: true,
-            },
-        )?,
-        publish::<DisaggregatedSetRoleScaler>(
-            &fragments,
-            Root {
-                required: &[],
-                rules: Vec::new(),
-                defaults_status: false,
-            },
-        )?,
+        publish::<LeaderWorkerSet>(&fragments, lws)?,
+        publish::<DisaggregatedSet>(&fragments, disaggregated_set)?,
+        publish::<DisaggregatedSetRoleScaler>(&fragments, Root::default())?,
     ])
 }
 
 /// Settings of the root schema that cannot be derived from the types.
+#[derive(Default)]
 struct Root {
     required: &'static [&'static str],
     rules: Vec<Rule>,

@@ -2,7 +2,8 @@
 //!
 //! As in [`crate::leaderworkerset`], optional fields have accessors that apply their defaults. A
 //! role embeds a LeaderWorkerSet spec, but not its immutability rules: a rollout creates new
-//! LeaderWorkerSets instead of updating the old ones.
+//! LeaderWorkerSets instead of updating the old ones. A group is one leader pod with its workers. A
+//! field marked as an extension does not exist in upstream, the kubernetes-sigs/lws project.
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,8 @@
 //!
 //! Read optional fields through their accessors, which apply the defaults: a stored object may have
 //! bypassed the defaulting webhook or predate a field. Empty and unknown enum values decode as
-//! absent.
+//! absent. A field marked as an extension does not exist in upstream, the kubernetes-sigs/lws
+//! project.
 //!
 //! ```
 //! use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
@@ -365,20 +366,14 @@ impl LeaderWorkerTemplate {
     /// Returns the restart policy, with the deprecated `Default` mapped to `None`.
     pub fn restart_policy(&self) -> RestartPolicy {
         match self.restart_policy.unwrap_or_default() {
-            RestartPolicy::Default | RestartPolicy::None => RestartPolicy::None,
-            RestartPolicy::RecreateGroupOnPodRestart => RestartPolicy::RecreateGroupOnPodRestart,
-            RestartPolicy::RecreateGroupAfterStart => RestartPolicy::RecreateGroupAfterStart,
+            RestartPolicy::Default => RestartPolicy::None,
+            policy => policy,
         }
     }
 
     /// Returns whether a pod failure can recreate the whole group.
     pub fn recreates_groups(&self) -> bool {
-        match self.restart_policy() {
-            RestartPolicy::Default | RestartPolicy::None => false,
-            RestartPolicy::RecreateGroupOnPodRestart | RestartPolicy::RecreateGroupAfterStart => {
-                true
-            }
-        }
+        self.restart_policy() != RestartPolicy::None
     }
 
     /// Returns the volume claim templates, if any.

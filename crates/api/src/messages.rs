@@ -11,7 +11,7 @@ pub const SUBGROUP_SIZE_FITS: &str = "must not be greater than size";
 /// The workers do not split into equal subgroups under `LeaderExcluded`.
 pub const SUBGROUP_SIZE_EXCLUDED: &str =
     "size - 1 must be divisible by subGroupSize when the leader is excluded";
-/// A restart budget is set, but groups are never recreated.
+/// `maxGroupRestarts` is set, but groups are never recreated.
 pub const MAX_GROUP_RESTARTS_POLICY: &str =
     "maxGroupRestarts is only supported when restartPolicy recreates the group";
 /// A restart backoff is set, but groups are never recreated.
@@ -21,15 +21,15 @@ pub const RESTART_BACKOFF_POLICY: &str =
 pub const RESTART_BACKOFF_POSITIVE: &str = "must be greater than 0";
 /// The initial backoff exceeds the maximum.
 pub const RESTART_BACKOFF_ORDER: &str = "baseSeconds must not be greater than capSeconds";
-/// Immediate replacement is combined with Ordinal identity, which reuses pod names.
+/// Immediate replacement is combined with `groupIdentity: Ordinal`, which reuses pod names.
 pub const IMMEDIATE_NEEDS_HASH: &str = "Immediate requires groupIdentity Hash";
-/// Hash identity is combined with claim templates, which need stable pod names.
+/// `groupIdentity: Hash` is combined with claim templates, which need stable pod names.
 pub const HASH_WITHOUT_CLAIMS: &str = "Hash is not supported together with volumeClaimTemplates";
-/// Hash identity is combined with a partition, which needs ordinals.
+/// `groupIdentity: Hash` is combined with a partition, which needs ordinals.
 pub const HASH_WITHOUT_PARTITION: &str = "Hash is not supported together with a partition";
-/// An exclusive placement level has no topology key.
+/// An exclusive `placementPolicy` has no topology key.
 pub const TOPOLOGY_REQUIRED: &str = "topology is required when type is ExclusiveTopology";
-/// A placement level that is not exclusive has a topology key.
+/// A `placementPolicy` that is not exclusive has a topology key.
 pub const TOPOLOGY_UNUSED: &str = "topology must be empty when type is None";
 /// An update adds `subGroupPolicy`.
 pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added after creation";
@@ -37,7 +37,7 @@ pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added after cr
 pub const SUBGROUP_POLICY_REMOVED: &str = "subGroupPolicy cannot be removed after creation";
 /// An update changes an immutable field.
 pub const IMMUTABLE: &str = "field is immutable";
-/// Only some of the static roles are scaled to zero.
+/// Only some roles without external scaling or sub-roles ("unpartitioned") have 0 replicas.
 pub const ROLES_ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
 /// An External sub-role sets `replicas`.
 pub const EXTERNAL_WITHOUT_REPLICAS: &str =

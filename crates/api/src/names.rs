@@ -1,4 +1,10 @@
 //! Well-known labels, annotations, environment variables, gates and finalizers.
+//!
+//! Ordinal and Hash are the values of `spec.groupIdentity`. The leader workload is the StatefulSet
+//! (Ordinal) or Deployment (Hash) that creates the leader pods. A group is exhausted once it has
+//! used its restart budget, `maxGroupRestarts`. An extension does not exist in upstream, the
+//! kubernetes-sigs/lws project. Roles, sub-roles and slices are defined in
+//! [`crate::disaggregatedset`].
 
 /// API group of LeaderWorkerSet.
 pub const GROUP: &str = "leaderworkerset.x-k8s.io";
@@ -32,7 +38,8 @@ pub mod label {
     pub const REVISION: &str = "leaderworkerset.sigs.k8s.io/template-revision-hash";
     /// `leader` or `worker`, on the metadata of workload objects only.
     pub const ROLE: &str = "leaderworkerset.sigs.k8s.io/role";
-    /// `lws`, `replica` or `role`, on native PodGroups.
+    /// `lws`, `replica` or `role`, on `scheduling.k8s.io` PodGroups: one covers the whole
+    /// LeaderWorkerSet, one group, or the leader or the workers of one group.
     pub const SCHEDULING_LEVEL: &str = "leaderworkerset.sigs.k8s.io/scheduling-level";
     /// Index of the subgroup of a pod.
     pub const SUBGROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/subgroup-index";
@@ -63,7 +70,8 @@ pub mod annotation {
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
     /// Number of groups before the rollout, on the leader workload while old groups exist.
     pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
-    /// `true`, set by the user on a set of either kind: new templates roll out without a dry run.
+    /// `true`, set by the user on a LeaderWorkerSet or DisaggregatedSet: new pod templates roll out
+    /// without a dry-run pod creation.
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";
     /// Name of the leader pod, on workers.
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
@@ -105,10 +113,10 @@ pub mod annotation {
     pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
     /// The restart counts of a pod that `Ignore` rules have covered. An extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
-    /// Scheduling level of native gang scheduling.
+    /// The unit of Kubernetes gang scheduling, as in [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
-    /// Workload of native gang scheduling.
+    /// Name of the `scheduling.k8s.io` Workload for gang scheduling.
     pub const WORKLOAD_NAME: &str = "leaderworkerset.sigs.k8s.io/workload-name";
     /// Name of a pod's Volcano PodGroup.
     pub const VOLCANO_GROUP_NAME: &str = "scheduling.k8s.io/group-name";

@@ -1,4 +1,5 @@
-//! `status.rolloutProgress` of both kinds of set, an extension.
+//! `status.rolloutProgress` of LeaderWorkerSets and DisaggregatedSets. The kubernetes-sigs/lws
+//! project does not have this field.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;

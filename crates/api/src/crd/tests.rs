@@ -1,3 +1,6 @@
+//! Tests of the CRDs of LeaderWorkerSet (LWS), DisaggregatedSet (DS) and its role scaler. Upstream
+//! is the kubernetes-sigs/lws project.
+
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimSpec, PodSpec};
 use schemars::JsonSchema;
 
@@ -413,85 +416,44 @@ fn rules_do_not_read_replicas_or_rollout_limits() {
     }
 }
 
-/// The last column is whether the rule ratchets. Immutability rules do not.
+/// A ratcheting rule still accepts an update that leaves an existing violation unchanged.
 #[test]
 fn each_rule_has_a_message_and_a_field_path() {
-    let schema = schema(LWS);
-    let rules: Vec<_> = schema["x-kubernetes-validations"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|rule| {
-            let text = |key: &str| rule[key].as_str().unwrap().to_string();
-            (
-                text("message"),
-                text("fieldPath"),
-                rule["optionalOldSelf"] == true,
-            )
-        })
-        .collect();
     let subgroup = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
-    let template = |field_name: &str| format!(".spec.leaderWorkerTemplate.{field_name}");
-    let expected = [
-        (messages::SUBGROUP_SIZE_REQUIRED, subgroup.to_string(), true),
-        (messages::SUBGROUP_SIZE_POSITIVE, subgroup.to_string(), true),
-        (messages::SUBGROUP_SIZE_DIVIDES, subgroup.to_string(), true),
-        (messages::SUBGROUP_SIZE_FITS, subgroup.to_string(), true),
-        (messages::SUBGROUP_SIZE_EXCLUDED, subgroup.to_string(), true),
-        (
-            messages::MAX_GROUP_RESTARTS_POLICY,
-            template("maxGroupRestarts"),
-            true,
-        ),
-        (
-            messages::RESTART_BACKOFF_POLICY,
-            template("restartBackoff"),
-            true,
-        ),
-        (
-            messages::RESTART_BACKOFF_ORDER,
-            template("restartBackoff.baseSeconds"),
-            true,
-        ),
-        (
-            messages::RESTART_BACKOFF_ORDER,
-            template("restartBackoff.capSeconds"),
-            true,
-        ),
-        (
-            messages::IMMEDIATE_NEEDS_HASH,
-            ".spec.groupReplacementPolicy".to_string(),
-            true,
-        ),
-        (
-            messages::HASH_WITHOUT_CLAIMS,
-            ".spec.groupIdentity".to_string(),
-            true,
-        ),
-        (
-            messages::HASH_WITHOUT_PARTITION,
-            ".spec.groupIdentity".to_string(),
-            true,
-        ),
-        (messages::SUBGROUP_POLICY_ADDED, subgroup.to_string(), false),
-        (
-            messages::SUBGROUP_POLICY_REMOVED,
-            subgroup.to_string(),
-            false,
-        ),
-        (
-            messages::IMMUTABLE,
-            ".spec.groupIdentity".to_string(),
-            false,
-        ),
-        (
-            messages::IMMUTABLE,
-            ".spec.podTerminationPolicy".to_string(),
-            false,
-        ),
-    ]
-    .map(|(message, field, ratchets)| (message.to_string(), field, ratchets));
-    assert_eq!(rules, expected);
+    let max_restarts = ".spec.leaderWorkerTemplate.maxGroupRestarts";
+    let backoff = ".spec.leaderWorkerTemplate.restartBackoff";
+    let base = ".spec.leaderWorkerTemplate.restartBackoff.baseSeconds";
+    let cap = ".spec.leaderWorkerTemplate.restartBackoff.capSeconds";
+    let replacement = ".spec.groupReplacementPolicy";
+    let ratcheting = [
+        (messages::SUBGROUP_SIZE_REQUIRED, subgroup),
+        (messages::SUBGROUP_SIZE_POSITIVE, subgroup),
+        (messages::SUBGROUP_SIZE_DIVIDES, subgroup),
+        (messages::SUBGROUP_SIZE_FITS, subgroup),
+        (messages::SUBGROUP_SIZE_EXCLUDED, subgroup),
+        (messages::MAX_GROUP_RESTARTS_POLICY, max_restarts),
+        (messages::RESTART_BACKOFF_POLICY, backoff),
+        (messages::RESTART_BACKOFF_ORDER, base),
+        (messages::RESTART_BACKOFF_ORDER, cap),
+        (messages::IMMEDIATE_NEEDS_HASH, replacement),
+        (messages::HASH_WITHOUT_CLAIMS, ".spec.groupIdentity"),
+        (messages::HASH_WITHOUT_PARTITION, ".spec.groupIdentity"),
+    ];
+    let immutability = [
+        (messages::SUBGROUP_POLICY_ADDED, subgroup),
+        (messages::SUBGROUP_POLICY_REMOVED, subgroup),
+        (messages::IMMUTABLE, ".spec.groupIdentity"),
+        (messages::IMMUTABLE, ".spec.podTerminationPolicy"),
+    ];
+    let schema = schema(LWS);
+    let rules = schema["x-kubernetes-validations"].as_array().unwrap();
+    assert_eq!(rules.len(), ratcheting.len() + immutability.len());
+    for (rule, (message, path)) in rules.iter().zip(ratcheting.into_iter().chain(immutability)) {
+        assert_eq!(rule["message"], message);
+        assert_eq!(rule["fieldPath"], path);
+        let ratchets = ratcheting.contains(&(message, path));
+        assert_eq!(rule["optionalOldSelf"] == true, ratchets, "{message}");
+    }
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn subgroup_rules() -> Vec<Rule> {
     ]
 }
 
-/// Returns the rules for the restart budget and backoff. Their minimums are in the schema.
+/// Returns the rules for `maxGroupRestarts` and the backoff. Their minimums are in the schema.
 fn restart_rules() -> Vec<Rule> {
     let needs_recreation = |message, field, field_name: &str| {
         ratcheting(
@@ -121,7 +121,7 @@ fn restart_rules() -> Vec<Rule> {
     ]
 }
 
-/// Returns the rules for features that require or exclude Hash identity.
+/// Returns the rules for features that require or exclude `groupIdentity: Hash`.
 fn identity_rules() -> Vec<Rule> {
     vec![
         ratcheting(
@@ -171,7 +171,7 @@ fn transition_rules() -> Vec<Rule> {
     ]
 }
 
-/// Returns the rules of one placement level: it has a topology key only if it is exclusive.
+/// Returns the rules of a group or subgroup placement: only an exclusive one has a topology key.
 pub(crate) fn placement() -> Value {
     let has_key = "(has(self.topology) && size(self.topology) > 0)";
     json!([

@@ -1,4 +1,5 @@
-//! Limits, enums, defaults and required fields of the CRDs.
+//! Limits, enums, defaults and required fields of the CRDs of LeaderWorkerSet (LWS),
+//! DisaggregatedSet (DS) and its role scaler.
 
 use super::*;
 
@@ -92,11 +93,7 @@ fn lws_fields_have_limits_and_defaults() {
             json!({"type": "object"}),
         ),
     ] {
-        assert_eq!(
-            without_description(field(&schema, path)),
-            expected,
-            "{path}"
-        );
+        assert_field(&schema, path, expected);
     }
     for (path, default) in [("maxUnavailable", 1), ("maxSurge", 0)] {
         let budget = field(
@@ -110,10 +107,11 @@ fn lws_fields_have_limits_and_defaults() {
     }
 }
 
-fn without_description(schema: &Value) -> Value {
-    let mut schema = schema.clone();
-    schema.as_object_mut().unwrap().remove("description");
-    schema
+/// Compares the schema of a field, except for its description.
+fn assert_field(schema: &Value, path: &str, expected: Value) {
+    let mut actual = field(schema, path).clone();
+    actual.as_object_mut().unwrap().remove("description");
+    assert_eq!(actual, expected, "{path}");
 }
 
 #[test]
@@ -139,24 +137,15 @@ fn lws_declares_required_fields_and_list_types() {
     ] {
         assert_eq!(field(&schema, path)["required"], required, "{path}");
     }
-    for (path, default) in [
-        ("spec.networkConfig", Value::Null),
-        ("spec.leaderWorkerTemplate.restartBackoff", Value::Null),
+    for path in [
+        "spec.networkConfig",
+        "spec.leaderWorkerTemplate.restartBackoff",
     ] {
-        assert_eq!(
-            field(&schema, path)["default"],
-            default,
-            "{path} must have no CRD default"
-        );
+        assert_eq!(field(&schema, path)["default"], Value::Null, "{path}");
     }
     let claims = field(&schema, "spec.leaderWorkerTemplate.volumeClaimTemplates");
-    assert_eq!(
-        (
-            &claims["x-kubernetes-list-type"],
-            claims.get("x-kubernetes-list-map-keys")
-        ),
-        (&json!("atomic"), None)
-    );
+    assert_eq!(claims["x-kubernetes-list-type"], "atomic");
+    assert_eq!(claims.get("x-kubernetes-list-map-keys"), None);
     let shared = field(&schema, "spec.scheduling.replica.leader.resourceClaims");
     assert_eq!(
         (&shared["maxItems"], &shared["x-kubernetes-list-map-keys"]),
@@ -201,27 +190,13 @@ fn ds_fields_have_limits_and_defaults() {
             json!({"type": "integer", "format": "int32", "default": 1, "minimum": 0, "maximum": 1_000_000}),
         ),
     ] {
-        assert_eq!(
-            without_description(field(&schema, path)),
-            expected,
-            "{path}"
-        );
+        assert_field(&schema, path, expected);
     }
-    for (path, min, max) in [
-        ("spec.roles", json!(1), json!(10)),
-        ("spec.roles[].subRoles", json!(1), json!(32)),
-    ] {
+    for (path, max) in [("spec.roles", 10), ("spec.roles[].subRoles", 32)] {
         let list = field(&schema, path);
-        assert_eq!(
-            (&list["minItems"], &list["maxItems"]),
-            (&min, &max),
-            "{path}"
-        );
-        assert_eq!(
-            list["x-kubernetes-list-map-keys"],
-            json!(["name"]),
-            "{path}"
-        );
+        assert_eq!(list["minItems"], 1, "{path}");
+        assert_eq!(list["maxItems"], max, "{path}");
+        assert_eq!(list["x-kubernetes-list-map-keys"], json!(["name"]));
     }
     assert_eq!(field(&schema, "spec")["required"], json!(["roles"]));
     assert_eq!(field(&schema, "spec.roles[]")["required"], json!(["name"]));
@@ -239,22 +214,19 @@ fn ds_fields_have_limits_and_defaults() {
 #[test]
 fn scaler_replicas_default_to_zero() {
     let schema = schema(SCALER);
-    assert_eq!(
-        without_description(field(&schema, "spec.replicas")),
-        json!({"type": "integer", "format": "int32", "default": 0, "minimum": 0, "maximum": i32::MAX})
+    assert_field(
+        &schema,
+        "spec.replicas",
+        json!({"type": "integer", "format": "int32", "default": 0, "minimum": 0, "maximum": i32::MAX}),
     );
     assert_eq!(field(&schema, "spec").get("required"), None);
 }
 
 #[test]
 fn conditions_use_the_standard_schema() {
-    for (file, path) in [
-        (LWS, "status.conditions"),
-        (DS, "status.conditions"),
-        (SCALER, "status.conditions"),
-    ] {
+    for file in [LWS, DS, SCALER] {
         let schema = schema(file);
-        let conditions = field(&schema, path);
+        let conditions = field(&schema, "status.conditions");
         assert_eq!(conditions["x-kubernetes-list-map-keys"], json!(["type"]));
         assert_eq!(
             conditions["items"]["required"],
