@@ -26,7 +26,7 @@ use super::{
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::revision::{RestoreError, placement_of, restore};
 use crate::model::membership::is_leader;
-use crate::model::{Lws, ObjectKey, Pod, Uid};
+use crate::model::{Lws, ObjectKey, Uid};
 use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// The interval at which the failure of a group that is still starting is checked again.
