@@ -6,7 +6,7 @@ use serde_json::Value;
 use strum::IntoEnumIterator;
 
 use crate::apiserver::{Key, Kind, Response, api, str_at};
-use crate::world::{GangConfig, Setup, World};
+use crate::world::{Setup, World};
 
 /// A three-node cluster that runs all lws controllers, without faults or invariant checks.
 #[derive(Clone, Debug)]
@@ -23,19 +23,9 @@ impl Default for Cluster {
 impl Cluster {
     /// Creates an empty cluster with unlimited capacity.
     pub fn new() -> Self {
-        Self::start(None)
-    }
-
-    /// Creates an empty cluster with native gang scheduling and room for 72 pods.
-    pub fn with_gang_scheduling() -> Self {
-        Self::start(Some(GangConfig::default()))
-    }
-
-    fn start(gangs: Option<GangConfig>) -> Self {
         let setup = Setup {
             standalone: true,
             hash: true,
-            gangs,
             ..Setup::default()
         };
         Self {

@@ -288,6 +288,7 @@ mod tests {
     #[test]
     fn takeover_during_a_rollback_prefers_the_exact_match() {
         let set = default_ds();
+        // An upstream bookkeeping annotation, which adoption must ignore.
         let receipt = json!({"metadata": {"annotations": {"disaggregatedset.x-k8s.io/observation-receipt": "unscaled:1"}}});
         for withdrawn in [
             with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),

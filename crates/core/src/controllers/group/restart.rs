@@ -92,6 +92,7 @@ pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
 
 /// Deletes the leader. Foreground propagation keeps it until its workers are gone.
 pub(super) fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step {
+    // Upstream's wording, also for a failed leader, because users match on it.
     let note = format!(
         "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
         cause.pod,

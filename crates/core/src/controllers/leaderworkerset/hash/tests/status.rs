@@ -152,7 +152,7 @@ fn degraded_rollout_reports_whether_it_can_progress() {
 
 #[test]
 fn exhausted_leader_does_not_count_as_ready() {
-    let marked = leader_with(
+    let exhausted_but_ready = leader_with(
         "x",
         &json!({
             "metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}},
@@ -160,7 +160,7 @@ fn exhausted_leader_does_not_count_as_ready() {
         }),
     );
     let mut leaders = live(2);
-    leaders.push(marked);
+    leaders.push(exhausted_but_ready);
     let snapshot = snapshot(3, Some(deployment("3/3/3", true)), leaders);
     assert_eq!(
         format_conditions(&conditions(&snapshot, &[])),
