@@ -434,6 +434,8 @@ impl Rollout<'_> {
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
     fn needs_on_delete(self, partition: u32) -> bool {
+        // A released group is not deleted while the floor depends on it, so it blocks as well.
+        let partition = partition.max(self.safe_partition());
         let user_partition = self.limits.user_partition;
         let broken = count_except(self.groups, user_partition..partition, |group| {
             group.is_ready || group.is_updated

@@ -587,6 +587,73 @@ fn unready_old_groups_are_replaced_out_of_order() {
 }
 
 #[test]
+fn unready_group_is_replaced_before_a_released_group_that_the_floor_needs() {
+    for (case, partition, baseline, groups) in [
+        // The surge group of an interrupted rollout became ready after it was released.
+        (config(1, 0, 1), 1, 1, "oO"),
+        // Group 0 failed after group 2 was released.
+        (config(3, 1, 0), 2, 3, "oOO"),
+    ] {
+        let (next, indexes) = next(&case, partition, baseline, groups);
+        assert!(next.on_delete, "{groups}");
+        assert_eq!(next.partition, partition, "{groups}");
+        assert!(indexes.iter().all(|index| *index == 0), "{groups}");
+    }
+}
+
+/// Returns the groups after enough steps for any small rollout. Every new group becomes ready, and
+/// an unready old group never does.
+fn run_to_end(limits: RolloutLimits, partition: u32, mut groups: GroupStates) -> GroupStates {
+    let done = states("N")[&0];
+    let mut current = StsState {
+        replicas: u32::try_from(groups.len()).unwrap(),
+        partition,
+        desired_replicas: limits.desired_replicas,
+        ..StsState::default()
+    };
+    for _ in 0..20 {
+        let next = next_step(limits, Some(current), false, &groups);
+        let mut replaced = replaceable(limits, next, &groups);
+        if groups.values().all(|group| group.is_ready) {
+            // Nothing blocks the StatefulSet controller.
+            replaced.extend(next.partition..next.replicas);
+        }
+        groups.retain(|index, _| *index < next.replicas && !replaced.contains(index));
+        for index in 0..next.replicas {
+            groups.entry(index).or_insert(done);
+        }
+        current.replicas = next.replicas;
+        current.on_delete = next.on_delete;
+        current.partition = if next.on_delete {
+            next.replicas
+        } else {
+            next.partition
+        };
+    }
+    groups
+}
+
+#[test]
+fn rollout_finishes_from_any_state_although_old_groups_stay_unready() {
+    for (unavailable, surge) in [(1, 0), (0, 1), (1, 1), (2, 0), (0, 2)] {
+        let limits = config(3, unavailable, surge).limits();
+        let mut layouts = vec![String::new()];
+        for replicas in 1..=limits.max_replicas() {
+            layouts = layouts
+                .iter()
+                .flat_map(|layout| ["O", "o", "N"].map(|group| format!("{layout}{group}")))
+                .collect();
+            for groups in &layouts {
+                for partition in 0..=replicas {
+                    let end = run_to_end(limits, partition, states(groups));
+                    assert_eq!(end, states("NNN"), "{limits:?} {partition} {groups}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn surge_is_added_only_to_replace_old_groups() {
     for groups in ["---", "nnn", "NNn", "OnN"] {
         config(3, 1, 2).partition(1).step((3, 1), groups, (3, 1));
