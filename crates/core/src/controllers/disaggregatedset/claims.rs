@@ -130,4 +130,26 @@ mod tests {
             assert_eq!(deletes, is_deleted, "{kind}");
         }
     }
+
+    #[test]
+    fn claim_is_left_to_its_child_while_the_child_exists() {
+        let ds = nginx(json!({}), json!({}));
+        let child = built_child(&ds, 0, "old", "decode");
+        let (name, ds_name) = (&**child.name(), &*ds.key().name);
+        let metadata = json!({
+            "namespace": "ns", "name": format!("data-{name}-0"),
+            "labels": {label::NAME: name, label::WORKER_INDEX: "0",
+                ds_label::NAME: ds_name, ds_label::ROLE: "decode", ds_label::SLICE: "0"},
+            "ownerReferences": [{"apiVersion": "v1", "kind": "DisaggregatedSet", "name": ds_name,
+                "uid": ds.meta.uid.as_str(), "controller": true}],
+        });
+        let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+        let mut cache = Cache::default();
+        cache.apply_disaggregated_sets(Change::Applied(ds.clone()));
+        cache.apply_claims(Change::Applied(claim));
+        let steps = |cache: &Cache| observe(ds.key(), cache).unwrap().claims.plan(&ds);
+        assert_eq!(steps(&cache)[1].reason, Reason::ClaimDiffers);
+        cache.apply_leader_worker_sets(Change::Applied((*child.lws).clone()));
+        assert!(steps(&cache).is_empty());
+    }
 }

@@ -102,3 +102,28 @@ impl NodeLoss {
         Cause::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::model::fixture::leader;
+
+    #[test]
+    fn leader_on_a_healthy_node_is_stuck_only_once_stopped_and_with_a_lost_worker() {
+        let loss = NodeLoss {
+            nodes: ["lost".into()].into(),
+            groups: ["a".into()].into(),
+            is_cluster_wide: false,
+        };
+        for (group, is_released, expected) in
+            [("a", true, true), ("a", false, false), ("b", true, false)]
+        {
+            let mut pod = leader("demo-0", json!({label::GROUP_INDEX: group}), false);
+            pod.meta.deletion_timestamp = Some(Timestamp::UNIX_EPOCH);
+            pod.is_released = is_released;
+            assert_eq!(loss.is_stuck(&pod), expected, "{group} {is_released}");
+        }
+    }
+}

@@ -138,9 +138,14 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::cache::Change;
-    use crate::controllers::leaderworkerset::tests::fixture::{default_lws, two_ready_groups};
+    use crate::controllers::leaderworkerset::tests::fixture::{
+        default_lws, leader, service, two_ready_groups,
+    };
+    use crate::resources::service::replica_service;
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
@@ -180,5 +185,18 @@ mod tests {
             Arc::make_mut(sts).status.available = 0;
         }
         assert_eq!(observed, expected);
+    }
+
+    #[test]
+    fn recreated_leader_does_not_use_the_service_of_its_predecessor() {
+        let mut pod = leader("demo-0", json!({}), false);
+        pod.subdomain = "demo-0".into();
+        let mut cache = Cache::default();
+        assert!(!has_own_service(&pod, &cache));
+        let own = service(replica_service(&default_lws(), &pod));
+        cache.apply_services(Change::Applied(own));
+        assert!(has_own_service(&pod, &cache));
+        pod.meta.uid = "recreated".into();
+        assert!(!has_own_service(&pod, &cache));
     }
 }

@@ -662,3 +662,20 @@ fn invalid_counts_block_changes_to_the_child() {
         (vec![], vec![error])
     );
 }
+
+#[test]
+fn deferring_creates_requeues_only_if_a_child_is_missing() {
+    for (children, expected) in [(vec![], true), (vec![child("1", "a", 2, 2)], false)] {
+        let mut slice_plan = plan(&slice("1", &[("a", 2)], children));
+        slice_plan.defer_creates();
+        assert_eq!(slice_plan.actions, []);
+        assert_eq!(slice_plan.needs_requeue, expected);
+    }
+}
+
+#[test]
+fn surge_is_added_to_the_size_before_the_rollout() {
+    let children = vec![child("1", "a", 4, 3), child("2", "a", 2, 1)];
+    let actions = plan(&slice("2", &[("a", 2)], children)).actions;
+    assert_eq!(actions, [scale("1-a", 3, 1), scale("2-a", 1, 2)]);
+}

@@ -497,6 +497,7 @@ fn foreign_scaler_blocks_all_children() {
     let plan = planned(&observed);
     assert!(plan.plan.steps.is_empty());
     assert_eq!(reasons(&plan), ["ScalerConflict"]);
+    assert!(plan.plan.events[0].note.contains("pd-a already exists"));
     assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
     assert!(plan.status_input.is_some());
 }
@@ -611,4 +612,19 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     );
     assert!(plan.plan.errors[0].message.contains("labels"));
     assert!(cache.all_keys().ds.contains(&key));
+}
+
+#[test]
+fn orphan_is_adopted_only_if_its_name_matches_its_labels() {
+    for (revision, expected) in [(HASH, true), ("other", false)] {
+        let mut observed = snapshot(nginx(json!({}), json!({})), vec![]);
+        let built = built_child(&observed.ds, 0, HASH, "decode");
+        let metadata = json!({"ownerReferences": null, "labels": {ds_label::REVISION: revision}});
+        observed.orphans = vec![patched(&built, json!({"metadata": metadata})).lws];
+        let steps = planned(&observed).plan.steps;
+        let adopts = steps
+            .iter()
+            .any(|step| step.reason == Reason::OrphanAdopted);
+        assert_eq!(adopts, expected, "{revision}");
+    }
 }

@@ -323,3 +323,13 @@ fn converged_sub_roles_cause_no_requests() {
     let plan = planned(&with_groups(ds, child, &["y", "x"]));
     assert!(plan.plan.steps.is_empty() && plan.plan.requeue_after.is_none());
 }
+
+#[test]
+fn old_group_without_a_sub_role_still_counts_for_its_role() {
+    let mut observed = rolling(count_annotations(r#"{"x":1,"y":1}"#));
+    let old = Arc::make_mut(&mut observed.children.list[0].lws);
+    // Only two of these groups have a label.
+    old.status.replicas = 3;
+    let status = status_steps(&observed);
+    assert_eq!(body(&status[0])["status"]["roleStatuses"][0]["replicas"], 3);
+}

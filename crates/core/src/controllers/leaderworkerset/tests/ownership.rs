@@ -212,6 +212,8 @@ fn deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_worker
     );
     let patch = body(&step_for(Kind::StatefulSet, &old).unwrap().intent);
     assert_eq!(patch["metadata"]["labels"], json!({APPLY_SET: null}));
+    let foreign = owned_by(old, json!([owner("Job", "job", true)]));
+    assert_eq!(step_for(Kind::StatefulSet, &foreign), None);
 }
 
 #[test]

@@ -15,8 +15,8 @@ use super::fixture::{
     reconcile, reconcile_with, rejecting, running, steady_state, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::groups::{self, Group};
-use crate::controllers::leaderworkerset::{Snapshot, plan, plan_status};
-use crate::model::{Phase, Pod, StatefulSet};
+use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
+use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::Outcome;
 
 fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
@@ -252,5 +252,17 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
             .unwrap();
         assert_eq!((&*found.status, &*found.reason), (status, reason));
         assert_eq!(found.message.contains(&format!("{count} group")), count > 0);
+    }
+}
+
+#[test]
+fn only_a_failure_to_create_pods_is_repeated_as_an_event() {
+    for (kind, expected) in [(Kind::Pod, true), (Kind::StatefulSet, false)] {
+        let mut snapshot = steady_state();
+        let message = "exceeded quota".to_owned();
+        snapshot.create_failure = Some(CreateFailure { kind, message });
+        let result = reconcile(&snapshot);
+        let mut events = result.status_plan.steps[0].on_success.iter();
+        assert_eq!(events.any(|event| event.reason == "FailedCreate"), expected);
     }
 }

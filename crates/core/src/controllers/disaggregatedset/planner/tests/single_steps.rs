@@ -5,7 +5,7 @@
 
 use super::super::StepKind::{Bootstrap, Fallback, Ordinary, Release};
 use super::super::*;
-use super::fixture::counts;
+use super::fixture::{Slice, counts};
 
 /// The `(replicas, ready, committed)` groups of a revision.
 type GroupCounts = (&'static str, &'static str, &'static str);
@@ -432,4 +432,20 @@ fn rename_falls_back_when_its_extra_group_is_unschedulable() {
     .assert_step(Fallback, "0/0/0/0", "2/3/0/0");
     at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0"))
         .assert_step(Fallback, "0/0/0", "1/1/0");
+}
+
+#[test]
+fn replaced_role_keeps_a_ready_group_while_another_role_needs_the_revision() {
+    state("4/4", (2, 1), some_ready("3/3", "3/2"), ready("1/3"))
+        .assert_step(Ordinary, "2/2", "3/3");
+}
+
+#[test]
+fn roles_added_and_removed_relative_to_different_revisions_are_not_a_rename() {
+    let mut slice = Slice::new("4/0/4", (2, 0))
+        .old("B", "4/4/4", "1/1/1")
+        .old("A", "4/0/0", "3/0/0");
+    assert_eq!(slice.reconcile(), "ordinary, active B");
+    // A rename would start the last role with one group instead of its whole surge.
+    assert_eq!(slice.target, counts("1/0/2"));
 }

@@ -280,6 +280,12 @@ fn removing_sub_roles_clears_labels_and_annotations() {
         (planned.replicas, planned.plan),
         (2, Some(Counts::removal_plan(2)))
     );
+    let hash = SubRoleState {
+        is_hash: true,
+        ..state.clone()
+    };
+    let floor = written(sync(&hash, &removed).unwrap()).ready_floor;
+    assert_eq!(floor, Some(Counts::default()), "Hash plans have a floor");
     state.converge_fully(&removed);
     assert_eq!(state.labels(), "- -");
     assert_eq!((state.replicas, state.initial), (2, Some(2)));

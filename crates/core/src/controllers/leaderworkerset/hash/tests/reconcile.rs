@@ -463,3 +463,12 @@ fn failed_old_group_is_replaced_while_the_new_one_is_not_available() {
         assert_eq!(writes[0] == "patch Pod gate_removed", is_admitted);
     }
 }
+
+#[test]
+fn only_ready_groups_raise_the_baseline() {
+    let mut snapshot = running(hash_lws(json!({})), pods_from("3 ready, 1 gated"));
+    let spec = json!({"replicas": 4, "leaderWorkerTemplate": {"size": 4}});
+    snapshot.lws = Arc::new(hash_lws(json!({"spec": spec})));
+    let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
+    assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "3");
+}
