@@ -106,6 +106,16 @@ fn budget_is_deleted_with_the_policy_but_kept_for_a_malformed_one() {
 }
 
 #[test]
+fn warns_once_about_an_ignored_policy() {
+    let budgets = Budgets::for_lws(&lws(json!({"minAvailable": "x"})), &Cache::default());
+    let mut conditions = Vec::new();
+    for expected in [Some("DisruptionPolicyIgnored"), None] {
+        let event = update_condition(budgets.as_ref(), &mut conditions, Timestamp::UNIX_EPOCH);
+        assert_eq!(event.map(|event| event.reason), expected);
+    }
+}
+
+#[test]
 fn yields_to_a_budget_that_selects_leaders() {
     let expression = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
     for (selector, yields) in [

@@ -109,6 +109,22 @@ mod tests {
 
     use super::*;
     use crate::model::fixture::leader;
+    use crate::resources::tests::demo_with;
+
+    #[test]
+    fn message_names_at_most_three_nodes() {
+        for (nodes, expected) in [
+            ("a b c", ": a, b, c."),
+            ("a b c d", ": a, b, c and others."),
+        ] {
+            let loss = NodeLoss {
+                nodes: nodes.split(' ').map(Box::<str>::from).collect(),
+                ..NodeLoss::default()
+            };
+            let message = loss.cause(&demo_with(json!({}))).message;
+            assert!(message.contains(expected), "{message}");
+        }
+    }
 
     #[test]
     fn leader_on_a_healthy_node_is_stuck_only_once_stopped_and_with_a_lost_worker() {

@@ -245,6 +245,17 @@ mod tests {
     }
 
     #[test]
+    fn long_list_is_pruned_if_at_most_64_sub_roles_have_groups() {
+        for (used, expected) in [(64, Ok(64)), (65, Err(CountsError::TooManyNames))] {
+            let entry =
+                |index: usize| (Arc::<str>::from(index.to_string()), u64::from(index < used));
+            let listed: Counts = (0..=MAX_NAMES).map(entry).collect();
+            let parsed = Counts::parse(&listed.to_json());
+            assert_eq!(parsed.map(|counts| counts.iter().count()), expected);
+        }
+    }
+
+    #[test]
     fn counts_round_trip_through_json() {
         for given in [
             counts([("b", 2), ("a", 0)]),

@@ -188,7 +188,7 @@ fn undo_keeps_the_fields_that_need_no_rollout() {
     let live = |size: i32| {
         let template = json!({"size": size, "maxGroupRestarts": 2});
         let fields = json!({"replicas": 9, "minReadySeconds": 5, "leaderWorkerTemplate": template});
-        let mut ds = nginx(fields, json!({}));
+        let mut ds = nginx(fields, json!({"disruptionPolicy": {"maxUnavailable": 1}}));
         ds.spec.roles[1].sub_roles = serde_json::from_value(json!([{"name": "long"}])).unwrap();
         ds.spec.roles.reverse();
         ds
@@ -227,6 +227,8 @@ fn undo_restores_a_removed_role_at_its_last_size() {
         old[1] = patched(&old[1], json!({"metadata": {"annotations": {key: value}}}));
         let ds = undone(&recorded(ds, old, &[version(1)]));
         assert_eq!(json!(ds.spec.roles[1]).pointer(pointer), Some(&json!(7)));
+        let mut sub_roles = ds.spec.roles[1].sub_roles.iter().flatten();
+        assert!(sub_roles.all(|sub_role| sub_role.name == "long"));
     }
 }
 

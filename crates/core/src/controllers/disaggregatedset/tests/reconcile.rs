@@ -306,6 +306,11 @@ fn restart_and_replacement_settings_are_patched_in_place() {
     let sets_policy = |patch: &Value| patch["spec"]["groupReplacementPolicy"] == "Immediate";
     let bodies = patches(&nginx(immediate, json!({})), &running);
     assert!(bodies.iter().any(sets_policy));
+    let policy = json!({"failurePolicy": {"startupDeadlineSeconds": 60}});
+    assert_eq!(
+        patches(&without, &nginx(policy, json!({}))),
+        [json!({"spec": {"failurePolicy": null}})]
+    );
 }
 
 /// Builds a rollout with `(old, new)` ready groups per role.
@@ -483,6 +488,7 @@ fn scaler_is_created_before_children_and_status() {
         ["create DisaggregatedSetRoleScaler pd-a"]
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
+    assert_eq!(plan.plan.requeue_after, None, "the scaler is watched");
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
     let status = status_steps(&snapshot(external(), vec![]));
     assert!(status.is_empty(), "no status before the scaler was seen");
@@ -612,6 +618,14 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     );
     assert!(plan.plan.errors[0].message.contains("labels"));
     assert!(cache.all_keys().ds.contains(&key));
+
+    for (slice, conflicts) in [("0", 0), ("1", 1)] {
+        let label = json!({"metadata": {"labels": {ds_label::SLICE: slice}}});
+        let relabeled = patched(&built_child(&observed.ds, 0, &hash, "a"), label).lws;
+        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(relabeled)));
+        let observed = observe(&key, &cache).expect("a set");
+        assert_eq!(observed.name_conflicts.len(), conflicts, "slice {slice}");
+    }
 }
 
 #[test]

@@ -84,6 +84,26 @@ fn drain_waits_for_min_ready_seconds() {
 }
 
 #[test]
+fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
+    let ds = nginx(json!({"replicas": 3}), json!({"replicas": 3}));
+    let mut observed = rolling(&ds, [(2, 2), (2, 2)]);
+    for (name, observation) in &mut observed.observations {
+        if name.contains(HASH) {
+            let observation = observation.as_mut().unwrap();
+            observation.unschedulable_since = Some(at(0));
+            for group in &mut observation.groups {
+                group.is_ready = false;
+            }
+        }
+    }
+    for (second, expected) in [(59, false), (60, true)] {
+        let steps = plan(&observed, at(second)).plan.steps;
+        let drains = steps.iter().any(|step| step.reason == Reason::ChildRolled);
+        assert_eq!(drains, expected, "after {second}s");
+    }
+}
+
+#[test]
 fn children_get_only_min_ready_seconds_and_no_rollout() {
     let before = reporting(&nginx(json!({}), json!({})), [(1, 1), (2, 2)]);
     let own =

@@ -142,6 +142,14 @@ fn crash_counts_only_if_it_precedes_an_eviction() {
 }
 
 #[test]
+fn crash_counts_if_a_disruption_target_was_never_evicted() {
+    let mut fixture = with_rules();
+    set_condition(&mut fixture, "x-0-2", "DisruptionTarget", "True", 10);
+    exit(&mut fixture, "x-0-2", 15, &[("c", 42)]);
+    assert_eq!(decide(&mut fixture), Some(FailGroup));
+}
+
+#[test]
 fn eviction_stays_uncounted_and_graceful_across_a_backoff() {
     let mut fixture = with_rules();
     let limits = json!({"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 30}});

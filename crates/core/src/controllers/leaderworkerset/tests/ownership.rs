@@ -12,9 +12,9 @@ use super::fixture::{
     stateful_set,
 };
 use crate::cache::{Cache, Change};
-use crate::controllers::leaderworkerset::{observe, plan};
-use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim};
-use crate::plan::{Intent, Reason, Step};
+use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
+use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim, wire};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
 
@@ -142,6 +142,34 @@ fn resolves_only_orphans_of_this_lws() {
 }
 
 #[test]
+fn leader_is_incomplete_only_without_its_worker_stateful_set() {
+    let mut snapshot = running(default_lws(), Replicas(2).partition(0), "NN");
+    snapshot.stateful_sets.remove("demo-1");
+    let owners = incomplete_owners(&snapshot, &Cache::default());
+    let missing = |index: usize| owners.get(&snapshot.leaders[index].meta.uid).copied();
+    assert_eq!([0, 1].map(missing), [None, Some(Kind::StatefulSet)]);
+}
+
+#[test]
+fn own_replica_set_is_observed_and_incomplete_only_while_it_lacks_pods() {
+    for (replicas, expected) in [(0, None), (1, Some(Kind::Pod))] {
+        let (lws, mut cache) = (default_lws(), Cache::default());
+        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
+        let owner = owner("Deployment", "demo", true);
+        let object = json!({"metadata": {"name": "demo", "namespace": "ns", "uid": owner["uid"]}});
+        let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
+        cache.apply_deployments(Change::Applied(deployment.into()));
+        let object = owned_by(labeled("demo-r", "0"), json!([owner]));
+        let object = merged(object, json!({"spec": {"replicas": replicas}}));
+        let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
+        cache.apply_replica_sets(Change::Applied(replica_set.into()));
+        let snapshot = observe(lws.key(), &cache).unwrap();
+        let uid = snapshot.replica_sets.first().expect("a ReplicaSet");
+        assert_eq!(incomplete_owners(&snapshot, &cache).remove(uid), expected);
+    }
+}
+
+#[test]
 fn adopts_and_deletes_only_claims_that_this_set_used() {
     let delete_when_scaled = |claim, uid| {
         merged(
@@ -188,11 +216,10 @@ fn takes_a_claim_from_its_stateful_set_and_keeps_other_owners() {
         labeled("data-demo-0-1", "0"),
         json!([owner("StatefulSet", "demo-0", true), backup]),
     );
-    let patch = body(
-        &step_for(Kind::PersistentVolumeClaim, &claim)
-            .unwrap()
-            .intent,
-    );
+    let step = step_for(Kind::PersistentVolumeClaim, &claim).unwrap();
+    // Until the patch succeeds, replacing the group would delete the claim.
+    assert_eq!(step.on_error, OnError::SkipToStatus);
+    let patch = body(&step.intent);
     let owners = patch["metadata"]["ownerReferences"].as_array().unwrap();
     assert_eq!(
         (owners.len(), &owners[0], &owners[1]["uid"]),

@@ -390,6 +390,15 @@ fn successor_can_override_the_limits_of_a_removed_role() {
 }
 
 #[test]
+fn successor_starts_once_any_removed_role_has_freed_capacity() {
+    State {
+        baseline: "0/4/4",
+        ..state("4/0/0", (0, 1), ready("0/3/4"), ready("0/0/0"))
+    }
+    .assert_step(Ordinary, "0/3/3", "1/0/0");
+}
+
+#[test]
 fn rename_trims_only_unscheduled_successors() {
     let at = |is_unscheduled| State {
         baseline: "0/0/4/4",

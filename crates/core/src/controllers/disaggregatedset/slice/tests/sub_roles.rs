@@ -87,6 +87,35 @@ fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
 }
 
 #[test]
+fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
+    // Each sub-role has `size` of its 2 groups, and the lowest `unready` ordinals are not ready.
+    let running = |revision: &str, size: u64, unready: u64| {
+        let mut slice = slice(revision, &[("a", 2 * size)], Vec::new())
+            .with_sub_roles("a", &[("x", size), ("y", size)]);
+        converge_fully(&mut slice);
+        let child = &mut slice.children[0];
+        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+        state.initial = Some(4);
+        state.baseline = Counts::parse(r#"{"x":2,"y":2}"#).ok();
+        for (ordinal, group) in &mut state.groups {
+            group.is_ready = *ordinal >= unready;
+        }
+        count_groups(child);
+        slice
+    };
+    for (surge, expected) in [(1, false), (2, true)] {
+        // The old groups of `x` are broken, but the StatefulSet removes those of `y` first.
+        let mut slice = running("1", 2, 2);
+        slice.revision = "2".into();
+        slice.children.extend(running("2", surge, 4).children);
+        slice.child("2-a").has_unschedulable_pod = true;
+        let events = plan(&slice).events;
+        let falls_back = matches!(events[..], [SliceEvent::AvailabilityFallback { .. }]);
+        assert_eq!(falls_back, expected, "{events:?}");
+    }
+}
+
+#[test]
 fn old_revision_drains_with_its_recorded_sub_roles() {
     let with = |sub_role_sizes: &[(&str, u64)]| {
         let whole = slice("1", &[("a", 4), ("b", 1)], Vec::new());

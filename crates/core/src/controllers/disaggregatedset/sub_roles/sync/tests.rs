@@ -197,6 +197,14 @@ fn relabels_before_scaling_down() {
 }
 
 #[test]
+fn all_surplus_groups_lose_their_label_before_a_scale_down() {
+    let mut state = with_sub_roles(r#"{"a":3}"#, "a a a");
+    state.plan = Some(counts(r#"{"a":1}"#));
+    let synced = sync(&state, &sync_request(r#"{"a":1}"#));
+    assert_eq!(synced, Ok(relabeled([(1, None), (2, None)])));
+}
+
+#[test]
 fn scales_up_before_labeling() {
     let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
     let desired = sync_request(r#"{"a":2,"b":1}"#);
