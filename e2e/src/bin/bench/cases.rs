@@ -190,9 +190,9 @@ struct Fixture {
 impl Fixture {
     fn measure(&self, case: Case) -> Result<Vec<Measurement>> {
         Ok(match case {
-            Case::Groups200 => [self.creation(25.0)?, self.status_lag()?].concat(),
-            Case::Sets50 => self.creation(25.0)?,
-            Case::Groups500 => self.creation(45.0)?,
+            Case::Groups200 => [self.creation(40.0)?, self.status_lag()?].concat(),
+            Case::Sets50 => self.creation(40.0)?,
+            Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
             Case::VllmRecovery => unreachable!("this case starts its own cluster"),
             Case::SteadyState => vec![self.steady_state()?],
