@@ -1,7 +1,7 @@
 //! Validation of DisaggregatedSets. All of their defaults come from the CRD schema.
 //!
-//! Rules that the upstream Go controller does not have skip the roles that an update leaves
-//! unchanged, so that every stored object stays editable.
+//! Some rules are stricter than those of the upstream Go controller. They do not apply to roles
+//! that an update leaves unchanged, so that every stored object stays editable.
 
 mod names;
 mod placement;

@@ -1,4 +1,4 @@
-//! The conditions of a pod, as far as failure policies read them.
+//! The pod conditions that failure policies read.
 
 use std::num::NonZeroU32;
 

@@ -1,7 +1,7 @@
 //! Finds and reports the parts of a stored spec that this version does not understand.
 //!
 //! Decoding drops unknown fields and enum values, so their defaults apply. Where acting on a
-//! default could replace or remove running groups, the controllers ask [`Unsupported`] first.
+//! default could replace or remove running groups, the controllers check [`Unsupported`] first.
 
 use serde::Serialize;
 use serde_json::Value;

@@ -1,8 +1,9 @@
 //! Checks that the API server accepts a new template before any group is deleted for it.
 //!
-//! Workloads and pods are both checked. Only a workload is denied for `restartPolicy: Never`, and
-//! only a pod for Pod Security, a LimitRange or a missing ServiceAccount. A rejection is stored in
-//! the `Stalled` condition, so it survives a restart of the manager.
+//! Both the StatefulSet or Deployment and its pods are checked, because they fail for different
+//! reasons: the former for `restartPolicy: Never`, and a pod for Pod Security, a LimitRange or a
+//! missing ServiceAccount. A rejection is stored in the `Stalled` condition, so it survives a
+//! restart of the manager.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 /// release on `Stalled`, so a single error must not count.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
-/// Returns whether a rejection lasts until the template changes. A policy can change by itself.
+/// Returns whether a rejection is a validation error, which lasts until the template changes. A
+/// denial by an admission policy or a quota can end without a change to the template.
 pub(crate) fn is_permanent(message: &str) -> bool {
     message.contains("\" is invalid: ")
 }
@@ -67,7 +69,7 @@ pub(crate) fn recorded(object: &Meta, conditions: &[Condition], revision: &str) 
 /// Returns the rejection to report after `steps` ran.
 ///
 /// A recorded message stays until the dry runs pass. Otherwise a message that differs on every
-/// attempt would cause a status write, and with it the next attempt.
+/// attempt would cause a status write, which would trigger the next attempt.
 pub(crate) fn rejection(
     recorded: Option<&str>,
     steps: &[Step],
@@ -90,7 +92,8 @@ pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&
         .then_some(failure.message.as_str())
 }
 
-/// Returns whether the dry run of `revision` has been failing for too long to hold up scaling.
+/// Returns whether the dry run of `revision` has had server errors for [`ERROR_TOLERANCE`], after
+/// which it must no longer delay scaling.
 pub(crate) fn is_overdue(conditions: &[Condition], revision: &str, now: Timestamp) -> bool {
     find_true(conditions, REPLICA_FAILURE).is_some_and(|failure| {
         failure.message.starts_with(&prefix(revision))

@@ -33,7 +33,7 @@ pub(super) struct SchemaDefaults {
 }
 
 impl SchemaDefaults {
-    /// Returns the shape of a role's spec.
+    /// Returns the defaults and quantity fields of a role's spec.
     pub(super) fn for_role() -> &'static Self {
         &ROLE_DEFAULTS
     }

@@ -19,8 +19,8 @@ use crate::plan::ownership::{
 type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
 impl GangSnapshot {
-    /// Returns the writes for orphaned PodGroups and duplicate Workloads. A needed Workload is
-    /// adopted where it would otherwise be created.
+    /// Returns the writes for orphaned PodGroups and duplicate Workloads. If the LeaderWorkerSet
+    /// has no Workload, the code that would create one adopts the orphan instead.
     pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &Leaders<'_>) -> Vec<Step> {
         let native = self.pod_groups.values();
         let duplicates = self
@@ -42,8 +42,8 @@ impl GangSnapshot {
         })
     }
 
-    /// Returns the Workload name that existing leaders use, without its random suffix
-    /// (incarnation), unless an orphan has it.
+    /// Returns the Workload name that existing leaders use, without its random suffix, unless an
+    /// orphaned Workload has that name.
     ///
     /// A new name derives from the LeaderWorkerSet's UID, which a restore changes. The name is
     /// part of the pod template, so keeping it avoids replacing all groups.

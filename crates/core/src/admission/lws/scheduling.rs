@@ -18,7 +18,7 @@ use crate::model::{Capabilities, ErrorList, Level, SchedulerProvider};
 
 const PATH: &str = "spec.scheduling";
 
-/// Validates the scheduling of a LeaderWorkerSet, which is immutable.
+/// Validates `spec.scheduling` of a LeaderWorkerSet, including the restrictions on updates.
 pub(super) fn check(
     new: &LwsView<'_>,
     old: Option<&LwsView<'_>>,

@@ -96,7 +96,7 @@ pub(super) enum FailureKind {
 /// The result of checking a group for failures.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Detection<'a> {
-    /// The failure that decides the response.
+    /// The failure that determines what happens to the group.
     pub failed: Option<PodFailure<'a>>,
     /// A failure must be checked again, because the group is still starting.
     pub needs_recheck: bool,
@@ -198,7 +198,7 @@ fn live_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailure<'a>> 
         })
 }
 
-/// Selects the failure that decides for the group: the most severe, and of those the earliest.
+/// Selects the failure to act on: the one with the most severe action, and of those the earliest.
 fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<PodFailure<'a>> {
     if failures.is_empty() {
         return None;

@@ -10,7 +10,8 @@ use super::{Group, steps};
 use crate::model::{Kind, Pod};
 use crate::plan::{CauseEvent, Intent, OnError, Plan, Propagation, Reason, Step};
 
-/// Extends the planned deletion of a crashed group's leader to all pods, with the short period.
+/// Extends the planned deletion of a crashed group's leader to all pods, with the grace period of
+/// the failure policy.
 pub(super) fn shorten(group: &Group<'_>, plan: &mut Plan) {
     let Some(seconds) = period(group) else { return };
     let is_longer = |pod: &Pod| pod.grace_period_seconds > seconds && !pod.meta.is_terminating();
@@ -51,8 +52,9 @@ fn period(group: &Group<'_>) -> Option<u32> {
     has_crashed.then_some(seconds.max(1).unsigned_abs())
 }
 
-/// Gives the short period to workers that the StatefulSet replaces before the leader is deleted.
-/// `OnDelete` keeps this change from starting a rolling update.
+/// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
+/// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
+/// update.
 fn shorten_replacements(group: &Group<'_>, seconds: u32) -> Option<Step> {
     let sts = group.snapshot.owned_worker_sts()?;
     let body = json!({"spec": {

@@ -140,7 +140,8 @@ pub(crate) fn plan_group(
 ) -> Result<(), SchedulingError> {
     let (lws, leader, spec) = (input.lws, input.leader, input.spec);
     let is_served = input.gangs.capabilities.served.pod_group;
-    // A group that predates the provider must keep running. Only new workers need its PodGroup.
+    // A group created before Volcano was enabled must keep running. Only new workers need its
+    // PodGroup.
     let predates_provider = lws.spec.scheduling.is_none() && !is_member(leader);
     if predates_provider && (group_size(spec) < 2 || !is_served) {
         return Ok(());
@@ -184,7 +185,8 @@ pub(crate) fn plan_group(
 }
 
 pub(crate) fn has_pod_group(gangs: &GangSnapshot, lws: &Lws, leader: &Pod) -> bool {
-    // A leader that predates the provider may run without a gang, unless one is requested.
+    // A leader created before Volcano was enabled may run without a gang, unless `spec.scheduling`
+    // requests one.
     if !is_member(leader) {
         return lws.spec.scheduling.is_none();
     }

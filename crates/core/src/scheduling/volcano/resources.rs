@@ -24,8 +24,8 @@ struct PodGroupSpec<'a> {
 pub(super) fn volcano_group(input: &DesiredPodGroup<'_>) -> Value {
     let lws = input.lws;
     let (owner_kind, owner, is_gang) = match input.owner {
-        // A leader that predates the provider never joins, so a full gang could not form. Its
-        // workers are scheduled individually.
+        // A leader created before Volcano was enabled does not reference the PodGroup, so a full
+        // gang could not form. Its workers are scheduled individually.
         Owner::Leader(leader) => (Kind::Pod, &leader.meta, is_member(leader)),
         Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta, true),
     };

@@ -342,7 +342,7 @@ fn every_rollout_completes_in_bounded_steps() {
     }
 }
 
-/// The lowest groups of old revisions are broken, so that a drain takes the others first.
+/// The broken old groups have the lowest indexes, so a scale-down removes the ready groups first.
 #[test]
 fn rollouts_complete_despite_broken_old_groups() {
     for (seed, mut rng) in seeds() {
