@@ -7,7 +7,8 @@ use lws_e2e::{DsBuilder, Kind, NamespaceState, Object, TestContext, on_shared_cl
 use serde_json::json;
 
 fn version(image: &str) -> DsBuilder {
-    // Go escapes these characters, which must not count as a change of a revision's immutable data.
+    // The API server's JSON encoder escapes `&` and `>`. That must not count as a change of a
+    // revision's immutable data.
     let container = json!({"name": "c", "image": image, "args": ["load && serve > log"]});
     DsBuilder::new("llm", &[("prefill", 2), ("decode", 2)])
         .pods(json!({"spec": {"containers": [container]}}))

@@ -145,7 +145,7 @@ pub enum DsEdit {
 }
 
 impl DsEdit {
-    /// Draws a random edit.
+    /// Generates a edit.
     pub fn random(rng: &mut Rng) -> Self {
         let role = rng.below(3);
         let image = rng.choose(&["v1", "v2", "v3"]);
@@ -240,7 +240,7 @@ fn spec(fields: &Value) -> Option<(Key, Value)> {
     Some((key(), json!({"spec": fields})))
 }
 
-/// Draws `maxSurge` and `maxUnavailable`.
+/// Generates `maxSurge` and `maxUnavailable`.
 pub fn budget(rng: &mut Rng) -> (Value, Value) {
     match rng.below(8) {
         0..=2 => (json!(0), json!(1)),
@@ -251,7 +251,7 @@ pub fn budget(rng: &mut Rng) -> (Value, Value) {
     }
 }
 
-/// Draws a value of `scaleDownDuringRollout`.
+/// Generates a value of `scaleDownDuringRollout`.
 pub fn policy(rng: &mut Rng) -> &'static str {
     if rng.chance(700) {
         "Deferred"
@@ -303,7 +303,7 @@ fn is_accepted(roles: &[Value]) -> bool {
     names.len() == all && !is_mixed
 }
 
-/// Draws a manual edit of a child LeaderWorkerSet.
+/// Generates a manual edit of a child LeaderWorkerSet.
 ///
 /// Children with sub-roles are skipped, because the controller stops planning for a child whose
 /// sub-role counts do not add up to its replicas.

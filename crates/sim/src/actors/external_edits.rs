@@ -8,7 +8,7 @@ use crate::actors::{label, number, owners};
 use crate::apiserver::{Key, Kind, Store};
 use crate::random::Rng;
 
-/// Draws a third-party patch of a Workload or PodGroup.
+/// Generates a third-party patch of a Workload or PodGroup.
 pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let managed = |kind| {
         let all = store.list(kind);
@@ -40,7 +40,7 @@ pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     Some((key.clone(), patch))
 }
 
-/// Draws an edit of `spec.scheduling` or the group size. Admission rejects most of them.
+/// Generates an edit of `spec.scheduling` or the group size. Admission rejects most of them.
 pub fn edit(lws: &Value, rng: &mut Rng) -> Value {
     let size = rng.between(2, 3);
     let has_min_count = number(

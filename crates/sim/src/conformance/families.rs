@@ -214,7 +214,7 @@ fn template(image: &str) -> Value {
     json!({"spec": {"template": {"spec": {"containers": [{"name": "c", "image": image}]}}}})
 }
 
-/// Draws an edit of the StatefulSet, which may be invalid.
+/// Generates an edit of the StatefulSet, which may be invalid.
 fn edit(rng: &mut Rng) -> Operation {
     let set = named(Kind::StatefulSet, "s");
     let patch = |body| merge_patch(set.clone(), body);

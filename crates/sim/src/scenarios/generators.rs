@@ -37,7 +37,7 @@ fn delete_and_recreate(key: Key, manifest: Value, rng: &mut Rng) -> Vec<UserActi
     actions
 }
 
-/// Draws a LeaderWorkerSet with at most one non-default feature.
+/// Generates a LeaderWorkerSet with at most one non-default feature.
 pub fn lws_spec(hash: bool, rng: &mut Rng) -> LwsSpec {
     let base = LwsSpec::default();
     let spec = match rng.below(12) {
@@ -60,7 +60,7 @@ pub fn lws_spec(hash: bool, rng: &mut Rng) -> LwsSpec {
     if hash { spec.hash() } else { spec }
 }
 
-/// Draws a LeaderWorkerSet and a subset of all faults, including random edits and deletions.
+/// Generates a LeaderWorkerSet and a subset of all faults, including random edits and deletions.
 pub fn lws(hash: bool, rng: &mut Rng) -> Case {
     let spec = lws_spec(hash, rng);
     let mut faults = Faults::random_subset(rng);
@@ -85,7 +85,7 @@ pub fn rollout(spec: LwsSpec, delay: u64, rng: &mut Rng) -> Case {
     add_faults(Faults::control_plane(), case, rng)
 }
 
-/// Draws a gang-scheduled LeaderWorkerSet on nodes with limited capacity.
+/// Generates a gang-scheduled LeaderWorkerSet on nodes with limited capacity.
 pub fn gang(rng: &mut Rng) -> Case {
     let variant = rng.choose(&[
         "per_group",
@@ -159,7 +159,7 @@ pub fn gang(rng: &mut Rng) -> Case {
     add_faults(faults, case, rng)
 }
 
-/// Draws `spec.scheduling` for groups of `size` pods.
+/// Generates `spec.scheduling` for groups of `size` pods.
 fn scheduling(variant: &str, size: i64, rng: &mut Rng) -> Value {
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let groups = [
@@ -231,7 +231,7 @@ fn role(name: &'static str, max_replicas: i64, rng: &mut Rng) -> Role {
     }
 }
 
-/// Draws a DisaggregatedSet, a rollout, further edits and a subset of all faults.
+/// Generates a DisaggregatedSet, a rollout, further edits and a subset of all faults.
 pub fn ds(rng: &mut Rng) -> Case {
     let variant = rng.choose(&[
         "two_roles",
@@ -278,7 +278,7 @@ pub fn ds(rng: &mut Rng) -> Case {
     add_faults(faults, case, rng)
 }
 
-/// Draws a DisaggregatedSet rollout in which only the controller removes groups.
+/// Generates a DisaggregatedSet rollout in which only the controller removes groups.
 pub fn ds_rollout(rng: &mut Rng) -> Case {
     let mut spec = DsSpec::new([role("a", 4, rng), role("b", 4, rng)]);
     if rng.chance(300) {
@@ -295,7 +295,7 @@ pub fn ds_rollout(rng: &mut Rng) -> Case {
     add_faults(faults, case, rng).with(|setup| setup.fault_steps += 650)
 }
 
-/// Draws a DisaggregatedSet rollout whose children are run by the real controllers.
+/// Generates a DisaggregatedSet rollout whose children are run by the real controllers.
 pub fn ds_full_stack(rng: &mut Rng) -> Case {
     let mut manifest = DsSpec::new([role("a", 2, rng), Role::new("b", 1, (1, 0))]).manifest();
     manifest["spec"]["roles"][1]["spec"]["leaderWorkerTemplate"]["size"] = json!(rng.between(1, 2));

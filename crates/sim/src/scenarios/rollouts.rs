@@ -40,7 +40,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
         scenario("restart", |case, _, _| restart(case, AdmittedPatch)),
         // Without the webhook, Kubernetes deletes the first leaders before the controller can act,
-        // so only the default budget of a healthy LeaderWorkerSet can be kept.
+        // so this scenario uses the default `maxUnavailable` and has no broken group.
         Scenario::random("restart_without_webhook", SEEDS, |rng| {
             restart(start(random_spec(rng), rng), Patch)
         }),
@@ -69,7 +69,8 @@ fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
         .check(finished)
 }
 
-/// Draws a budget and a broken group. In half of the runs, requests fail and the manager crashes.
+/// Creates a scenario with a random `maxSurge`, `maxUnavailable` and broken group. In half of the
+/// runs, requests fail and the manager crashes.
 fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
     Scenario::random(name, SEEDS, move |rng| {
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0), (2, 1)]);

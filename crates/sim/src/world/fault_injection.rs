@@ -14,7 +14,7 @@ use crate::replica::Watch;
 use crate::world::Faults;
 
 impl World {
-    /// Draws the faults of one step.
+    /// Chooses and injects the random faults of one step.
     pub(super) fn inject_faults(&mut self) -> Result<(), Violation> {
         let faults = self.setup.faults.clone();
         let index = usize::try_from(self.rng.below(self.processes.len() as u64)).unwrap_or(0);
@@ -126,7 +126,7 @@ impl World {
         Ok(())
     }
 
-    /// Draws one of the objects that match a filter.
+    /// Picks a random object that matches a filter.
     pub(super) fn pick_object(&mut self, filter: impl Fn(Kind, &Value) -> bool) -> Option<Key> {
         let all = self.store.all();
         let matching: Vec<_> = all

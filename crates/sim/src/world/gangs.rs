@@ -82,7 +82,7 @@ impl World {
         }
     }
 
-    /// Draws an edit that affects gang scheduling, in a quarter of the calls.
+    /// Generates an edit that affects gang scheduling, in a quarter of the calls.
     pub(super) fn scheduling_edit(&mut self) -> Option<UserAction> {
         if self.setup.gangs.is_none() || !self.rng.chance(250) {
             return None;
