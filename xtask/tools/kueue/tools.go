@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package tools keeps the manager of Kueue, which runs beside ours in a test, in go.mod.
+// Package tools pins Kueue's manager in go.mod, for the end-to-end tests.
 package tools
 
 import _ "sigs.k8s.io/kueue/cmd/kueue"

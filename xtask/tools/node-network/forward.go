@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// forward connects everybody who comes to listener with an address.
+// forward proxies each connection that listener accepts to address.
 func forward(listener net.Listener, network, address string) {
 	for {
 		client, err := listener.Accept()
@@ -26,7 +26,7 @@ func forward(listener net.Listener, network, address string) {
 	}
 }
 
-// serveProxy connects everybody who comes to listener with the address that its CONNECT request names.
+// serveProxy serves an HTTP CONNECT proxy on listener.
 func serveProxy(listener net.Listener) {
 	log.Fatal(http.Serve(listener, http.HandlerFunc(connect)))
 }
@@ -50,11 +50,11 @@ func connect(response http.ResponseWriter, request *http.Request) {
 	if _, err := io.WriteString(client, "HTTP/1.1 200 Connection established\r\n\r\n"); err != nil {
 		log.Print(err)
 	}
-	// What the client sent together with the request is in the buffer.
+	// The buffer holds any data that the client sent right after the request.
 	join(client, buffered, server)
 }
 
-// join copies both ways until both have ended. input is what client sends.
+// join copies data in both directions until both are closed. input reads the client's data.
 func join(client net.Conn, input io.Reader, server net.Conn) {
 	done := make(chan struct{})
 	go func() {

@@ -1,8 +1,14 @@
-// Command node-network is the network of a real node of the local cluster: DNS for its pods, the address of the API server,
-// and a way in for the API server. The node's network namespace is connected to nothing: all ways lead through Unix sockets.
+// Command node-network connects the test node that runs real containers to the control plane. The
+// node's network namespace is isolated, so traffic in both directions uses Unix sockets.
 //
-//	node-network -serve-api SOCKET -api ADDRESS       beside the API server: SOCKET leads to ADDRESS
-//	node-network -api-socket SOCKET -proxy SOCKET …   in the namespace, with flags of CoreDNS: the rest
+// On the host, it forwards connections from SOCKET to the API server at ADDRESS:
+//
+//	node-network -serve-api SOCKET -api ADDRESS
+//
+// In the node's namespace, it runs CoreDNS, forwards connections from pods to the API server, and
+// serves an HTTP CONNECT proxy through which the API server reaches the node:
+//
+//	node-network -api-socket SOCKET -proxy SOCKET [CoreDNS flags]
 package main
 
 import (

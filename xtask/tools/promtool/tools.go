@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package tools keeps the checker of alerts in go.mod.
+// Package tools pins promtool, which tests the alerting rules, in go.mod.
 package tools
 
 import _ "github.com/prometheus/prometheus/cmd/promtool"
