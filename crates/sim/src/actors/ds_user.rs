@@ -145,7 +145,7 @@ pub enum DsEdit {
 }
 
 impl DsEdit {
-    /// Generates a edit.
+    /// Generates a random edit.
     pub fn random(rng: &mut Rng) -> Self {
         let role = rng.below(3);
         let image = rng.choose(&["v1", "v2", "v3"]);
