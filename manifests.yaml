@@ -19409,10 +19409,17 @@ webhooks:
       namespace: lws-system
       path: /mutate-apps-v1-statefulset
   failurePolicy: Ignore
+  matchConditions:
+  - expression: object.spec.template != oldObject.spec.template
+    name: template-changed
   name: mstatefulset.kb.io
   objectSelector:
-    matchLabels:
-      leaderworkerset.sigs.k8s.io/role: leader
+    matchExpressions:
+    - key: leaderworkerset.sigs.k8s.io/role
+      operator: In
+      values:
+      - leader
+      - worker
   rules:
   - apiGroups:
     - apps

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use lws_core::admission::formats::{is_dns1035_label, is_dns1123_subdomain};
 use lws_core::model::{FieldError, FieldErrorType};
 use validator::{Validate, ValidationError, ValidationErrors};
 
@@ -98,10 +99,7 @@ fn camel_case(field: &str) -> String {
 
 /// Validates an RFC 1035 label: at most 63 characters, starting with a letter.
 pub(super) fn dns_1035_label(name: &str) -> Result<(), ValidationError> {
-    let is_label = name.len() <= 63
-        && is_dns_label(name)
-        && name.starts_with(|c: char| c.is_ascii_lowercase());
-    if is_label {
+    if is_dns1035_label(name) {
         Ok(())
     } else {
         Err(invalid_name("must be a DNS-1035 label", name))
@@ -110,20 +108,11 @@ pub(super) fn dns_1035_label(name: &str) -> Result<(), ValidationError> {
 
 /// Validates an RFC 1123 subdomain: dot-separated labels, at most 253 characters.
 pub(super) fn dns_1123_subdomain(name: &str) -> Result<(), ValidationError> {
-    if name.len() <= 253 && name.split('.').all(is_dns_label) {
+    if is_dns1123_subdomain(name) {
         Ok(())
     } else {
         Err(invalid_name("must be a DNS-1123 subdomain", name))
     }
-}
-
-fn is_dns_label(label: &str) -> bool {
-    !label.is_empty()
-        && label
-            .bytes()
-            .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-        && !label.starts_with('-')
-        && !label.ends_with('-')
 }
 
 fn invalid_name(reason: &'static str, value: &str) -> ValidationError {

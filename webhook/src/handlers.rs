@@ -5,7 +5,7 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
-use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
+use lws_core::admission::{disaggregatedset, lws, pod, stateful_set};
 use lws_core::model::{Capabilities, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -128,7 +128,12 @@ impl Webhook {
         };
         let patch = match self {
             Self::MutateLws => lws::mutate(object),
-            Self::MutateStatefulSet => old.and_then(|old| leader_sts::mutate(object, old)),
+            Self::MutateStatefulSet => {
+                if let Some(denial) = old.and_then(|old| stateful_set::validate(object, old)) {
+                    return Ok(deny(response, "spec.template", denial));
+                }
+                old.and_then(|old| stateful_set::mutate(object, old))
+            }
             Self::MutatePod if old.is_none() => {
                 let request = pod::Request {
                     pod: object,

@@ -36,8 +36,9 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
-# which case the limit applies once the controller observes the change.
+# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet, and denies it for a
+# worker StatefulSet. It fails open, in which case leaders are paced once the controller observes
+# the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -47,8 +48,10 @@ webhooks:
       path: /mutate-apps-v1-statefulset
   failurePolicy: Ignore
   objectSelector:
-    matchLabels:
-      leaderworkerset.sigs.k8s.io/role: leader
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/role, operator: In, values: [leader, worker]}
+  matchConditions:
+  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
   rules:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets], scope: '*'}
   sideEffects: None

@@ -73,6 +73,8 @@ pub mod annotation {
     /// `true`, set by the user on a LeaderWorkerSet or DisaggregatedSet: new pod templates roll out
     /// without a dry-run pod creation.
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";
+    /// Time of the last `kubectl rollout restart`, on pod templates.
+    pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
     /// Name of the leader pod, on workers.
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.

@@ -9,8 +9,8 @@ pub mod disaggregatedset;
 pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;
-mod formats;
-pub mod leader_sts;
+pub mod formats;
 pub mod lws;
 mod object;
 pub mod pod;
+pub mod stateful_set;

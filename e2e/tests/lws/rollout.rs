@@ -548,8 +548,10 @@ async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
             ctx.create_and_make_ready(set.max_surge(surge).max_unavailable(unavailable))
                 .await?;
             let (since, before) = (ctx.history_position(), ctx.state().pod_uids("demo"));
-            ctx.kubectl(&["rollout", "restart", "statefulset/demo"])
-                .await?;
+            // Without a name, kubectl restarts the worker StatefulSets too.
+            let denied = ctx.kubectl_line("rollout restart statefulset").await;
+            let message = format!("{:#}", denied.expect_err("workers were restarted"));
+            assert!(message.contains("delete pod demo-2 "), "{message}");
             ctx.drive_until_available("demo").await?;
             let state = ctx.state();
             assert_eq!(state.min_ready_groups("demo", since), min_ready);

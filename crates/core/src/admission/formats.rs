@@ -1,7 +1,7 @@
 //! The name formats that the Kubernetes API server enforces.
 
 /// Matches `[a-z]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
-pub(super) fn is_dns1035_label(text: &str) -> bool {
+pub fn is_dns1035_label(text: &str) -> bool {
     is_dns1123_label(text) && text.starts_with(|c: char| c.is_ascii_lowercase())
 }
 
@@ -11,7 +11,7 @@ pub(super) fn is_dns1123_label(text: &str) -> bool {
 }
 
 /// Matches DNS labels of any length joined by dots, at most 253 characters.
-pub(super) fn is_dns1123_subdomain(text: &str) -> bool {
+pub fn is_dns1123_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_dns_part)
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
+use lws_core::admission::{disaggregatedset, lws, pod, stateful_set};
 use lws_core::model::ErrorList;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
@@ -150,7 +150,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             require_valid(lws::validate(new, Some(old), &capabilities))?;
         }
         if key.kind == Kind::StatefulSet
-            && let Some(patch) = leader_sts::mutate(new, old)
+            && let Some(patch) = stateful_set::mutate(new, old)
         {
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }

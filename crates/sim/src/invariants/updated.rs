@@ -10,7 +10,6 @@ use crate::actors::user::key;
 use crate::actors::{annotation, is_leader, label, number};
 use crate::apiserver::{Kind, Store, str_at};
 
-pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub(crate) const IMAGE: &str = "/spec/containers/0/image";
 
 /// Checks that the converged status counts no group as updated whose pods differ from the spec.
@@ -32,7 +31,7 @@ pub(crate) fn check_updated(store: &Store, lws: &Value) -> Result<(), Violation>
 
 /// Returns whether a pod or a template has the annotation of `kubectl rollout restart`.
 pub(crate) fn is_restarted(pod: &Value) -> bool {
-    !annotation(pod, RESTARTED_AT).is_empty()
+    !annotation(pod, annotations::RESTARTED_AT).is_empty()
 }
 
 /// Returns whether `pod` is a leader that predates a restart of its workload.

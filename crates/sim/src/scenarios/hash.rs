@@ -4,11 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lws_api::names::annotation::RESTARTED_AT;
+
 use super::generators;
 use super::prelude::*;
 use crate::actors::deployment::resolve;
 use crate::actors::scheduler::node_name;
-use crate::invariants::updated::{IMAGE, RESTARTED_AT};
+use crate::invariants::updated::IMAGE;
 
 pub fn scenarios() -> Vec<Scenario> {
     [lifecycle(), rollouts(), failures(), random()]

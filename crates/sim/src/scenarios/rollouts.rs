@@ -6,10 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use lws_api::names::annotation::RESTARTED_AT;
+
 use super::generators::unreliable_manager;
 use super::prelude::*;
 use crate::apiserver::Store;
-use crate::invariants::updated::{IMAGE, RESTARTED_AT, awaits_restart, matches_spec, whole_groups};
+use crate::invariants::updated::{IMAGE, awaits_restart, matches_spec, whole_groups};
 
 const SEEDS: [u64; 2] = [19, 375];
 
