@@ -86,6 +86,21 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
 }
 
 #[tokio::test]
+async fn renamed_external_role_keeps_its_size() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let scaling = json!({"scaling": {"mode": "External"}});
+        let set = |name| DsBuilder::new("llm", &[("prefill", 1)]).role(name, scaling.clone());
+        ctx.create_ds_and_wait(set("decode")).await?;
+        ctx.kubectl_line("scale disaggregatedsetrolescaler llm-decode --replicas=3")
+            .await?;
+        wait_for_size(ctx, "decode", 3).await?;
+        ctx.replace_ds_spec(set("generate")).await?;
+        wait_for_size(ctx, "generate", 3).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let foreign = json!({

@@ -178,16 +178,18 @@ fn first_slice(ds: &Ds, revision: &str) -> Children {
 
 /// Returns the initial replicas of a scaler that is created while `before` runs.
 fn initial_scaler_replicas(before: &[RoleTarget], ds: &Ds, leaf: &LeafKey) -> Option<i32> {
-    let existing = before.iter().find(|role| role.role == leaf.role);
+    let running = before.iter().map(|role| &*role.role).collect();
+    let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
+    let name = scalers::name_before_rename(&leaf.role, &running, &desired);
+    let existing = before.iter().find(|role| *role.role == *name);
     let spec = ds.spec.roles.iter().find(|role| role.name == *leaf.role)?;
     let groups = match (existing, leaf.sub_role.as_deref()) {
         (None, _) => 1,
-        (Some(role), None) => role.replicas,
-        (Some(role), Some(_)) if !role.counts().is_empty() => role
-            .leaves
-            .iter()
-            .find(|leaf_target| leaf_target.key == *leaf)
-            .map_or(1, |leaf_target| leaf_target.replicas.max(1)),
+        (Some(role), None) if role.role == leaf.role => role.replicas,
+        (Some(role), None) => role.replicas.max(1),
+        (Some(role), Some(sub_role)) if !role.counts().is_empty() => {
+            scalers::recorded_size(spec, &[role.counts()], sub_role).into()
+        }
         (Some(role), Some(sub_role)) => {
             let size = u32::try_from(role.replicas).ok()?;
             scalers::initial_split(spec, size, sub_role).into()
@@ -444,6 +446,18 @@ mod tests {
         let result = preview(&ds, &Children::default(), |_| Some(-1));
         assert_eq!(result, Err(PreviewError::Unresolved("prefill".to_owned())));
         assert!(preview(&ds, &Children::default(), |_| Some(4)).is_ok());
+    }
+
+    #[test]
+    fn renamed_external_role_inherits_the_size() {
+        let old = nginx(json!({}), json!({}));
+        let mut new = old.clone();
+        new.spec.roles[1].name = "generate".into();
+        new.spec.roles[1].scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
+        let [SliceOutcome::Rolled { simulation, .. }] = &outcomes(&old, &new)[..] else {
+            panic!("no rollout");
+        };
+        assert_eq!(simulation.steps.last().unwrap().target, [1, 2, 0]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *scaler*, *child* and related terms.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::disaggregatedset::{Role, ScalingMode};
@@ -72,20 +72,39 @@ impl Scalers {
 
 /// Returns the initial replicas of a new scaler.
 ///
-/// A running role keeps its size. A new role starts at 1, because a HorizontalPodAutoscaler does
-/// not scale up from 0.
+/// A running role keeps its size, even if it is renamed. A new role starts at 1, because a
+/// HorizontalPodAutoscaler does not scale up from 0.
 pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
+    let running = children.list.iter().map(Child::role).collect();
+    let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
+    let name = name_before_rename(&leaf.role, &running, &desired);
     let role_children: Vec<&Child> = children
         .list
         .iter()
-        .filter(|child| child.role() == &*leaf.role)
+        .filter(|child| child.role() == name)
         .collect();
     let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
     match (role, leaf.sub_role.as_deref()) {
         (Some(role), Some(sub_role)) => {
             initial_sub_role_replicas(role, &role_children, revision, sub_role)
         }
-        _ => current_size(&role_children, revision).unwrap_or(1),
+        _ if name == &*leaf.role => current_size(&role_children, revision).unwrap_or(1),
+        _ => current_size(&role_children, revision).unwrap_or(1).max(1),
+    }
+}
+
+/// Returns the removed name if `name` is the only added one and exactly one was removed, and
+/// otherwise `name`. The spec does not record renames, so no other case can be recognized.
+pub(crate) fn name_before_rename<'a>(
+    name: &'a str,
+    running: &BTreeSet<&'a str>,
+    desired: &BTreeSet<&'a str>,
+) -> &'a str {
+    let added = Vec::from_iter(desired.difference(running).copied());
+    let removed = Vec::from_iter(running.difference(desired).copied());
+    match (added.as_slice(), removed.as_slice()) {
+        ([added], [removed]) if *added == name => removed,
+        _ => name,
     }
 }
 
@@ -135,7 +154,19 @@ fn initial_sub_role_replicas(
         return current_size(role_children, revision)
             .map_or(1, |size| initial_split(role, size, sub_role));
     }
-    let counts = recorded.iter().map(|counts| counts.get(sub_role));
+    recorded_size(role, &recorded, sub_role)
+}
+
+/// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
+pub(crate) fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) -> u32 {
+    let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
+    // Sub-roles that were removed earlier stay listed with a count of 0.
+    let running = (recorded.iter().flat_map(Counts::iter))
+        .filter(|(name, count)| *count > 0 || desired.contains(&***name))
+        .map(|(name, _)| &**name)
+        .collect();
+    let name = name_before_rename(sub_role, &running, &desired);
+    let counts = recorded.iter().map(|counts| counts.get(name));
     sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
 }
 
@@ -248,6 +279,37 @@ mod tests {
             ("removed and added again", vec![old("10", 0)], 10),
         ] {
             assert_eq!(initial(children, "a", None), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn new_scaler_inherits_the_size_of_a_renamed_role() {
+        for (running, size, expected) in [
+            (&["was-a", "b", "c"][..], "6", 6),
+            (&["was-a", "b", "c"], "0", 1),
+            (&["b", "c"], "6", 1),
+            (&["was-a", "was-b", "c"], "6", 1),
+        ] {
+            let children = running.iter().map(|role| sized("old", role, size, 0));
+            let actual = initial(children.collect(), "a", None);
+            assert_eq!(actual, expected, "{running:?} of size {size}");
+        }
+    }
+
+    #[test]
+    fn new_scaler_inherits_the_size_of_a_renamed_sub_role() {
+        for (role, counts, expected) in [
+            ("c", r#"{"s":2,"was-x":6,"y":0}"#, 6),
+            ("c", r#"{"removed":0,"s":1,"was-x":6,"y":1}"#, 6),
+            ("c", r#"{"s":1,"was-x":6,"was-y":1}"#, 1),
+            ("was-c", r#"{"s":1,"x":6,"y":1}"#, 6),
+        ] {
+            let mut patch = annotated(ds_annotation::SUBROLE_REPLICAS, counts);
+            patch["spec"] = json!({"replicas": 8});
+            let mut children = Vec::from(["a", "b"].map(|role| sized("old", role, "1", 1)));
+            children.push(child("pd", 0, "old", role, patch));
+            let actual = initial(children, "c", Some("x"));
+            assert_eq!(actual, expected, "{role} {counts}");
         }
     }
 
