@@ -20,6 +20,7 @@ use kube::runtime::watcher::watch_object;
 use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
+use lws_api::names::annotation::RESTARTED_AT;
 use lws_core::model::decode::Lenient;
 use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
@@ -29,9 +30,6 @@ use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
 use crate::update::{Update, update};
 use crate::{objects, watch};
-
-/// Annotation that `kubectl rollout restart` uses for other kinds.
-const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// Time that the status may contradict the pods before it counts as stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
@@ -428,7 +426,7 @@ async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<Leader
     if name.kind == Kind::DisaggregatedSet {
         bail!("a DisaggregatedSet has no partition");
     }
-    objects::with_complete_spec(cluster.api().get(&name.name).await?)
+    get_standalone_lws(cluster, name).await
 }
 
 fn plan_partition(

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
+use futures::future::try_join_all;
 use lws_e2e::{DsBuilder, LwsBuilder, TestContext, build_plugin, on_own_cluster};
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -100,13 +102,16 @@ async fn plugin_and_manager_use_a_proxy_when_kubectl_does() -> Result<()> {
 async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
     on_own_cluster("stale", async |ctx| {
         ctx.create(LwsBuilder::new("demo", 3, 2)).await?;
-        ctx.create(DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]))
+        let ds = |name| DsBuilder::new(name, &[("prefill", 1), ("decode", 1)]);
+        ctx.create(ds("llm")).await?;
+        ctx.create(ds("deleted")).await?;
+        ctx.create(ds("scaled").role("decode", json!({"scaling": {"mode": "External"}})))
             .await?;
         let status = async |name| {
             ctx.plugin(&["rollout", "status", name, "--timeout=90s"])
                 .await
         };
-        for name in ["demo", "dset/llm"] {
+        for name in ["demo", "dset/llm", "dset/deleted", "dset/scaled"] {
             let output = status(name).await?;
             assert!(output.success, "{output:?}");
         }
@@ -121,8 +126,20 @@ async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
             "delete pod --wait=false demo-0-1 demo-1-1 {role_pod}"
         ))
         .await?;
-        let (set, roles) = tokio::try_join!(status("demo"), status("dset/llm"))?;
-        for (output, count) in [(set, "only 1 of 3"), (roles, "only 0 of 1")] {
+        let child = ctx.state().child_names("deleted")[0].to_owned();
+        ctx.kubectl(&["delete", "lws", &child]).await?;
+        ctx.kubectl_line("scale disaggregatedsetrolescaler scaled-decode --replicas=5")
+            .await?;
+        let (names, counts): (Vec<_>, Vec<_>) = [
+            ("demo", "only 1 of 3"),
+            ("dset/llm", "only 0 of 1"),
+            ("dset/deleted", "only 0 of 1 groups of role"),
+            ("dset/scaled", "only 1 of 5"),
+        ]
+        .into_iter()
+        .unzip();
+        let outputs = try_join_all(names.into_iter().map(&status)).await?;
+        for (output, count) in outputs.into_iter().zip(counts) {
             assert!(
                 !output.success && !output.stdout.contains("rolled out"),
                 "{output:?}"

@@ -110,7 +110,9 @@ async fn names_and_selectors_find_both_kinds() -> Result<()> {
         fails(ctx, "status ds/llm", "use dset/").await?;
         let args = format!("dset/llm -n {}", ctx.namespace());
         let child = ctx.state().child_names("llm")[0].to_owned();
-        fails(ctx, &format!("rollout undo {child}"), &args).await?;
+        for command in ["undo", "restart", "pause"] {
+            fails(ctx, &format!("rollout {command} {child}"), &args).await?;
+        }
         fails(ctx, "logs llm 7", "group 7 not found").await?;
         fails(ctx, "logs llm 0 -c other", "choose from c").await?;
         fails(ctx, "logs llm -f --max-log-requests=1", "2 containers").await?;

@@ -5,8 +5,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use kube::ResourceExt;
+use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
+use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Lws, Pod, wire};
 
@@ -30,22 +33,50 @@ pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Op
 
 async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<String>> {
     let selector = name.selector();
-    let api = cluster.api::<LeaderWorkerSet>();
-    let sets = match name.kind {
-        Kind::LeaderWorkerSet => vec![api.get(&name.name).await?.object],
-        Kind::DisaggregatedSet => cluster.list(&selector).await?,
-    };
     let pods = cluster.list::<wire::Pod>(&selector).await?;
     let pods: Vec<Pod> = pods.into_iter().map(Pod::from).collect();
-    let mut sets = sets
-        .iter()
-        .filter(|object| object.metadata.deletion_timestamp.is_none());
-    Ok(sets.find_map(|object| {
-        let name = object.metadata.name.as_deref()?;
-        let desired = usize::try_from(object.spec.replicas()).ok()?;
-        let ready = ready_groups(&object.clone().into(), &pods);
-        (ready < desired).then(|| format!("only {ready} of {desired} groups of {name} are ready"))
+    if name.kind == Kind::LeaderWorkerSet {
+        let lws = cluster.api::<LeaderWorkerSet>().get(&name.name).await?;
+        return Ok(lws_shortfall(&lws.object.into(), &pods));
+    }
+    let children = cluster.list::<LeaderWorkerSet>(&selector).await?;
+    let mut children: Vec<Lws> = children.into_iter().map(Lws::from).collect();
+    children.retain(|child| !child.meta.is_terminating());
+    let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
+    let shortfall = (children.iter())
+        .find_map(|child| lws_shortfall(child, &pods))
+        .or_else(|| role_shortfall(&ds.object, &children, &pods));
+    if shortfall.is_some() {
+        return Ok(shortfall);
+    }
+    // Scaling an External role does not change the generation of the DisaggregatedSet.
+    let scalers: Vec<DisaggregatedSetRoleScaler> = cluster.list(&selector).await?;
+    Ok(scalers.iter().find_map(|scaler| {
+        let existing = usize::try_from(scaler.status.as_ref()?.replicas).ok()?;
+        describe(existing, scaler.spec.replicas, &scaler.name_any())
     }))
+}
+
+fn lws_shortfall(lws: &Lws, pods: &[Pod]) -> Option<String> {
+    let ready = ready_groups(lws, pods);
+    describe(ready, lws.spec.replicas(), &lws.key().name)
+}
+
+/// Compares each role with its children, one of which may have been deleted.
+fn role_shortfall(ds: &DisaggregatedSet, children: &[Lws], pods: &[Pod]) -> Option<String> {
+    ds.status.as_ref()?.role_statuses.iter().find_map(|role| {
+        let name = &role.total.name;
+        let ready = (children.iter())
+            .filter(|child| child.meta.label(ds_label::ROLE) == name)
+            .map(|child| ready_groups(child, pods));
+        let desired = role.total.desired_replicas?;
+        describe(ready.sum(), desired, &format!("role {name}"))
+    })
+}
+
+fn describe(ready: usize, desired: i32, owner: &str) -> Option<String> {
+    (ready < usize::try_from(desired).ok()?)
+        .then(|| format!("only {ready} of {desired} groups of {owner} are ready"))
 }
 
 fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
