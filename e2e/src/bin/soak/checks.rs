@@ -7,10 +7,11 @@ use lws_e2e::{Kind, NamespaceState, Object};
 
 use crate::objects::is_untouched_pod;
 
-pub const KINDS: [Kind; 6] = [
+pub const KINDS: [Kind; 7] = [
     Kind::DisaggregatedSet,
     Kind::Lws,
     Kind::StatefulSet,
+    Kind::Deployment,
     Kind::Service,
     Kind::Pod,
     Kind::Revision,
@@ -49,7 +50,7 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
                 return None;
             };
             expected.insert(child.uid());
-            if !owner.is_some_and(|owner| child.is_controlled_by(owner)) {
+            if owner.is_some_and(|owner| !child.is_controlled_by(owner)) {
                 violations.push(format!("{kind:?} {name} has the wrong owner"));
             }
             if kind == Kind::Pod && group["workerTemplate"].pointer(IMAGE) != Some(child.at(IMAGE))
@@ -62,10 +63,22 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
             Some(child)
         };
         expect(Kind::Service, name, Some(lws));
-        let leader_sts = expect(Kind::StatefulSet, name, Some(lws));
+        let is_hash = lws["spec"]["groupIdentity"] == "Hash";
+        // Hash leaders belong to ReplicaSets, which are not listed.
+        let leader_sts = if is_hash {
+            expect(Kind::Deployment, name, Some(lws));
+            None
+        } else {
+            expect(Kind::StatefulSet, name, Some(lws))
+        };
+        let mut leaders = state.pods_of(name).filter(|pod| pod.is_leader());
         for index in 0..lws.int_at("/spec/replicas") {
-            let name = format!("{name}-{index}");
-            let leader = expect(Kind::Pod, &name, leader_sts);
+            // Hash leaders have random names, and their workers are named after the hostname.
+            let (leader, name) = match leaders.next().filter(|_| is_hash) {
+                Some(pod) => (pod.name().into(), pod.str_at("/spec/hostname").into()),
+                None => (format!("{name}-{index}"), format!("{name}-{index}")),
+            };
+            let leader = expect(Kind::Pod, &leader, leader_sts);
             let worker_sts = expect(Kind::StatefulSet, &name, leader);
             for worker in 1..group["size"].as_i64().unwrap_or(1) {
                 expect(Kind::Pod, &format!("{name}-{worker}"), worker_sts);

@@ -7,7 +7,7 @@ pub const NAMESPACE: &str = "soak";
 /// The initial replicas of a LeaderWorkerSet.
 pub const GROUPS: i64 = 5;
 /// The pods per group of a LeaderWorkerSet.
-pub const SIZE: i64 = 4;
+const SIZE: i64 = 4;
 /// The grace period with which the manager deletes a group after a container restart.
 pub const CRASH_GRACE_SECONDS: i64 = 2;
 pub const ROLES: [&str; 2] = ["prefill", "decode"];
@@ -43,7 +43,7 @@ pub fn ds_name(index: i64) -> String {
     format!("ds-{index}")
 }
 
-/// Returns a LeaderWorkerSet whose rollout limits and startup policy vary with the index.
+/// Returns a LeaderWorkerSet whose identity, rollout limits and policies vary with the index.
 pub fn lws(index: i64) -> Value {
     let startup = match index % 3 {
         0 => "LeaderReady",
@@ -52,6 +52,7 @@ pub fn lws(index: i64) -> Value {
     let (max_surge, max_unavailable) = (index / 2 % 2, 1 + index % 2);
     LwsBuilder::new(&lws_name(index), GROUPS, SIZE)
         .metadata(json!({"namespace": NAMESPACE}))
+        .identity(identity(index))
         .spec(json!({"startupPolicy": startup}))
         .spec(group_policies(index))
         .spec(rollout_policies(index))
@@ -65,11 +66,21 @@ fn ds(index: i64) -> Value {
     for role in ROLES {
         ds = ds
             .role(role, json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}))
+            .role(role, json!({"spec": {"groupIdentity": identity(index)}}))
             .role(role, json!({"spec": group_policies(index)}));
     }
     let mut ds = Value::from(ds.spec(rollout_policies(index)));
     ds["metadata"]["namespace"] = NAMESPACE.into();
     ds
+}
+
+/// Chooses Hash identity for three of seven objects. No other variation has that period, so all
+/// combinations occur.
+fn identity(index: i64) -> &'static str {
+    match index % 7 {
+        1 | 3 | 5 => "Hash",
+        _ => "Ordinal",
+    }
 }
 
 /// Returns the failure and disruption policies. No fault lasts as long as a deadline, so a

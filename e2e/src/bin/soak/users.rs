@@ -4,27 +4,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use fastrand::Rng;
-use kube::Client;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{DeleteParams, EvictParams, ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use lws_api::names::{annotation, ds_label, label};
 use lws_e2e::Kind;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::objects::{self, Counts, GROUPS, NAMESPACE, ROLES, SIZE};
+use crate::objects::{self, Counts, GROUPS, NAMESPACE, ROLES};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The bound on pending operations, which accumulate while the API server is down.
 const MAX_IN_FLIGHT: usize = 50;
 const IMAGE: &str = "spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
 
-/// An operation on the named object, or on the LeaderWorkerSet with the given index.
+/// An operation on the named object, on the LeaderWorkerSet with the given index, or on a random
+/// pod that matches a label selector.
 #[derive(Debug, strum::IntoStaticStr)]
 enum Operation {
     DeleteWorker(String),
+    EvictWorker(String),
     RestartWorker(String),
     DeleteLeader(String),
     ScaleLws(String),
@@ -38,14 +42,19 @@ impl Operation {
     fn random(rng: &mut Rng, counts: Counts) -> Self {
         let index = random_index(rng, counts.lws);
         let lws = objects::lws_name(index);
-        let leader = format!("{lws}-{}", rng.i64(0..GROUPS));
-        let worker = format!("{leader}-{}", rng.i64(1..SIZE));
         let ds = objects::ds_name(random_index(rng, counts.ds));
+        let set = match rng.u8(..10) {
+            0 => format!("{}={ds}", ds_label::NAME),
+            _ => format!("{}={lws}", label::NAME),
+        };
+        let leaders = format!("{set},{}=0", label::WORKER_INDEX);
+        let workers = format!("{set},{}!=0", label::WORKER_INDEX);
         // The width of a range is the operation's probability in percent.
         match rng.u8(..100) {
-            0..35 => Self::DeleteWorker(worker),
-            35..45 => Self::RestartWorker(worker),
-            45..60 => Self::DeleteLeader(leader),
+            0..30 => Self::DeleteWorker(workers),
+            30..35 => Self::EvictWorker(workers),
+            35..45 => Self::RestartWorker(workers),
+            45..60 => Self::DeleteLeader(leaders),
             60..82 => Self::ScaleLws(lws),
             82..90 => Self::UpdateLws(lws),
             90..94 => Self::DeleteOrCreateLws(index),
@@ -54,26 +63,32 @@ impl Operation {
         }
     }
 
-    /// Returns the leader that the manager has to delete because of this operation.
-    fn failed_group(&self) -> Option<&str> {
-        match self {
-            Self::DeleteWorker(pod) | Self::RestartWorker(pod) => Some(pod.rsplit_once('-')?.0),
-            _ => None,
-        }
-    }
-
-    async fn execute(&self, client: Client, mut rng: Rng) -> Result<()> {
-        let [pods, lws, ds] = [Kind::Pod, Kind::Lws, Kind::DisaggregatedSet]
-            .map(|kind| kind.api(client.clone(), NAMESPACE));
+    /// Sends the requests. If the operation can fail a group, `failed_group` is set to the name of
+    /// its leader, even if an error follows.
+    async fn execute(
+        &self,
+        client: Client,
+        mut rng: Rng,
+        failed_group: &mut Option<String>,
+    ) -> Result<()> {
+        let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
+        let [lws, ds] =
+            [Kind::Lws, Kind::DisaggregatedSet].map(|kind| kind.api(client.clone(), NAMESPACE));
         let params = PatchParams::default();
         let image = json!(format!("example.com/engine:{}", rng.u32(..1000)));
         match self {
-            Self::DeleteWorker(name) | Self::DeleteLeader(name) => {
-                pods.delete(name, &DeleteParams::default()).await?;
+            Self::DeleteWorker(selector) | Self::DeleteLeader(selector) => {
+                let name = random_pod(&pods, selector, &mut rng, failed_group).await?;
+                pods.delete(&name, &DeleteParams::default()).await?;
             }
-            Self::RestartWorker(name) => {
+            Self::EvictWorker(selector) => {
+                let name = random_pod(&pods, selector, &mut rng, failed_group).await?;
+                pods.evict(&name, &EvictParams::default()).await?;
+            }
+            Self::RestartWorker(selector) => {
+                let name = random_pod(&pods, selector, &mut rng, failed_group).await?;
                 let patch = replace(["/status/containerStatuses/0/restartCount"], json!(1))?;
-                pods.patch_status(name, &params, &patch).await?;
+                pods.patch_status(&name, &params, &patch).await?;
             }
             Self::ScaleLws(name) => {
                 let patch = replace(["/spec/replicas"], json!(GROUPS + rng.i64(-2..=2)))?;
@@ -106,6 +121,20 @@ impl Operation {
     }
 }
 
+/// Returns the name of a pod that matches `selector`. Sets `leader` if the pod is a worker.
+async fn random_pod(
+    pods: &Api<Pod>,
+    selector: &str,
+    rng: &mut Rng,
+    leader: &mut Option<String>,
+) -> Result<String> {
+    let params = ListParams::default().labels(selector).match_any();
+    let found = pods.list_metadata(&params).await?;
+    let pod = rng.choice(found.items).context("no pod matches")?;
+    *leader = pod.annotations().get(annotation::LEADER_NAME).cloned();
+    Ok(pod.name_any())
+}
+
 /// Picks the index of an object that users may change.
 fn random_index(rng: &mut Rng, count: i64) -> i64 {
     let index = rng.i64(1..count);
@@ -132,16 +161,17 @@ pub struct Journal {
 }
 
 impl Journal {
-    fn record(&mut self, operation: &Operation, result: Result<()>) {
+    fn record(&mut self, operation: &Operation, failed_group: Option<String>, result: Result<()>) {
         // After a server error or a lost response, the operation may still have been applied.
         let (counts, key, possibly_applied) = match result.map_err(anyhow::Error::downcast) {
             Ok(()) => (&mut self.succeeded, operation.into(), true),
             Err(Ok(kube::Error::Api(status))) => (&mut self.failed, "rejected", status.code >= 500),
-            Err(_) => (&mut self.failed, "no response", true),
+            Err(Ok(_)) => (&mut self.failed, "no response", true),
+            Err(Err(_)) => (&mut self.failed, "no matching pod", false),
         };
         *counts.entry(key).or_default() += 1;
-        if let Some(leader) = operation.failed_group().filter(|_| possibly_applied) {
-            *self.group_failures.entry(leader.to_owned()).or_default() += 1;
+        if let Some(leader) = failed_group.filter(|_| possibly_applied) {
+            *self.group_failures.entry(leader).or_default() += 1;
         }
     }
 }
@@ -177,8 +207,9 @@ impl Users {
             let operation = Operation::random(&mut rng, counts);
             let (users, rng) = (self.clone(), rng.fork());
             tasks.spawn(async move {
-                let result = operation.execute(users.client, rng).await;
-                users.journal.lock().record(&operation, result);
+                let mut group = None;
+                let result = operation.execute(users.client, rng, &mut group).await;
+                users.journal.lock().record(&operation, group, result);
             });
         }
         tasks.join_all().await;
@@ -197,20 +228,27 @@ mod tests {
             for name in ["lws-0", "lws-5", "ds-0", "(0)", "(5)"] {
                 assert!(!format!("{operation:?}").contains(name), "{operation:?}");
             }
-            journal.record(&operation, Ok(()));
+            journal.record(&operation, None, Ok(()));
         }
-        assert_eq!(journal.succeeded.len(), 8);
+        assert_eq!(journal.succeeded.len(), 9);
     }
 
     #[test]
     fn rejected_operation_is_not_a_group_failure() {
         let mut journal = Journal::default();
-        let deletion = Operation::DeleteWorker("lws-1-0-1".into());
+        let mut record = |result: kube::Result<()>| {
+            let deletion = Operation::DeleteWorker(String::new());
+            journal.record(
+                &deletion,
+                Some("lws-1-0".into()),
+                result.map_err(Into::into),
+            );
+            journal.group_failures.get("lws-1-0").copied()
+        };
         let not_found = kube::core::Status::failure("not found", "NotFound");
-        journal.record(&deletion, Err(kube::Error::Api(not_found.into()).into()));
-        assert!(journal.group_failures.is_empty());
-        journal.record(&deletion, Ok(()));
-        journal.record(&deletion, Err(anyhow::anyhow!("connection reset")));
-        assert_eq!(journal.group_failures["lws-1-0"], 2);
+        assert_eq!(record(Err(kube::Error::Api(not_found.into()))), None);
+        assert_eq!(record(Ok(())), Some(1));
+        let reset = kube::Error::Service("connection reset".into());
+        assert_eq!(record(Err(reset)), Some(2));
     }
 }
