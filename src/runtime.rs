@@ -33,7 +33,7 @@ pub enum Watched {
 
 impl Watched {
     /// The kinds that must be listed before the cache is synced.
-    pub const ALL: [Self; 12] = [
+    pub const REQUIRED: [Self; 12] = [
         Self::Written(Kind::LeaderWorkerSet),
         Self::Written(Kind::StatefulSet),
         Self::Written(Kind::Deployment),
@@ -87,7 +87,7 @@ impl SharedRuntime {
             runtime: RwLock::new(Runtime::new(config)),
             queues_changed: Notify::new(),
             relists: Mutex::default(),
-            unsynced: watch::Sender::new(Watched::ALL.into()),
+            unsynced: watch::Sender::new(Watched::REQUIRED.into()),
         }
     }
 

@@ -121,7 +121,7 @@ async fn scrape_does_not_wait_for_a_slow_snapshot() {
 #[tokio::test]
 async fn cache_is_synced_once_every_kind_is_listed() {
     let runtime = SharedRuntime::new(1, 1, 1);
-    for kind in Watched::ALL {
+    for kind in Watched::REQUIRED {
         assert!(runtime.wait_for_sync().now_or_never().is_none());
         runtime.apply(kind, Change::<Pod>::relisted(vec![]), |_, _| {
             Triggers::default()

@@ -52,7 +52,7 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
         "Whether the initial LIST of a kind has completed",
         &["kind"],
     )?;
-    for kind in Watched::ALL {
+    for kind in Watched::REQUIRED {
         let value = i64::from(shared.is_synced(kind));
         synced.with_label_values(&[kind.name()]).set(value);
     }

@@ -26,8 +26,8 @@ import (
 )
 
 func main() {
-	serveAPI := flag.String("serve-api", "", "Unix socket that is to lead to the API server")
-	apiSocket := flag.String("api-socket", "", "Unix socket that leads to the API server")
+	serveAPI := flag.String("serve-api", "", "Unix socket to listen on and forward to the API server")
+	apiSocket := flag.String("api-socket", "", "Unix socket through which the API server is reached")
 	api := flag.String("api", "10.96.0.1:443", "address of the API server")
 	proxy := flag.String("proxy", "", "Unix socket of the HTTP CONNECT proxy into the namespace")
 	flag.Parse()

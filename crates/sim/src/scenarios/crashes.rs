@@ -12,7 +12,7 @@ const POINTS: [CrashPoint; 4] = [
     CrashPoint::Unsent,
     CrashPoint::Sent,
     CrashPoint::Committed,
-    CrashPoint::Answered,
+    CrashPoint::Completed,
 ];
 const STAGES: u64 = POINTS.len() as u64;
 /// The numbers of resource versions by which the next manager's initial LISTs are behind.

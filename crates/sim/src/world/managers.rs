@@ -233,7 +233,7 @@ impl World {
             }
             RequestState::Committed(response) => {
                 manager.handle_response(position, response);
-                point = Some(CrashPoint::Answered);
+                point = Some(CrashPoint::Completed);
             }
         }
         if point.is_some_and(|point| self.is_crash(point, request)) {

@@ -155,7 +155,7 @@ pub enum CrashPoint {
     /// Before the response arrives.
     Committed,
     /// After the response arrives.
-    Answered,
+    Completed,
 }
 
 /// A manager crash during one request.
