@@ -8,9 +8,12 @@ use super::version::Version;
 const UPGRADE_NOTES: &str = "\
 ## Upgrade and downgrade
 
-Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in this order. Running groups are kept.
-A downgrade to upstream v1.0.0 keeps the groups of every LeaderWorkerSet; a DisaggregatedSet whose current revision was created by this
-controller is rolled out once, within its rollout limits. See docs/getting-started/install.md.
+Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in
+this order. Running groups are kept.
+
+Switching back to upstream v1.0.0 is not tested. LeaderWorkerSets should keep their groups, and a
+DisaggregatedSet whose current revision was created by this controller is rolled out once. See
+docs/getting-started/migration.md.
 ";
 
 /// Returns the release notes as Markdown: the changelog's section for `version`, or else its
