@@ -75,7 +75,8 @@ pub struct SharedRuntime {
 }
 
 impl SharedRuntime {
-    /// Creates a standby runtime with the given number of workers for each controller.
+    /// Creates a runtime with the given number of workers for each controller. It reconciles
+    /// nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
         let config = Config {
             workers: Controller::ALL.into_iter().zip([lws, group, ds]).collect(),

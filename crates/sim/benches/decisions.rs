@@ -87,7 +87,7 @@ fn disaggregatedset(criterion: &mut Criterion) {
     bench_reconcile(criterion, "ds/steady", &cluster, 100, DisaggregatedSet);
 
     cluster.apply(&manifest(2)).unwrap();
-    // Wait until each of the 40 children has a successor.
+    // Wait until each of the 40 children has a counterpart in the new revision.
     while cluster.list(Kind::LeaderWorkerSet).count() < 80 {
         assert!(!cluster.run(1), "the rollout did not start");
     }

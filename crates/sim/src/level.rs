@@ -26,7 +26,7 @@ impl Level {
     }
 }
 
-/// Returns whether the long simulation is running.
+/// Returns whether the level is [`Level::Full`].
 pub fn is_full() -> bool {
     Level::current() == Level::Full
 }
@@ -38,9 +38,10 @@ pub fn runs(standard: u64, full: u64) -> u64 {
 
 /// Returns the distance between the seeds that are run.
 ///
-/// The quick level runs every seventh seed. That gives each scripted scenario one run with faults
-/// and one without. In crash scenarios, the seed also selects at which stage of a request the
-/// manager crashes, and 7 is coprime to the number of stages, so all of them are covered.
+/// The quick level runs every seventh seed. That gives each scenario with a fixed script one run
+/// with faults and one without. In crash scenarios, the seed also selects at which stage of a
+/// request the manager crashes, and 7 is coprime to the number of stages, so all of them are
+/// covered.
 pub fn stride() -> usize {
     let is_sampled = Level::current() == Level::Quick && number("LWS_SIM_SEEDS").is_none();
     if is_sampled { 7 } else { 1 }

@@ -67,7 +67,8 @@ pub(crate) fn is_leader(lws: &Lws, pod: &Meta) -> bool {
     }
 }
 
-/// Returns whether `pod` fits as a worker of a current or former leader of `lws`.
+/// Returns whether the name, labels and owner of `pod` are those of a worker of a current or former
+/// leader of `lws`.
 pub(crate) fn is_worker(lws: &Lws, pod: &Meta) -> bool {
     worker_ordinal(lws, pod).is_some()
 }
@@ -88,7 +89,8 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
 
 /// Returns whether `pod` has one of the names that the workers of `leader` get.
 pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, pod: &Pod) -> bool {
-    // A StatefulSet that another controller version created may be larger than the leader's size.
+    // A StatefulSet that upstream or an earlier release created may be larger than the leader's
+    // size.
     let replicas = worker_sts
         .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
         .and_then(|sts| u32::try_from(sts.replicas).ok());

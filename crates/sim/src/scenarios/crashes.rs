@@ -39,7 +39,8 @@ pub fn scenarios() -> Vec<Scenario> {
             "ds_rollouts",
             [points / 7, points.next_multiple_of(7)],
             move |seed| {
-                // Visit every seventh point first, so that the standard level spans the whole run.
+                // `cargo xtask test` runs only the first seventh of the seeds. Map those to every
+                // seventh crash point, so that they are spread over the whole script.
                 let per_round = points.div_ceil(7);
                 let point = (seed % per_round * 7 + seed / per_round) % points;
                 crash_at(&ds, point, point % 3)

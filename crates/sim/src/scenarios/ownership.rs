@@ -49,7 +49,7 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
     } else {
         after_scaling
     };
-    // A group fails while its StatefulSet, as an earlier controller left it, owns a claim.
+    // A group fails while its StatefulSet, as upstream or an earlier release left it, owns a claim.
     let inherited =
         json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
     let claim = key(Kind::PersistentVolumeClaim, "data-demo-0-1");

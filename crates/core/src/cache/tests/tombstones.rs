@@ -213,7 +213,8 @@ fn late_stateful_set_resolves_the_tombstone_owner() {
     );
 }
 
-/// A replica that takes over while its StatefulSet watch is stalled must not miss the failure.
+/// A manager that becomes the leader while its StatefulSet watch is stalled must not miss the
+/// failure.
 #[test]
 fn tombstone_waits_for_the_stateful_set_watch() {
     let can_classify = |cache: &Cache| {

@@ -91,7 +91,7 @@ impl LeaderWorkload<'_> {
             && applied.is_some_and(|last| *last == self.applied(desired_hash))
     }
 
-    /// Builds the record of an apply that returned this object.
+    /// Builds the record of a server-side apply that returned this object.
     pub fn applied(&self, desired_hash: u64) -> Applied {
         Applied {
             desired_hash,

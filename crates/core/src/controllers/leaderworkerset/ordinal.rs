@@ -30,7 +30,8 @@ pub(super) struct OrdinalStatusInput {
     pub replicas: i32,
 }
 
-/// Plans the revision, restart counts, gang objects, the leader StatefulSet and the Service.
+/// Plans the revision, restart counts, the Workload and PodGroups, the leader StatefulSet and the
+/// Service.
 pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     let sts = snapshot.leader_sts.as_deref();
     let found = WorkloadOwnership::classify(&snapshot.lws, sts.map(LeaderWorkload::from))
@@ -106,7 +107,8 @@ impl<'a> OrdinalPlanner<'a> {
         LwsPlan::new(plan, status_input)
     }
 
-    /// Writes the leader StatefulSet and the shared Service, and replaces blocked groups.
+    /// Writes the leader StatefulSet and the shared Service, and replaces the old groups that the
+    /// StatefulSet controller skips.
     fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
         let mut desired = leader_sts(&LeaderSts {
             leaders: self.builder.leader_template(pod_group),
@@ -123,7 +125,8 @@ impl<'a> OrdinalPlanner<'a> {
             &mut desired,
             self.next.baseline.or(self.builder.pending_baseline()),
         );
-        // The apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch itself.
+        // The server-side apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch
+        // itself.
         if self.next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
@@ -229,8 +232,8 @@ fn on_delete_patch() -> Value {
     json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
 }
 
-/// Switches the strategy with a merge patch. An apply cannot remove `rollingUpdate` if another
-/// field manager shares it, as one does after a restore.
+/// Switches the strategy with a merge patch. Server-side apply cannot remove `rollingUpdate` if
+/// another field manager shares it, such as the tool that restored the StatefulSet from a backup.
 fn switch_to_on_delete(sts: &StatefulSet) -> Step {
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
     Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)

@@ -235,7 +235,8 @@ fn replicas(leader_sts: &Value) -> i32 {
         .unwrap_or(0)
 }
 
-/// Returns the apply record for the next reconcile.
+/// Returns the record of the last server-side apply, with which the next reconcile can skip an
+/// identical one.
 ///
 /// A write without a response may still have succeeded. The record is then dropped, which makes the
 /// next apply conditional on the cached resource version.

@@ -57,12 +57,12 @@ fn join_truncated(base: &str, suffix: &str) -> String {
     format!("{base}{suffix}")
 }
 
-/// Splits a workload name annotation, `<workload>[.<incarnation>]`, into its two parts.
+/// Splits a `workload-name` annotation, `<workload>[.<incarnation>]`, into its two parts.
 pub(crate) fn split_incarnation(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 
-/// Returns the workload name annotation for the leader's workers: the leader's own value if it is
+/// Returns the `workload-name` annotation for the leader's workers: the leader's own value if it is
 /// well formed and refers to `workload`, and otherwise `workload`.
 pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
     let value = leader.meta.annotation(annotation::WORKLOAD_NAME);

@@ -151,8 +151,8 @@ impl<'a> SliceRollout<'a> {
         Self { slice, revisions }
     }
 
-    /// Replaces an old child's missing or invalid baseline with its current replicas. The sub-role
-    /// sync does this for children with sub-roles.
+    /// Replaces an old child's missing or invalid baseline with its current replicas.
+    /// [`sync_sub_roles`] does this for children with sub-roles.
     fn repair_baselines(&self, builder: &mut PlanBuilder) {
         let old = self.revisions.old.iter();
         let children = old.flat_map(|old| &old.children);

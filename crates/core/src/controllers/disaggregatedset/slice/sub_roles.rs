@@ -1,4 +1,5 @@
-//! Converts the result of a child's sub-role sync into a slice action.
+//! Plans the next write that brings a child's sub-role labels and counts to their desired state.
+//! This process, the *sync*, can take several reconciles.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 

@@ -1,4 +1,4 @@
-//! Moves one child towards its desired sub-role counts, one step per reconcile.
+//! *Syncs* one child: moves it towards its desired sub-role counts, one step per reconcile.
 //!
 //! A scale-down cannot name the groups to remove. It is therefore recorded as a *plan* first. Then
 //! the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low deletion

@@ -39,7 +39,7 @@ fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
     fixture
 }
 
-/// Adds a gated leader with this workload name annotation.
+/// Adds a gated leader with this `workload-name` annotation.
 fn add_gated_leader(fixture: &mut Fixture, workload: &str) {
     fixture.add_leader(0);
     fixture.edit_pod(

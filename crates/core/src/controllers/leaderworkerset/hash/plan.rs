@@ -43,7 +43,8 @@ pub(in crate::controllers::leaderworkerset) struct HashStatusInput {
     pub owns_deployment: bool,
 }
 
-/// Plans restart counts, gates, the revision, gang objects, the Deployment and the Service.
+/// Plans restart counts, scheduling gates, the revision, the Workload and PodGroups, the Deployment
+/// and the Service.
 pub(in crate::controllers::leaderworkerset) fn plan(
     snapshot: &Snapshot,
     now: Timestamp,

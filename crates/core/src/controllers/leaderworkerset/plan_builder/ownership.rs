@@ -48,9 +48,9 @@ impl PlanBuilder<'_> {
     }
 }
 
-/// Removes what an earlier controller copied from the LWS: the claim retention policy, and the
-/// labels and annotations by which deployment tools such as Argo CD track their objects. The pod
-/// template is unchanged, so no pod restarts.
+/// Removes what upstream or an earlier release copied from the LWS: the claim retention policy, and
+/// the labels and annotations by which deployment tools such as Argo CD track their objects. The
+/// pod template is unchanged, so no pod restarts.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
         let copied = sts

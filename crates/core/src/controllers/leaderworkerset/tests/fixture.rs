@@ -115,7 +115,8 @@ pub(crate) fn two_ready_groups(lws: Lws) -> Snapshot {
     running(lws, Replicas(2).partition(0), "NN")
 }
 
-/// Returns `snapshot` after one reconcile, with the apply recorded and the status stored.
+/// Returns `snapshot` after one reconcile, with its server-side apply recorded and the status
+/// stored.
 pub(crate) fn converged(mut snapshot: Snapshot) -> Snapshot {
     let result = reconcile(&snapshot);
     snapshot.applied = result.status_plan.applied.clone();

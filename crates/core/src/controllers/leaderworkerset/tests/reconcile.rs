@@ -107,7 +107,7 @@ fn first_apply_after_a_restart_is_conditional() {
     assert_eq!(version(&snapshot), Some(true), "managed fields upgrade");
 }
 
-/// The apply may have succeeded, so the next step could be based on a stale partition.
+/// The server-side apply may have succeeded, so the next step could be based on a stale partition.
 #[test]
 fn apply_without_a_response_clears_the_record() {
     let mut snapshot = steady_state();
