@@ -67,7 +67,8 @@ impl Cluster {
 
     /// Runs for at most `max_steps` steps and returns whether the cluster converged.
     ///
-    /// A step is one write, one watch delivery or one stage of a request.
+    /// A step is one write, one watch delivery or one stage of a request: sending it, processing it
+    /// or receiving its response.
     pub fn run(&mut self, max_steps: u64) -> bool {
         (0..max_steps).any(|_| self.world.step() == Ok(false))
     }

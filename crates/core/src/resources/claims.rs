@@ -30,7 +30,8 @@ pub(crate) fn retain_always() -> Value {
     })
 }
 
-/// Returns a form of claim templates that ignores spelling and API server defaults.
+/// Returns a form of claim templates that is equal for equivalent values, such as `1Gi` and
+/// `1024Mi`, and ignores API server defaults.
 pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> Value {
     let defaulted = templates.into_iter().map(|template| {
         let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});

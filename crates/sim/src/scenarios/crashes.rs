@@ -1,4 +1,5 @@
-//! A manager crash at every stage of every request, followed by fresh or stale initial LISTs.
+//! A manager crash at every stage ([`CrashPoint`]) of every request, followed by fresh or stale
+//! initial LISTs.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 

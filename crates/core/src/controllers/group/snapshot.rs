@@ -39,8 +39,8 @@ pub struct GroupSnapshot {
     pub leaders: Vec<Arc<Pod>>,
     /// The ControllerRevision in the leader's revision label.
     pub revision: Option<Arc<Revision>>,
-    /// All pods with the leader's name and group index labels, including the leader itself and the
-    /// workers of previous leaders.
+    /// All pods that have the same LeaderWorkerSet name and group index labels as the leader,
+    /// including the leader itself and the workers of previous leaders.
     pub pods_with_index: Vec<Arc<Pod>>,
     /// The StatefulSet with the name of the group's worker StatefulSet, regardless of its owner.
     pub worker_sts: Option<Arc<StatefulSet>>,

@@ -23,7 +23,8 @@ pub(crate) struct Rename {
 }
 
 impl Rename {
-    /// Marks the removed roles and their successors, and resolves the removed roles' limits.
+    /// Identifies the removed roles and their successors in `rows`, which has one entry per role,
+    /// and sets the removed roles' `maxUnavailable`.
     ///
     /// Returns `None` if nothing is left to replace.
     pub fn detect<'a>(
@@ -89,7 +90,8 @@ impl Rename {
             // One role must not take the capacity that the first group of another needs.
             self.headroom(row).min(1)
         } else if self.is_total {
-            // Rounding can stop the drain, so the next fraction must stay within reach.
+            // Rounding can stop the drain, so always allow one group more than the serving
+            // fraction.
             self.headroom(row).max(self.replaced(row.role.desired) + 1)
         } else {
             self.headroom(row)
@@ -109,7 +111,8 @@ impl Rename {
     }
 }
 
-/// Adjusts the last `maxUnavailable` of the removed roles to the limits of their successors.
+/// Adjusts the `maxUnavailable` that the removed roles had before their removal to the limits of
+/// their successors.
 fn resolve_budgets(rows: &mut [RoleBounds]) {
     let successors = || rows.iter().filter(|row| row.is_successor);
     let forbids_loss = successors().all(|row| row.role.max_unavailable == 0);

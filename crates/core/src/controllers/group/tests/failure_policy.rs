@@ -1,4 +1,5 @@
-//! Rules, deadlines, the short grace period and the status entry of a failure.
+//! Rules, deadlines, `failurePolicy.terminationGracePeriodSeconds` and the status entry of a
+//! failure.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.

@@ -129,7 +129,8 @@ impl<'a> HashPlanner<'a> {
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(self.limits.desired_replicas),
             max_groups: groups(self.limits.max_replicas()),
-            // The Deployment keeps its minimum in addition to the groups that it cannot count yet.
+            // The Deployment does not count new groups that are ready but not yet available, so it
+            // keeps that many old groups more.
             min_ready: groups(self.limits.floor(self.baseline))
                 .saturating_add(self.unconfirmed.len()),
             policy: lws.spec.group_replacement_policy(),
