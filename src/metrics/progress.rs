@@ -76,7 +76,7 @@ struct State {
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
     counted: BTreeMap<ObjectKey, (Uid, Reason)>,
-    /// Whether the last reconcile found each slice blocked, by DisaggregatedSet.
+    /// Whether the last reconcile found no safe rollout step for each slice, by DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
 
@@ -258,7 +258,7 @@ impl Progress {
             .unwrap_or_default()
     }
 
-    /// Returns whether each slice is blocked, by DisaggregatedSet.
+    /// Returns whether the rollout of each slice has no safe step, by DisaggregatedSet.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
         self.state.lock().blocked.clone()
     }

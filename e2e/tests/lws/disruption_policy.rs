@@ -1,4 +1,5 @@
-//! `disruptionPolicy` with the Eviction API and `kubectl drain`.
+//! `disruptionPolicy` with the Eviction API and `kubectl drain`. A group *moves* when it is evicted
+//! and recreated.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -86,8 +87,8 @@ async fn wait_for_pdbs(ctx: &TestContext, names: &[&str], allowed: i32) -> Resul
     .await
 }
 
-/// Replays the history of 4 groups. After the history position `since`, 3 must have stayed whole,
-/// and each must have moved once, leader first.
+/// Replays the history of 4 groups. After the history position `since`, 3 must have been fully
+/// ready at all times, and each must have moved once, leader first.
 fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, since: usize) {
     let mut serving: BTreeMap<_, BTreeMap<&str, &Object>> = BTreeMap::new();
     let mut uids = BTreeSet::new();

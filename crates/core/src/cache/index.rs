@@ -12,7 +12,8 @@ pub(super) enum Edit {
     Remove,
 }
 
-/// A sorted set of keys with reference counts, because several pods can add the same group key.
+/// A sorted set of keys with reference counts, because several pods can add the key of the same
+/// group.
 ///
 /// There are sets for every group, and most hold only a few keys. A B-tree would allocate room for
 /// 11 in each. A relist adds and removes keys in name order, which a deque does without shifting.

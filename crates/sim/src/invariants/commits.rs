@@ -464,7 +464,7 @@ fn env_var<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
     variables.iter().find(|v| v["name"] == name)?["value"].as_str()
 }
 
-/// Checks that a group has at most `size` live pods.
+/// Checks that a group has at most `size` pods that are not terminating.
 fn check_group_shape(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let pod = &commit.object;
     let Some(leader) = history.leader_of(pod) else {

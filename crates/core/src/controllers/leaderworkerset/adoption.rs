@@ -27,7 +27,7 @@ use crate::resources::service::shared_selector;
 /// Objects that have the name label of an LWS and no controller.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Orphans {
-    /// Excludes StatefulSets whose claims have to be protected first.
+    /// Excludes StatefulSets whose deletion could still delete a PersistentVolumeClaim.
     stateful_sets: Vec<Arc<StatefulSet>>,
     pods: Vec<Arc<Pod>>,
     services: Vec<Arc<Service>>,

@@ -340,7 +340,8 @@ impl Rollout<'_> {
         // Clamping the partition makes added groups start on the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
-            // Without our webhook, nothing raised the partition together with the edit.
+            // If the StatefulSet webhook was unavailable, nothing raised the partition together
+            // with the edit.
             partition = partition.max(self.safe_partition());
         }
         // Scaling is a step of its own and releases no group. The next reconcile decides that from

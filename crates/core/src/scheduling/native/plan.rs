@@ -27,7 +27,8 @@ pub(crate) fn plan_lws(
     out: &mut LwsGangPlan,
 ) -> Result<(), SchedulingError> {
     check_served(input.gangs)?;
-    // The webhook sets the field on every annotated pod, so the API server must have dropped it.
+    // The webhook sets `spec.schedulingGroup` on every pod with the `workload-aware-scheduling`
+    // annotation. If the field is missing, the API server has dropped it.
     let ungrouped = input
         .live_leaders()
         .find(|leader| is_annotated(leader) && leader.scheduling_group.is_empty());
