@@ -75,7 +75,12 @@ impl Scalers {
 /// A running role keeps its size, even if it is renamed. A new role starts at 1, because a
 /// HorizontalPodAutoscaler does not scale up from 0.
 pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
-    let running = children.list.iter().map(Child::role).collect();
+    // Older revisions may still have the names from before an earlier rename.
+    let newest = newest(&children.list).map(Child::revision);
+    let running = (children.list.iter())
+        .filter(|child| Some(child.revision()) == newest || child.role() == &*leaf.role)
+        .map(Child::role)
+        .collect();
     let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
     let name = name_before_rename(&leaf.role, &running, &desired);
     let role_children: Vec<&Child> = children
@@ -108,14 +113,18 @@ pub(crate) fn name_before_rename<'a>(
     }
 }
 
+fn newest<'a>(children: impl IntoIterator<Item = &'a Child>) -> Option<&'a Child> {
+    children
+        .into_iter()
+        .max_by_key(|child| child.lws.meta.creation_timestamp)
+}
+
 /// Returns the full size of a role, or `None` if it has no child.
 ///
 /// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
 /// `spec.replicas` is the last resort, because a rollout surges above and drains below the size.
 fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
-    let newest = role_children
-        .iter()
-        .max_by_key(|child| child.lws.meta.creation_timestamp)?;
+    let newest = newest(role_children.iter().copied())?;
     let intended = |revision| {
         let of_revision = role_children
             .iter()
@@ -160,10 +169,11 @@ fn initial_sub_role_replicas(
 /// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
 pub(crate) fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) -> u32 {
     let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
-    // Sub-roles that were removed earlier stay listed with a count of 0.
+    // A count of 0 is also recorded for removed sub-roles, and `sub_role` may be one that returns.
     let running = (recorded.iter().flat_map(Counts::iter))
-        .filter(|(name, count)| *count > 0 || desired.contains(&***name))
-        .map(|(name, _)| &**name)
+        .map(|(name, count)| (&**name, count))
+        .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
+        .map(|(name, _)| name)
         .collect();
     let name = name_before_rename(sub_role, &running, &desired);
     let counts = recorded.iter().map(|counts| counts.get(name));
@@ -297,10 +307,22 @@ mod tests {
     }
 
     #[test]
+    fn second_rename_during_a_rollout_inherits_the_size() {
+        let mut children = vec![sized("first", "first-a", "4", 2)];
+        for role in ["second-a", "b", "c"] {
+            let mut patch = annotated(ds_annotation::INITIAL_REPLICAS, "6");
+            patch["metadata"]["creationTimestamp"] = json!("2100-01-01T00:00:00Z");
+            children.push(child("pd", 0, "second", role, patch));
+        }
+        assert_eq!(initial(children, "a", None), 6);
+    }
+
+    #[test]
     fn new_scaler_inherits_the_size_of_a_renamed_sub_role() {
         for (role, counts, expected) in [
             ("c", r#"{"s":2,"was-x":6,"y":0}"#, 6),
             ("c", r#"{"removed":0,"s":1,"was-x":6,"y":1}"#, 6),
+            ("c", r#"{"s":1,"was-x":6,"x":0,"y":1}"#, 6),
             ("c", r#"{"s":1,"was-x":6,"was-y":1}"#, 1),
             ("was-c", r#"{"s":1,"x":6,"y":1}"#, 6),
         ] {
