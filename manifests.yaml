@@ -19415,11 +19415,8 @@ webhooks:
   name: mstatefulset.kb.io
   objectSelector:
     matchExpressions:
-    - key: leaderworkerset.sigs.k8s.io/role
-      operator: In
-      values:
-      - leader
-      - worker
+    - key: leaderworkerset.sigs.k8s.io/name
+      operator: Exists
   rules:
   - apiGroups:
     - apps

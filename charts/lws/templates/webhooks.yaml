@@ -49,7 +49,7 @@ webhooks:
   failurePolicy: Ignore
   objectSelector:
     matchExpressions:
-    - {key: leaderworkerset.sigs.k8s.io/role, operator: In, values: [leader, worker]}
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
   matchConditions:
   - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
   rules:

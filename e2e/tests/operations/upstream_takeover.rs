@@ -156,6 +156,11 @@ async fn check_still_managed(ctx: &TestContext) -> Result<()> {
         state.stateful_set("plain").label("team").is_none()
     })
     .await?;
+    // Upstream's worker StatefulSets have no role label, but must be protected too.
+    let restart = ctx
+        .kubectl_line("rollout restart statefulset/plain-1")
+        .await;
+    assert!(restart.is_err(), "{restart:?}");
     let failing = ctx.state().group_uids("plain", 0);
     ctx.restart_container("plain-0-1", "worker").await?;
     ctx.wait_for_replacement("plain", 0, &failing).await?;
