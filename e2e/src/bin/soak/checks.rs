@@ -37,6 +37,26 @@ pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
         .or_else(|| ds.find(|ds| !state.is_ds_available(ds.name())))
 }
 
+/// Counts the pods by lifecycle stage. The manager ungates a pod, the scheduler binds it, and KWOK
+/// starts and removes it.
+pub fn pod_stages(state: &NamespaceState) -> BTreeMap<&'static str, usize> {
+    let mut counts = BTreeMap::new();
+    for pod in state.all(Kind::Pod) {
+        let stages = [
+            ("terminating", pod.is_terminating()),
+            ("gated", pod["spec"]["schedulingGates"].is_array()),
+            ("unscheduled", pod["spec"]["nodeName"].is_null()),
+            ("starting", pod["status"]["phase"] == "Pending"),
+            ("unready", !pod.is_ready()),
+        ];
+        let stage = stages.into_iter().find(|(_, applies)| *applies);
+        *counts
+            .entry(stage.map_or("ready", |(name, _)| name))
+            .or_default() += 1;
+    }
+    counts
+}
+
 /// Checks that exactly the desired objects exist, with the right owner and image, and that no
 /// container restart went unhandled.
 pub fn differences(state: &NamespaceState) -> Vec<String> {

@@ -93,13 +93,7 @@ fn main() -> Result<()> {
     let converged_after = soak.wait_for_convergence()?;
     let after = soak.list(&checks::KINDS)?;
     if converged_after.is_none() {
-        let problem = checks::first_unavailable(&after)
-            .map_or("the manager is not idle".into(), |set| {
-                format!("{} is unavailable (status: {})", set.name(), set["status"])
-            });
-        soak.violations.push(format!(
-            "{problem} {CONVERGENCE_TIMEOUT:?} after the last fault"
-        ));
+        soak.report_timeout(&after)?;
     }
     soak.check(&before, &after);
 
@@ -282,6 +276,26 @@ impl Soak {
             }
         }
         Ok(None)
+    }
+
+    /// Records a failure to converge, with the evidence that distinguishes a stalled manager from
+    /// a stalled control plane. The cluster's data is deleted on exit, but its logs are kept.
+    fn report_timeout(&mut self, state: &NamespaceState) -> Result<()> {
+        let problem = checks::first_unavailable(state)
+            .map_or("the manager is not idle".into(), |set| {
+                format!("{} is unavailable (status: {})", set.name(), set["status"])
+            });
+        let cluster = self.env.cluster();
+        let path = cluster.log(Component::Etcd).with_file_name("objects.txt");
+        fs::write(&path, state.describe())?;
+        self.violations.push(format!(
+            "{problem} {CONVERGENCE_TIMEOUT:?} after the last fault; control plane: {:?}; pods: \
+             {:?}; see {}",
+            cluster.health(),
+            checks::pod_stages(state),
+            path.display()
+        ));
+        Ok(())
     }
 
     /// Lists objects with retries. A restarted API server returns 429 until its caches fill.
