@@ -141,8 +141,21 @@ pub(crate) fn create_conda_environment(
         .arg(prefix)
         .env("MAMBA_ROOT_PREFIX", &root)
         .env("XDG_CACHE_HOME", &root)
-        // Otherwise micromamba writes ~/.conda/environments.txt.
-        .env("MAMBA_REGISTER_ENVS", "false");
+        // micromamba writes to ~/.conda and ~/.mamba, and has no option to disable that.
+        .env("HOME", &root);
+    // The user's mirrors and credentials must still apply.
+    for (variable, name) in [
+        ("CONDARC", ".condarc"),
+        ("MAMBARC", ".mambarc"),
+        ("NETRC", ".netrc"),
+    ] {
+        let file = std::env::home_dir().map(|home| home.join(name));
+        if let Some(file) = file.filter(|file| file.is_file())
+            && std::env::var_os(variable).is_none()
+        {
+            command.env(variable, file);
+        }
+    }
     Ok(command)
 }
 
