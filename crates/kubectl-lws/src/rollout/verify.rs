@@ -37,7 +37,8 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     let pods: Vec<Pod> = pods.into_iter().map(Pod::from).collect();
     if name.kind == Kind::LeaderWorkerSet {
         let lws = cluster.api::<LeaderWorkerSet>().get(&name.name).await?;
-        return Ok(lws_shortfall(&lws.object.into(), &pods));
+        let lws = Lws::from(lws.object);
+        return Ok(lws_shortfall(&lws, &pods).filter(|_| !lws.meta.is_terminating()));
     }
     let children = cluster.list::<LeaderWorkerSet>(&selector).await?;
     let mut children: Vec<Lws> = children.into_iter().map(Lws::from).collect();
