@@ -130,16 +130,14 @@ async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
         ctx.kubectl(&["delete", "lws", &child]).await?;
         ctx.kubectl_line("scale disaggregatedsetrolescaler scaled-decode --replicas=5")
             .await?;
-        let (names, counts): (Vec<_>, Vec<_>) = [
+        let cases = [
             ("demo", "only 1 of 3"),
             ("dset/llm", "only 0 of 1"),
             ("dset/deleted", "only 0 of 1 groups of role"),
             ("dset/scaled", "only 1 of 5"),
-        ]
-        .into_iter()
-        .unzip();
-        let outputs = try_join_all(names.into_iter().map(&status)).await?;
-        for (output, count) in outputs.into_iter().zip(counts) {
+        ];
+        let outputs = try_join_all(cases.map(|(name, _)| status(name))).await?;
+        for (output, (_, count)) in outputs.into_iter().zip(cases) {
             assert!(
                 !output.success && !output.stdout.contains("rolled out"),
                 "{output:?}"
