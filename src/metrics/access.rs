@@ -43,8 +43,9 @@ pub enum AuthError {
     Denied(String),
 }
 
-/// Authorization decisions and their expiry, by user name, verb and path.
-type Decisions = HashMap<(String, String, String), (bool, Instant)>;
+/// Authorization decisions and their expiry, by the serialized spec of the review. The user name
+/// is not enough as a key, because two tokens of one user can carry different groups.
+type Decisions = HashMap<String, (bool, Instant)>;
 
 /// An authorizer that delegates to the API server.
 pub struct Authorizer {
@@ -90,8 +91,8 @@ impl Authorizer {
     }
 
     async fn user(&self, token: &str) -> Result<UserInfo, AuthError> {
-        let known = cache_get(&self.users, &token.to_owned());
-        if let Some(user) = known {
+        let cached = cache_get(&self.users, &token.to_owned());
+        if let Some(user) = cached {
             return user.ok_or(AuthError::Unauthorized);
         }
         let review = TokenReview {
@@ -113,10 +114,6 @@ impl Authorizer {
 
     async fn is_allowed(&self, user: UserInfo, verb: &str, path: &str) -> Result<bool, AuthError> {
         let name = user.username.clone().unwrap_or_default();
-        let key = (name.clone(), verb.to_owned(), path.to_owned());
-        if let Some(decision) = cache_get(&self.decisions, &key) {
-            return Ok(decision);
-        }
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
                 user: user.username,
@@ -131,6 +128,11 @@ impl Authorizer {
             },
             ..SubjectAccessReview::default()
         };
+        let key = serde_json::to_string(&review.spec)
+            .map_err(|_| AuthError::AuthorizationFailed(name.clone()))?;
+        if let Some(decision) = cache_get(&self.decisions, &key) {
+            return Ok(decision);
+        }
         let _permit = self.reviews.acquire().await;
         let review = create_review(&self.permissions, &review)
             .await

@@ -9,7 +9,8 @@ use tower::ServiceExt as _;
 
 use super::*;
 
-/// A fake API server that counts reviews. Each test token is named after its review result.
+/// A fake API server that counts reviews. Each test token is named after its review result. All
+/// tokens belong to one user and differ in the group that they carry.
 #[derive(Clone, Default)]
 struct Reviews(Arc<Mutex<Vec<String>>>);
 
@@ -31,19 +32,16 @@ impl Reviews {
         let (code, status) = if path.ends_with("/tokenreviews") {
             let token = spec["token"].as_str().unwrap_or_default();
             let is_known = ["denied", "allowed", "authz-error"].contains(&token);
-            let user = json!({"username": token, "groups": ["system:authenticated"]});
+            let user = json!({"username": "prometheus", "groups": [token]});
             let code = if token == "authn-error" { 500 } else { 201 };
             (code, json!({"authenticated": is_known, "user": user}))
         } else {
             let attributes = &spec["nonResourceAttributes"];
             assert_eq!(attributes, &json!({"path": "/metrics", "verb": "get"}));
-            assert_eq!(spec["groups"], json!(["system:authenticated"]));
-            let code = if spec["user"] == "authz-error" {
-                500
-            } else {
-                201
-            };
-            (code, json!({"allowed": spec["user"] == "allowed"}))
+            assert_eq!(spec["user"], "prometheus");
+            let group = &spec["groups"][0];
+            let code = if group == "authz-error" { 500 } else { 201 };
+            (code, json!({"allowed": group == "allowed"}))
         };
         let mut body = sent.clone();
         body["status"] = status;
@@ -92,9 +90,9 @@ async fn only_authorized_users_can_scrape() {
         (
             "authz-error",
             500,
-            "Authorization for user authz-error failed\n",
+            "Authorization for user prometheus failed\n",
         ),
-        ("denied", 403, "Authorization denied for user denied\n"),
+        ("denied", 403, "Authorization denied for user prometheus\n"),
     ] {
         let (found, _, body) = get(&router, token, "").await;
         assert_eq!(
@@ -103,6 +101,13 @@ async fn only_authorized_users_can_scrape() {
         );
     }
     assert_eq!(get(&router, "allowed", "").await.0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cached_permission_does_not_extend_to_other_groups_of_the_user() {
+    let router = router(&Reviews::default());
+    assert_eq!(get(&router, "allowed", "").await.0, 200);
+    assert_eq!(get(&router, "denied", "").await.0, 403);
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,12 +147,12 @@ async fn compresses_the_response_if_gzip_is_accepted() {
         text.contains("# TYPE controller_runtime_reconcile_total counter"),
         "{text}"
     );
-    let (_, headers, packed) = get(&router, "allowed", "deflate, gzip;q=1.0").await;
+    let (_, headers, gzipped) = get(&router, "allowed", "deflate, gzip;q=1.0").await;
     assert_eq!(headers["content-encoding"], "gzip");
-    let mut unpacked = String::new();
-    let mut decoder = flate2::read::GzDecoder::new(packed.as_slice());
-    std::io::Read::read_to_string(&mut decoder, &mut unpacked).unwrap();
-    assert!(unpacked.contains("controller_runtime_reconcile_total"));
+    let mut decompressed = String::new();
+    let mut decoder = flate2::read::GzDecoder::new(gzipped.as_slice());
+    std::io::Read::read_to_string(&mut decoder, &mut decompressed).unwrap();
+    assert!(decompressed.contains("controller_runtime_reconcile_total"));
     assert!(!accepts_gzip(&HeaderMap::from_iter([(
         header::ACCEPT_ENCODING,
         HeaderValue::from_static("gzip;q=0")
@@ -157,9 +162,9 @@ async fn compresses_the_response_if_gzip_is_accepted() {
 #[tokio::test]
 async fn self_signs_unless_both_certificate_files_exist() {
     let metrics = Arc::new(Metrics::new().unwrap());
-    let own = CertStore::new(&metrics.certificates);
-    set_self_signed(&own).unwrap();
-    assert!(own.leaf().is_some());
+    let store = CertStore::new(&metrics.certificates);
+    set_self_signed(&store).unwrap();
+    assert!(store.leaf().is_some());
     let temp = tempfile::tempdir().unwrap();
     let dir = temp.path();
     let bind = async || {
