@@ -12,15 +12,15 @@ use clap::Args;
 use crate::repository::{self, cargo};
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask fuzz                          every target for a minute
-  cargo xtask fuzz pod --seconds 600        one of them for longer
-  cargo xtask fuzz pod --keep               and add failures and new coverage to the corpus
+  cargo xtask fuzz                      runs every target for a minute
+  cargo xtask fuzz pod --seconds 600    runs one target for longer
+  cargo xtask fuzz pod --keep           also adds failing and coverage-raising inputs to the corpus
 
-The targets are the directories of crates/fuzz/corpus. It needs a C++ compiler, for libFuzzer.";
+The targets are the directories of crates/fuzz/corpus. Building libFuzzer needs a C++ compiler.";
 
 const PACKAGE: &str = "crates/fuzz";
-/// The budgets for one input: seconds, MiB of the process, MiB of one allocation, and input bytes
-/// before expansion. They include instrumentation and the fake API server.
+/// The limits on the time, memory and length of one input. They allow for instrumentation and the
+/// fake API server. The length is measured before `$repeat` and `$nest` directives are expanded.
 const LIMITS: [&str; 4] = [
     "-timeout=10",
     "-rss_limit_mb=1024",
@@ -44,11 +44,10 @@ pub struct Arguments {
 
 /// Runs `cargo xtask fuzz`.
 pub fn run(arguments: &Arguments) -> Result<()> {
+    let targets = select_targets(arguments.target.as_deref())?;
     let binary = build()?;
-    for target in targets()? {
-        if arguments.target.as_ref().is_none_or(|name| *name == target) {
-            Fuzzer::new(&binary, &target)?.run(arguments)?;
-        }
+    for target in &targets {
+        Fuzzer::new(&binary, target)?.run(arguments)?;
     }
     Ok(())
 }
@@ -71,13 +70,18 @@ fn build() -> Result<PathBuf> {
     Ok(repository::target_dir()?.join("debug/lws-fuzz"))
 }
 
-fn targets() -> Result<Vec<String>> {
+/// Returns the requested target, or all targets if none is requested.
+fn select_targets(requested: Option<&str>) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(repository::root().join(PACKAGE).join("corpus"))? {
         names.push(entry?.file_name().to_string_lossy().into_owned());
     }
     names.sort();
-    Ok(names)
+    match requested {
+        None => Ok(names),
+        Some(name) if names.iter().any(|known| known == name) => Ok(vec![name.to_owned()]),
+        Some(name) => bail!("unknown target {name:?}; use one of {}", names.join(", ")),
+    }
 }
 
 /// A libFuzzer session for one target.
@@ -87,7 +91,7 @@ struct Fuzzer<'a> {
     /// The checked-in corpus.
     corpus: PathBuf,
     /// Inputs with new coverage from this and earlier runs.
-    found: PathBuf,
+    new_inputs: PathBuf,
     /// Inputs that failed in this run.
     failures: PathBuf,
 }
@@ -99,10 +103,10 @@ impl<'a> Fuzzer<'a> {
             binary,
             target,
             corpus: repository::root().join(PACKAGE).join("corpus").join(target),
-            found: scratch.join("found"),
+            new_inputs: scratch.join("found"),
             failures: scratch.join("failures"),
         };
-        fs::create_dir_all(&fuzzer.found)?;
+        fs::create_dir_all(&fuzzer.new_inputs)?;
         if fuzzer.failures.exists() {
             fs::remove_dir_all(&fuzzer.failures)?;
         }
@@ -114,10 +118,10 @@ impl<'a> Fuzzer<'a> {
         let time = format!("-max_total_time={}", arguments.seconds);
         let failures = format!("-artifact_prefix={}/", self.failures.display());
         let options = [time.as_str(), &failures, "-print_final_stats=1"];
-        let (passed, log) = self.start(&options, &[&self.found, &self.corpus])?;
+        let (passed, log) = self.run_libfuzzer(&options, &[&self.new_inputs, &self.corpus])?;
         println!("  {}: {}", self.target, summary(&log));
         if arguments.keep {
-            self.keep()?;
+            self.update_corpus()?;
         }
         if !passed {
             bail!("{} failed:\n{}", self.target, failure_report(&log));
@@ -126,10 +130,10 @@ impl<'a> Fuzzer<'a> {
     }
 
     /// Adds failures and inputs with new coverage to the corpus.
-    fn keep(&self) -> Result<()> {
-        self.start(
+    fn update_corpus(&self) -> Result<()> {
+        self.run_libfuzzer(
             &["-merge=1", "-use_counters=0"],
-            &[&self.corpus, &self.found],
+            &[&self.corpus, &self.new_inputs],
         )?;
         for entry in fs::read_dir(&self.failures)? {
             let entry = entry?;
@@ -137,14 +141,14 @@ impl<'a> Fuzzer<'a> {
             fs::copy(entry.path(), &kept)?;
             let smaller = format!("-exact_artifact_path={}", kept.display());
             let options = ["-minimize_crash=1", "-runs=10000", &smaller];
-            self.start(&options, &[&entry.path()])?;
+            self.run_libfuzzer(&options, &[&entry.path()])?;
             println!("  kept {}", kept.display());
         }
         Ok(())
     }
 
     /// Runs libFuzzer and returns whether it succeeded, and its log.
-    fn start(&self, options: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
+    fn run_libfuzzer(&self, options: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
         let mut command = Command::new(self.binary);
         command.env("LWS_FUZZ_TARGET", self.target);
         command.args(LIMITS).args(options).args(paths);
@@ -208,6 +212,9 @@ stat::new_units_added:          2";
 
     #[test]
     fn targets_are_the_corpus_directories() {
-        assert!(targets().unwrap().contains(&"pod".to_owned()));
+        assert!(select_targets(None).unwrap().contains(&"pod".to_owned()));
+        assert_eq!(select_targets(Some("pod")).unwrap(), ["pod"]);
+        let error = select_targets(Some("pods")).unwrap_err().to_string();
+        assert!(error.starts_with("unknown target \"pods\""), "{error}");
     }
 }
