@@ -185,7 +185,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: A DisaggregatedSet runs the roles of one service, such as prefill
-          and decode, as LeaderWorkerSets that are rolled out together.
+          and decode, as LeaderWorkerSets that are rolled out together. Fields marked
+          as an extension do not exist in upstream, the kubernetes-sigs/lws project.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -359,8 +360,7 @@ spec:
                                       to the kubelet. RecreateGroupAndIgnoreMaxRestarts
                                       and RecreateGroup recreate the group, and only
                                       the latter counts toward maxGroupRestarts. FailGroup
-                                      stops the group as if its restart budget were
-                                      exhausted.
+                                      stops the group as if it had exceeded maxGroupRestarts.
                                     enum:
                                     - Ignore
                                     - RecreateGroupAndIgnoreMaxRestarts
@@ -9285,21 +9285,22 @@ spec:
                   description: Status of one role.
                   properties:
                     availableReplicas:
-                      description: Groups that have been ready for minReadySeconds,
+                      description: Number of groups that have been ready for minReadySeconds,
                         and whose slice and revision have a ready group of every required
-                        role. Newer than v1.0.0.
+                        role (newer than upstream v1.0.0).
                       format: int32
                       maximum: 2147483647
                       type: integer
                     desiredReplicas:
                       description: Desired number of groups across all slices. Absent
-                        while the target is unknown.
+                        while it cannot be determined.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     minAvailableReplicas:
-                      description: Desired groups minus maxUnavailable, over all slices.
-                        Absent while the target is unknown. Newer than v1.0.0.
+                      description: Desired groups minus maxUnavailable, across all
+                        slices (newer than upstream v1.0.0). Absent if desiredReplicas
+                        is absent.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9322,22 +9323,23 @@ spec:
                         description: Group counts of one role or sub-role.
                         properties:
                           availableReplicas:
-                            description: Groups that have been ready for minReadySeconds,
-                              and whose slice and revision have a ready group of every
-                              required role. Newer than v1.0.0.
+                            description: Number of groups that have been ready for
+                              minReadySeconds, and whose slice and revision have a
+                              ready group of every required role (newer than upstream
+                              v1.0.0).
                             format: int32
                             maximum: 2147483647
                             type: integer
                           desiredReplicas:
                             description: Desired number of groups across all slices.
-                              Absent while the target is unknown.
+                              Absent while it cannot be determined.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           minAvailableReplicas:
-                            description: Desired groups minus maxUnavailable, over
-                              all slices. Absent while the target is unknown. Newer
-                              than v1.0.0.
+                            description: Desired groups minus maxUnavailable, across
+                              all slices (newer than upstream v1.0.0). Absent if desiredReplicas
+                              is absent.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9393,12 +9395,12 @@ spec:
                     format: date-time
                     type: string
                   replicas:
-                    description: Number of groups that the score refers to.
+                    description: Desired number of groups when the score was recorded.
                     format: int64
                     type: integer
                   score:
                     description: Opaque measure of the furthest point that the rollout
-                      has reached.
+                      has reached. Only a higher score counts as progress.
                     format: int64
                     type: integer
                   target:
@@ -9479,7 +9481,8 @@ spec:
       openAPIV3Schema:
         description: A LeaderWorkerSet runs groups of pods, each group with one leader
           and zero or more workers, and scales, updates and restarts each group as
-          a whole.
+          a whole. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws
+          project.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -9549,8 +9552,7 @@ spec:
                           description: Ignore leaves a container restart to the kubelet.
                             RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate
                             the group, and only the latter counts toward maxGroupRestarts.
-                            FailGroup stops the group as if its restart budget were
-                            exhausted.
+                            FailGroup stops the group as if it had exceeded maxGroupRestarts.
                           enum:
                           - Ignore
                           - RecreateGroupAndIgnoreMaxRestarts
@@ -18340,7 +18342,7 @@ spec:
                       maximum: 2147483647
                       type: integer
                     group:
-                      description: Index or key of the group.
+                      description: Value of the group-index label of the group.
                       type: string
                     message:
                       description: End of the container's termination message, or
@@ -18380,12 +18382,12 @@ spec:
                     format: date-time
                     type: string
                   replicas:
-                    description: Number of groups that the score refers to.
+                    description: Desired number of groups when the score was recorded.
                     format: int64
                     type: integer
                   score:
                     description: Opaque measure of the furthest point that the rollout
-                      has reached.
+                      has reached. Only a higher score counts as progress.
                     format: int64
                     type: integer
                   target:

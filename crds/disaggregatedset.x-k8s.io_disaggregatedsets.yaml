@@ -47,7 +47,8 @@ spec:
       openAPIV3Schema:
         description: >-
           A DisaggregatedSet runs the roles of one service, such as prefill and decode,
-          as LeaderWorkerSets that are rolled out together.
+          as LeaderWorkerSets that are rolled out together. Fields marked as an extension do
+          not exist in upstream, the kubernetes-sigs/lws project.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -211,7 +212,7 @@ spec:
                                     description: >-
                                       Ignore leaves a container restart to the kubelet.
                                       RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter counts toward
-                                      maxGroupRestarts. FailGroup stops the group as if its restart budget were exhausted.
+                                      maxGroupRestarts. FailGroup stops the group as if it had exceeded maxGroupRestarts.
                                     enum:
                                     - Ignore
                                     - RecreateGroupAndIgnoreMaxRestarts
@@ -9113,20 +9114,22 @@ spec:
                   properties:
                     availableReplicas:
                       description: >-
-                        Groups that have been ready for minReadySeconds, and whose slice and revision
-                        have a ready group of every required role. Newer than v1.0.0.
+                        Number of groups that have been ready for minReadySeconds, and whose slice and
+                        revision have a ready group of every required role (newer than upstream v1.0.0).
                       format: int32
                       maximum: 2147483647
                       type: integer
                     desiredReplicas:
-                      description: Desired number of groups across all slices. Absent while the target is unknown.
+                      description: >-
+                        Desired number of groups across all slices. Absent while it cannot be
+                        determined.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     minAvailableReplicas:
                       description: >-
-                        Desired groups minus maxUnavailable, over all slices. Absent while the target
-                        is unknown. Newer than v1.0.0.
+                        Desired groups minus maxUnavailable, across all slices (newer than upstream
+                        v1.0.0). Absent if desiredReplicas is absent.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9150,20 +9153,22 @@ spec:
                         properties:
                           availableReplicas:
                             description: >-
-                              Groups that have been ready for minReadySeconds, and whose slice and revision
-                              have a ready group of every required role. Newer than v1.0.0.
+                              Number of groups that have been ready for minReadySeconds, and whose slice and
+                              revision have a ready group of every required role (newer than upstream v1.0.0).
                             format: int32
                             maximum: 2147483647
                             type: integer
                           desiredReplicas:
-                            description: Desired number of groups across all slices. Absent while the target is unknown.
+                            description: >-
+                              Desired number of groups across all slices. Absent while it cannot be
+                              determined.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           minAvailableReplicas:
                             description: >-
-                              Desired groups minus maxUnavailable, over all slices. Absent while the target
-                              is unknown. Newer than v1.0.0.
+                              Desired groups minus maxUnavailable, across all slices (newer than upstream
+                              v1.0.0). Absent if desiredReplicas is absent.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9219,11 +9224,13 @@ spec:
                     format: date-time
                     type: string
                   replicas:
-                    description: Number of groups that the score refers to.
+                    description: Desired number of groups when the score was recorded.
                     format: int64
                     type: integer
                   score:
-                    description: Opaque measure of the furthest point that the rollout has reached.
+                    description: >-
+                      Opaque measure of the furthest point that the rollout has reached. Only a
+                      higher score counts as progress.
                     format: int64
                     type: integer
                   target:

@@ -1,7 +1,7 @@
-//! Sends the requests of reconciles to the API server.
+//! Sends the API requests that a reconcile has planned.
 //!
-//! Requests are never retried here. After a timeout a write may have been committed, so the key is
-//! requeued and planned again.
+//! Requests are never retried here. After a timeout a write may have been committed, so the object
+//! is requeued and reconciled again.
 
 mod classify;
 mod encode;
@@ -55,7 +55,8 @@ impl ApiWriter {
         }
     }
 
-    /// Sends the executor's current request, and passes the response back to it.
+    /// Sends `request` and passes the response to `executor`, which tracks the reconcile's progress
+    /// through its planned writes.
     pub async fn execute(&self, request: &Request, executor: &mut Executor) {
         let response = self.send(request).await;
         log(executor, request, &response);
@@ -69,7 +70,7 @@ impl ApiWriter {
             let expiry = self
                 .fence
                 .admit(now)
-                .map_err(|_| unknown("cannot write without holding the Lease"))?;
+                .map_err(|_| unknown_outcome("cannot write without holding the Lease"))?;
             expiry.map_or(now + WRITE_TIMEOUT, |expiry| {
                 expiry.min(now + WRITE_TIMEOUT)
             })
@@ -78,11 +79,11 @@ impl ApiWriter {
         };
         let encoded = encode::encode(request).map_err(|error| Failure {
             kind: ErrorKind::Rejected,
-            ..unknown(error)
+            ..unknown_outcome(error)
         })?;
         match timeout_at(deadline, self.round_trip(request, encoded)).await {
             Ok(response) => response,
-            Err(_) => Err(unknown(format!(
+            Err(_) => Err(unknown_outcome(format!(
                 "{} {} {} timed out after {}s",
                 verb(request),
                 request.target().kind.name(),
@@ -101,11 +102,11 @@ impl ApiWriter {
             .client
             .send(encoded.map(Body::from))
             .await
-            .map_err(unknown)?;
+            .map_err(unknown_outcome)?;
         let (head, body) = response.into_parts();
-        let bytes = body.collect().await.map_err(unknown)?.to_bytes();
+        let bytes = body.collect().await.map_err(unknown_outcome)?.to_bytes();
         if head.status.is_success() {
-            return decode::parse(&String::from_utf8_lossy(&bytes)).map_err(unknown);
+            return decode::parse(&String::from_utf8_lossy(&bytes)).map_err(unknown_outcome);
         }
         let delay = retry_after(&head.headers);
         Err(classify::failure(request, head.status, delay, &bytes))
@@ -119,7 +120,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Builds the failure of a request that may or may not have been committed.
-fn unknown(error: impl std::fmt::Display) -> Failure {
+fn unknown_outcome(error: impl std::fmt::Display) -> Failure {
     Failure {
         kind: ErrorKind::Unknown,
         message: error.to_string(),
@@ -127,7 +128,8 @@ fn unknown(error: impl std::fmt::Display) -> Failure {
     }
 }
 
-/// Logs writes at info level, expected races at debug level, and other failures as warnings.
+/// Logs writes at info level, failures caused by concurrent changes at debug level, and other
+/// failures as warnings.
 fn log(executor: &Executor, request: &Request, response: &Result<Value, Failure>) {
     let reason = executor.step().map_or("", |step| step.reason.as_str());
     let target = request.target();

@@ -100,12 +100,12 @@ fn client(
         config.headers.push((USER_AGENT, agent));
     }
     let host = config.cluster_url.authority();
-    let count = metrics.requests(host.map_or("", |authority| authority.as_str()));
+    let request_counter = metrics.requests(host.map_or("", |authority| authority.as_str()));
     // `Config::read_timeout` would arm a timer for every socket read, causing extra wakeups.
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&TimeoutLayer::new(idle_timeout))
         .with_layer(&ResponseBodyTimeoutLayer::new(idle_timeout))
-        .with_layer(&count)
+        .with_layer(&request_counter)
         .build())
 }
 

@@ -55,7 +55,7 @@ pub async fn run(
                 });
             });
         }
-        // With a backlog `get` is always ready, and the watches need this worker too.
+        // With a backlog `get` never waits, so yield to the watches that share this thread.
         tokio::task::yield_now().await;
     }
     running.close();
@@ -70,7 +70,7 @@ pub struct Context {
     pub writer: ApiWriter,
     /// The event recorder.
     pub recorder: EventRecorder,
-    /// The known reasons for missing children.
+    /// The errors that keep pods and other child objects from being created.
     pub create_failures: CreateFailures,
     /// The metrics of the process.
     pub metrics: Arc<Metrics>,
@@ -91,7 +91,7 @@ impl Context {
             return ReconcileOutcome::NotFound;
         };
         let snapshot = observed.into_snapshot();
-        // The workloads and leader pods that lack an object they should own.
+        // The StatefulSets, ReplicaSets and leader pods that lack an object they should own.
         let incomplete = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime
@@ -125,12 +125,13 @@ impl Context {
         for event in completed.events.drain(..) {
             self.recorder.send(event);
         }
+        // Poll while an object is missing, because a rejected create causes no watch event.
         if !incomplete.is_empty() && completed.all_steps_succeeded {
             let delay = completed
                 .result
                 .requeue_after
-                .get_or_insert(create_failures::GRACE);
-            *delay = create_failures::GRACE.min(*delay);
+                .get_or_insert(create_failures::GRACE_PERIOD);
+            *delay = create_failures::GRACE_PERIOD.min(*delay);
         }
         ReconcileOutcome::Completed(completed.into())
     }
@@ -144,7 +145,7 @@ fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
         Planned::Group(snapshot, _) => match snapshot.leader.iter().chain(&snapshot.workers).next()
         {
             Some(pod) if !planned.plan().is_idle() => &pod.meta,
-            // Most group reconciles log nothing.
+            // Most group reconciles have nothing to do or log, so skip the cost of a span.
             _ => return Span::none(),
         },
     };

@@ -95,7 +95,8 @@ impl EventRecorder {
         }
     }
 
-    /// Posts events while `fence` admits writes. After `shutdown`, flushes the queue and returns.
+    /// Posts events while this replica holds the Lease, as reported by `fence`. After `shutdown`,
+    /// flushes the queue and returns.
     pub async fn run(self, sink: EventSink, fence: Fence, shutdown: CancellationToken) {
         let (shared, mut running) = (&*self.0, FuturesUnordered::new());
         loop {
@@ -142,7 +143,7 @@ impl EventSink {
         }
     }
 
-    /// Posts an event, logs a failure, and returns the event so that its worker can be released.
+    /// Posts an event and logs a failure. Returns the event so that the queue can mark it as done.
     async fn deliver(&self, entry: CorrelatedEvent, fence: &Fence) -> CorrelatedEvent {
         if let Err(error) = self.post_with_retries(&entry, fence).await {
             let (reason, object) = (entry.event.reason, &entry.event.regarding.target.key);
@@ -151,7 +152,8 @@ impl EventSink {
         entry
     }
 
-    /// Posts an event with backoff. A standby discards it silently, because the leader reports it.
+    /// Posts an event with backoff. If this replica still lacks the Lease at the last attempt, the
+    /// event is dropped silently, because the Lease holder reports it.
     async fn post_with_retries(
         &self,
         entry: &CorrelatedEvent,
@@ -211,16 +213,16 @@ impl EventSink {
 
     fn event(&self, entry: &CorrelatedEvent) -> KubeEvent {
         let now = Timestamp::now();
-        let happened = MicroTime(now.checked_sub(entry.age).unwrap_or(now));
+        let observed_at = MicroTime(now.checked_sub(entry.age).unwrap_or(now));
         let series = (entry.count > 1).then(|| EventSeries {
             count: i32::try_from(entry.count).unwrap_or(i32::MAX),
-            last_observed_time: happened.clone(),
+            last_observed_time: observed_at.clone(),
         });
         let target = &entry.event.regarding.target;
         let controller = reporting_controller(target.kind);
         KubeEvent {
             metadata: self.metadata(&target.key.namespace, &target.key.name, entry.id),
-            event_time: Some(happened),
+            event_time: Some(observed_at),
             reporting_controller: Some(controller.to_owned()),
             reporting_instance: Some(self.instance(controller)),
             action: Some(entry.event.action.as_str().to_owned()),
@@ -469,6 +471,7 @@ mod tests {
         let until = Instant::now() + Duration::from_secs(60);
         fence.hold(until, until);
         let mut names = Vec::new();
+        // The 409 shows that the first request was committed despite its 503.
         for code in [503, 409] {
             let (_, _, sent) = respond_with(&mut server, code).await;
             names.push(sent["metadata"]["name"].clone());
@@ -479,7 +482,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn standby_posts_nothing() {
+    async fn nothing_is_posted_without_the_lease() {
         let (recorder, mut server) = start_recorder(Fence::pending());
         recorder.send(normal_event("first"));
         let request = timeout(Duration::from_secs(60), server.next_request());

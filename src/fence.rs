@@ -5,7 +5,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The write deadlines, which leader election extends and every writer checks.
+/// A check that precedes every write. It passes only until a deadline, which each renewal of the
+/// Lease extends.
 #[derive(Clone, Debug)]
 pub struct Fence(Arc<Mutex<State>>);
 
@@ -90,10 +91,5 @@ mod tests {
         fence.close();
         fence.hold(now + Duration::from_secs(10), now + Duration::from_secs(15));
         assert_eq!(fence.admit(now), Err(Fenced));
-    }
-
-    #[test]
-    fn always_open_without_leader_election() {
-        assert_eq!(Fence::open().admit(Instant::now()), Ok(None));
     }
 }

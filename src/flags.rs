@@ -38,34 +38,34 @@ pub struct Flags {
 /// Flags that override fields of the configuration file.
 #[derive(Debug, Default, clap::Args)]
 pub struct Overrides {
-    /// Address of the metrics server (deprecated: metrics.bindAddress) [:8443]
+    /// Address of the metrics server (deprecated: use metrics.bindAddress) [default: :8443]
     #[arg(long, value_name = "ADDRESS")]
     metrics_bind_address: Option<String>,
-    /// Address of the probe server (deprecated: health.healthProbeBindAddress) [:8081]
+    /// Address of the probe server (deprecated: use health.healthProbeBindAddress) [default: :8081]
     #[arg(long, value_name = "ADDRESS")]
     health_probe_bind_address: Option<String>,
-    /// Requests per second to the API server [500]
+    /// Requests per second to the API server [default: 500]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     kube_api_qps: Option<f32>,
-    /// Maximum burst of requests to the API server [500]
+    /// Maximum burst of requests to the API server [default: 500]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     kube_api_burst: Option<i32>,
-    /// Elect a leader before the controllers start [true]
+    /// Elect a leader before the controllers start [default: true]
     #[arg(long, value_parser = go_bool, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     leader_elect: Option<bool>,
-    /// Time that candidates wait after the last renewal before taking over (deprecated) [15s]
+    /// Time after the last renewal until another replica takes over (deprecated) [default: 15s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_lease_duration: Option<GoDuration>,
-    /// Time that the leader keeps trying to renew before giving up (deprecated) [10s]
+    /// Time that the leader keeps trying to renew before giving up (deprecated) [default: 10s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_renew_deadline: Option<GoDuration>,
-    /// Interval between attempts to acquire or renew the Lease (deprecated) [2s]
+    /// Interval between attempts to acquire or renew the Lease (deprecated) [default: 2s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_retry_period: Option<GoDuration>,
-    /// Lock type; only leases is supported (deprecated) [leases]
+    /// Lock type; only leases is supported (deprecated) [default: leases]
     #[arg(long, value_name = "KIND")]
     leader_elect_resource_lock: Option<String>,
-    /// Name of the Lease (deprecated) [b8b2488c.x-k8s.io]
+    /// Name of the Lease (deprecated) [default: b8b2488c.x-k8s.io]
     #[arg(long, value_name = "NAME")]
     leader_elect_resource_name: Option<String>,
     /// Feature gates, such as A=true,B=false; these override the configuration file
@@ -79,7 +79,7 @@ pub struct Concurrency {
     /// Maximum concurrent LeaderWorkerSet reconciles
     #[arg(long = "lws-concurrency", value_name = "N", default_value = "4")]
     pub lws: NonZeroUsize,
-    /// Maximum concurrent group reconciles
+    /// Maximum concurrent reconciles of groups (a leader pod and its workers)
     #[arg(long = "pod-concurrency", value_name = "N", default_value = "16")]
     pub pod: NonZeroUsize,
     /// Maximum concurrent DisaggregatedSet reconciles

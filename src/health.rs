@@ -47,8 +47,8 @@ impl Health {
     }
 
     /// Records whether the admission server is serving. True if webhooks are disabled.
-    pub fn set_webhooks_ready(&self, served: bool) {
-        self.webhooks.store(served, Ordering::Relaxed);
+    pub fn set_webhooks_ready(&self, is_serving: bool) {
+        self.webhooks.store(is_serving, Ordering::Relaxed);
     }
 
     /// Records whether the webhook configurations trust the serving certificate's CA. True if the
@@ -64,19 +64,19 @@ impl Health {
 
     /// Records heartbeats indefinitely. They stop if the Tokio runtime stalls.
     pub async fn heartbeat(&self) {
-        let mut every = tokio::time::interval(HEARTBEAT_INTERVAL);
+        let mut interval = tokio::time::interval(HEARTBEAT_INTERVAL);
         loop {
-            every.tick().await;
+            interval.tick().await;
             *self.last_heartbeat.lock() = Instant::now();
         }
     }
 
-    fn live(&self) -> Vec<Check> {
+    fn liveness_checks(&self) -> Vec<Check> {
         let is_responsive = self.last_heartbeat.lock().elapsed() < HEARTBEAT_TIMEOUT;
         vec![("healthz", true), ("eventloop", is_responsive)]
     }
 
-    fn ready(&self) -> Vec<Check> {
+    fn readiness_checks(&self) -> Vec<Check> {
         vec![
             ("readyz", true),
             (
@@ -124,9 +124,9 @@ async fn handle(
     let path = request.uri().path();
     let query = query.unwrap_or_default();
     if let Some(name) = check_name(path, &probes.liveness) {
-        respond(&probes.health.live(), name, &query)
+        respond(&probes.health.liveness_checks(), name, &query)
     } else if let Some(name) = check_name(path, &probes.readiness) {
-        respond(&probes.health.ready(), name, &query)
+        respond(&probes.health.readiness_checks(), name, &query)
     } else {
         not_found()
     }
@@ -228,7 +228,8 @@ mod tests {
     #[test]
     fn ready_only_when_synced_serving_and_not_stopping() {
         let health = Health::default();
-        let is_ready = |health: &Health| health.ready().iter().all(|(_, passes)| *passes);
+        let is_ready =
+            |health: &Health| health.readiness_checks().iter().all(|(_, passes)| *passes);
         assert!(!is_ready(&health));
         health.set_caches_synced();
         assert!(!is_ready(&health));
@@ -243,7 +244,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn liveness_fails_when_heartbeats_stop() {
         let health = Arc::new(Health::default());
-        let is_live = |health: &Health| health.live().iter().all(|(_, passes)| *passes);
+        let is_live = |health: &Health| health.liveness_checks().iter().all(|(_, passes)| *passes);
         let heartbeat = tokio::spawn({
             let health = health.clone();
             async move { health.heartbeat().await }

@@ -40,8 +40,8 @@ where
 
 /// Calls `emit` for every change, and never returns. A notification on `relist` forces a new LIST.
 ///
-/// `open` starts a watcher, and `convert` builds the cached form of an object. `share` can replace
-/// a listed object with an equal cached one before it is buffered.
+/// `open` starts a watcher, and `convert` builds the cached form of an object. To save memory
+/// during a relist, `share` can replace a listed object with an equal cached one.
 pub async fn run<K, T, S>(
     kind: &str,
     open: impl Fn() -> S,

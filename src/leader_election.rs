@@ -1,5 +1,5 @@
-//! Sends the Lease requests that [`Elector`] asks for. Each renewal extends the [`Fence`], the
-//! deadline after which this replica stops writing.
+//! Runs leader election. [`Elector`] makes the decisions, and this module sends the Lease requests.
+//! Each renewal extends the [`Fence`], the deadline after which this replica stops writing.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -145,7 +145,8 @@ impl Election {
                 self.read().await;
             }
             Decision::Acquire | Decision::Renew => {
-                self.write(self.elector.claim(Timestamp::now())).await
+                self.write(self.elector.desired_record(Timestamp::now()))
+                    .await
             }
             Decision::Wait(until) => tokio::select! {
                 () = tokio::time::sleep_until(self.started + until) => {}
@@ -185,7 +186,7 @@ impl Election {
     }
 
     async fn read(&mut self) {
-        let sent = self.now();
+        let sent_at = self.now();
         let error = match tokio::time::timeout(self.timeout, self.api.get_opt(&self.name)).await {
             Ok(Ok(lease)) => {
                 let record = self.store(lease);
@@ -195,12 +196,12 @@ impl Election {
             Err(_) => "request timed out".to_owned(),
         };
         tracing::warn!(target: "setup", error, "failed to get the Lease");
-        self.elector.read_failed(sent);
+        self.elector.read_failed(sent_at);
     }
 
-    /// Compare-and-swap: creates the Lease, or replaces the version that was seen.
+    /// Creates the Lease, or updates it with the last observed resourceVersion as a precondition.
     async fn write(&mut self, record: Record) {
-        let sent = self.now();
+        let sent_at = self.now();
         let lease = self.lease(&record);
         let parameters = PostParams::default();
         let request = async {
@@ -212,11 +213,13 @@ impl Election {
         };
         match tokio::time::timeout(self.timeout, request).await {
             Ok(Ok(lease)) => {
-                self.elector.succeeded(to_record(&lease), sent);
+                self.elector.succeeded(to_record(&lease), sent_at);
                 self.last = lease;
                 if let Some(fence) = self.elector.fence() {
-                    self.fence
-                        .hold(self.started + fence.until, self.started + fence.hard);
+                    self.fence.hold(
+                        self.started + fence.start_by,
+                        self.started + fence.finish_by,
+                    );
                 }
             }
             Ok(Err(error)) => {
@@ -226,15 +229,15 @@ impl Election {
                     }
                     _ => Failed::Other,
                 };
-                self.failed(&error.to_string(), kind, sent);
+                self.failed(&error.to_string(), kind, sent_at);
             }
-            Err(_) => self.failed("request timed out", Failed::Other, sent),
+            Err(_) => self.failed("request timed out", Failed::Other, sent_at),
         }
     }
 
-    fn failed(&mut self, error: &str, kind: Failed, sent: Duration) {
+    fn failed(&mut self, error: &str, kind: Failed, sent_at: Duration) {
         tracing::warn!(target: "setup", error, ?kind, "failed to update the Lease");
-        self.elector.failed(kind, sent);
+        self.elector.failed(kind, sent_at);
     }
 
     /// Releases the Lease. It is read first, because a cancelled renewal may have been committed.
@@ -247,7 +250,7 @@ impl Election {
         self.read().await;
         if let Some(record) = self.elector.release(Timestamp::now()) {
             self.write(record).await;
-            tracing::info!(target: "setup", "released the Lease");
+            tracing::info!(target: "setup", "stopped leading");
             self.post_event("stopped leading").await;
         }
     }

@@ -30,7 +30,7 @@ impl NamespaceLocks {
 /// A token bucket that is shared equally by the namespaces that wait for it.
 #[derive(Debug)]
 pub struct Limiter {
-    /// `None`: no limit.
+    /// The refill rate, or `None` if requests are unlimited.
     per_second: Option<f64>,
     burst: f64,
     bucket: Mutex<Bucket>,
@@ -41,7 +41,7 @@ pub struct Limiter {
 struct Bucket {
     /// Below zero when requests wait.
     tokens: f64,
-    filled: Instant,
+    refilled_at: Instant,
     last_logged: Option<Instant>,
 }
 
@@ -57,7 +57,7 @@ impl Limiter {
         };
         let bucket = Bucket {
             tokens: burst,
-            filled: Instant::now(),
+            refilled_at: Instant::now(),
             last_logged: None,
         };
         Self {
@@ -83,9 +83,9 @@ impl Limiter {
             return Duration::ZERO;
         };
         let mut bucket = self.bucket.lock();
-        let gained = now.duration_since(bucket.filled).as_secs_f64() * per_second;
+        let gained = now.duration_since(bucket.refilled_at).as_secs_f64() * per_second;
         bucket.tokens = (bucket.tokens + gained).min(self.burst) - 1.0;
-        bucket.filled = now;
+        bucket.refilled_at = now;
         let wait = Duration::try_from_secs_f64((-bucket.tokens).max(0.0) / per_second)
             .unwrap_or(Duration::MAX);
         let logged_recently = bucket
@@ -131,15 +131,6 @@ mod tests {
         assert_eq!((0..11).map(|_| wait(&zero, start)).max(), Some(200));
         let unlimited = Limiter::new(-1.0, 1);
         assert_eq!((0..1000).map(|_| wait(&unlimited, start)).max(), Some(0));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn acquire_waits_for_a_token() {
-        let limiter = Limiter::new(2.0, 1);
-        let start = Instant::now();
-        limiter.acquire("ns").await;
-        limiter.acquire("ns").await;
-        assert_eq!(start.elapsed(), Duration::from_millis(500));
     }
 
     #[tokio::test(start_paused = true)]

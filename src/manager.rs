@@ -41,18 +41,22 @@ const WORKER_THREADS: usize = 2;
 /// Leaves room for deeply nested templates, which are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval at which a standby discards old tombstones, the cached last states of deleted pods.
+/// Interval at which a replica without the Lease discards old tombstones, the cached last states of
+/// deleted pods.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
-/// The phases of a graceful shutdown, which takes at most 8 s.
+/// Time that a graceful shutdown waits for running reconciles. The next two timeouts are for
+/// posting the queued events and for releasing the Lease.
 const RECONCILES_TIMEOUT: Duration = Duration::from_secs(5);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(1);
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Minimum time that the servers keep accepting requests after a shutdown begins.
 const LISTENER_GRACE: Duration = Duration::from_secs(3);
+/// Deadline for the whole shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(7800);
 
 /// A fatal error.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum ManagerError {
     /// The configuration is invalid.
     #[error("unable to load the configuration")]
     Config(#[from] ConfigError),
@@ -93,7 +97,7 @@ pub enum StartError {
 /// Runs the manager until it receives a termination signal.
 ///
 /// # Errors
-/// Fails if a component cannot start or stops with a [`StartError`].
+/// Fails if a component cannot start or stops with a [`ManagerError`].
 pub fn run(flags: Flags) -> Result<(), Box<dyn Error + Send + Sync>> {
     let Concurrency { lws, pod, ds } = &flags.concurrency;
     // Each reconcile occupies a blocking thread, and DNS lookups need more.
@@ -139,7 +143,7 @@ fn has_webhooks(enabled: Option<&str>) -> bool {
     enabled != Some("false")
 }
 
-async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
+async fn serve(flags: Flags, controllers: &Handle) -> Result<(), ManagerError> {
     let has_webhooks = has_webhooks(std::env::var("ENABLE_WEBHOOKS").ok().as_deref());
     let loaded = config::load(&flags.config)?;
     if loaded.is_deprecated_version {
@@ -160,7 +164,7 @@ async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
         .register_features(&gates)
         .map_err(MetricsError::from)?;
     let clients = client::connect(&flags.kubeconfig, &metrics).await?;
-    let stop = signals::listen().map_err(StartError::Signals)?;
+    let stop = signals::listen().map_err(ManagerError::Signals)?;
     Manager::start(
         &configuration,
         &clients,
@@ -181,7 +185,7 @@ struct Manager {
     /// Blocks writes while this replica does not hold the Lease.
     fence: Fence,
     /// Receives the fatal errors of components.
-    failures: mpsc::Receiver<StartError>,
+    fatal_errors: mpsc::Receiver<ManagerError>,
     controllers: JoinHandle<()>,
     events: JoinHandle<()>,
     close_events: CancellationToken,
@@ -201,10 +205,10 @@ impl Manager {
         has_webhooks: bool,
         controllers: &Handle,
         stop: CancellationToken,
-    ) -> Result<Self, StartError> {
-        let (report, failures) = mpsc::channel(8);
+    ) -> Result<Self, ManagerError> {
+        let (fatal_errors, fatal_errors_rx) = mpsc::channel(8);
         let health = Arc::new(Health::default());
-        start_probes(configuration, &health, &report).await?;
+        start_probes(configuration, &health, &fatal_errors).await?;
         let close_listeners = CancellationToken::new();
         let tls = Tls::from_config(
             &configuration.tls.min_version,
@@ -224,7 +228,7 @@ impl Manager {
         let events = recorder
             .clone()
             .run(sink, fence.clone(), close_events.clone());
-        let events = spawn_on(controllers, &report, events.map(Ok));
+        let events = spawn_on(controllers, &fatal_errors, events.map(Ok));
 
         let Concurrency { lws, pod, ds } = concurrency;
         let runtime = Arc::new(SharedRuntime::new(lws.get(), pod.get(), ds.get()));
@@ -238,9 +242,9 @@ impl Manager {
             let _context = controllers.enter();
             watches::start(&clients.watches, &runtime, &recorder)
         };
-        spawn(&report, watches.join_all().map(|_| Ok(())));
+        spawn(&fatal_errors, watches.join_all().map(|_| Ok(())));
         let maintenance = maintain_cache(runtime.clone(), health.clone());
-        spawn_on(controllers, &report, maintenance);
+        spawn_on(controllers, &fatal_errors, maintenance);
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
         let webhooks = has_webhooks.then(|| Webhooks {
@@ -253,9 +257,9 @@ impl Manager {
         });
         let client = clients.serving.clone();
         let webhooks = serve_webhooks(webhooks, client, health.clone(), metrics.clone(), closed());
-        let webhooks = spawn(&report, webhooks);
+        let webhooks = spawn(&fatal_errors, webhooks);
 
-        spawn_on(controllers, &report, discovery.poll().map(Ok));
+        spawn_on(controllers, &fatal_errors, discovery.poll().map(Ok));
 
         let elected = CancellationToken::new();
         let release = CancellationToken::new();
@@ -264,7 +268,7 @@ impl Manager {
             clients,
             metrics,
             &fence,
-            &report,
+            &fatal_errors,
             elected.clone(),
             release.clone().cancelled_owned(),
         )?;
@@ -278,13 +282,17 @@ impl Manager {
             create_failures: controller::CreateFailures::new(clients.requests.clone(), runtime),
             metrics: metrics.clone(),
         };
-        let controllers = spawn_on(controllers, &report, reconcile(context, elected, stop));
+        let controllers = spawn_on(
+            controllers,
+            &fatal_errors,
+            reconcile(context, elected, stop),
+        );
         tokio::spawn(log_server_version(clients.election.clone()));
         tracing::info!(target: "setup", "starting manager");
         Ok(Self {
             health,
             fence,
-            failures,
+            fatal_errors: fatal_errors_rx,
             controllers,
             events,
             close_events,
@@ -297,10 +305,10 @@ impl Manager {
     }
 
     /// Waits for a fatal error or a graceful shutdown.
-    async fn run_until(mut self, stop: CancellationToken) -> Result<(), StartError> {
+    async fn run_until(mut self, stop: CancellationToken) -> Result<(), ManagerError> {
         tokio::select! {
             biased;
-            Some(error) = self.failures.recv() => Err(error),
+            Some(error) = self.fatal_errors.recv() => Err(error),
             () = stop.cancelled() => {
                 self.stop().await;
                 Ok(())
@@ -331,23 +339,23 @@ impl Manager {
 
 /// Spawns a task whose error or panic exits the process.
 fn spawn(
-    report: &mpsc::Sender<StartError>,
-    task: impl Future<Output = Result<(), StartError>> + Send + 'static,
+    fatal_errors: &mpsc::Sender<ManagerError>,
+    task: impl Future<Output = Result<(), ManagerError>> + Send + 'static,
 ) -> JoinHandle<()> {
-    spawn_on(&Handle::current(), report, task)
+    spawn_on(&Handle::current(), fatal_errors, task)
 }
 
 fn spawn_on(
     tokio: &Handle,
-    report: &mpsc::Sender<StartError>,
-    task: impl Future<Output = Result<(), StartError>> + Send + 'static,
+    fatal_errors: &mpsc::Sender<ManagerError>,
+    task: impl Future<Output = Result<(), ManagerError>> + Send + 'static,
 ) -> JoinHandle<()> {
-    let report = report.clone();
+    let fatal_errors = fatal_errors.clone();
     tokio.spawn(async move {
         let caught = AssertUnwindSafe(task).catch_unwind().await;
-        if let Err(error) = caught.unwrap_or(Err(StartError::Panic)) {
+        if let Err(error) = caught.unwrap_or(Err(ManagerError::Panic)) {
             // The receiver is dropped only when the process is already exiting.
-            let _ = report.send(error).await;
+            let _ = fatal_errors.send(error).await;
         }
     })
 }
@@ -355,8 +363,8 @@ fn spawn_on(
 async fn start_probes(
     configuration: &Configuration,
     health: &Arc<Health>,
-    report: &mpsc::Sender<StartError>,
-) -> Result<(), StartError> {
+    fatal_errors: &mpsc::Sender<ManagerError>,
+) -> Result<(), ManagerError> {
     let liveness = health.clone();
     tokio::spawn(async move { liveness.heartbeat().await });
     let address = configuration.health.health_probe_bind_address.clone();
@@ -365,9 +373,9 @@ async fn start_probes(
     }
     let listener = listen::bind(&address)
         .await
-        .map_err(|source| StartError::Probes { address, source })?;
+        .map_err(|source| ManagerError::Probes { address, source })?;
     let (health, names) = (health.clone(), configuration.health.clone());
-    spawn(report, async move {
+    spawn(fatal_errors, async move {
         health::serve(listener, health, &names).await;
         Ok(())
     });
@@ -375,22 +383,22 @@ async fn start_probes(
 }
 
 /// Waits for the initial LISTs, with a timeout.
-async fn synced(runtime: &SharedRuntime) -> Result<(), StartError> {
+async fn wait_for_cache_sync(runtime: &SharedRuntime) -> Result<(), ManagerError> {
     timeout(SYNC_TIMEOUT, runtime.wait_for_sync())
         .await
-        .map_err(|_| StartError::Sync)
+        .map_err(|_| ManagerError::Sync)
 }
 
 async fn maintain_cache(
     runtime: Arc<SharedRuntime>,
     health: Arc<Health>,
-) -> Result<(), StartError> {
-    synced(&runtime).await?;
+) -> Result<(), ManagerError> {
+    wait_for_cache_sync(&runtime).await?;
     health.set_caches_synced();
     tracing::info!(target: "setup", "caches are synced");
-    let mut every = tokio::time::interval(EXPIRY_INTERVAL);
+    let mut interval = tokio::time::interval(EXPIRY_INTERVAL);
     loop {
-        every.tick().await;
+        interval.tick().await;
         runtime.update(Runtime::expire_tombstones);
     }
 }
@@ -419,7 +427,7 @@ async fn serve_webhooks(
     health: Arc<Health>,
     metrics: Arc<Metrics>,
     closed: impl Future<Output = ()>,
-) -> Result<(), StartError> {
+) -> Result<(), ManagerError> {
     let Some(webhooks) = webhooks else {
         health.set_webhooks_ready(true);
         health.set_ca_injected(true);
@@ -428,16 +436,16 @@ async fn serve_webhooks(
     Ok(webhooks.serve(&client, &health, metrics, closed).await?)
 }
 
-/// Starts leader election. Cancelling `elected` signals that this replica leads.
+/// Starts leader election. The `elected` token is cancelled once this replica holds the Lease.
 fn elect(
     configuration: &Configuration,
     clients: &Clients,
     metrics: &Metrics,
     fence: &Fence,
-    report: &mpsc::Sender<StartError>,
+    fatal_errors: &mpsc::Sender<ManagerError>,
     elected: CancellationToken,
     released: impl Future<Output = ()> + Send + 'static,
-) -> Result<JoinHandle<()>, StartError> {
+) -> Result<JoinHandle<()>, ManagerError> {
     let settings = &configuration.leader_election;
     if !settings.leader_elect {
         elected.cancel();
@@ -445,24 +453,24 @@ fn elect(
     }
     let metrics = ElectionMetrics {
         is_leader: metrics.leader_status(&settings.resource_name),
-        slow_path: metrics.slow_renewals(&settings.resource_name),
+        slow_path: metrics.lease_slow_path(&settings.resource_name),
     };
     let election = Election::new(clients.election.clone(), settings, fence.clone(), metrics)?;
-    Ok(spawn(report, async move {
+    Ok(spawn(fatal_errors, async move {
         Ok(election.run(|| elected.cancel(), released).await?)
     }))
 }
 
-/// Runs the controllers once this replica leads and its cache is synced. A leader that cannot list
-/// a newly discovered kind exits instead of holding the Lease without reconciling.
+/// Runs the controllers once this replica holds the Lease and its cache is synced. If it cannot
+/// list a newly discovered kind, it exits instead of holding the Lease without reconciling.
 async fn reconcile(
     context: Context,
     elected: CancellationToken,
     stop: CancellationToken,
-) -> Result<(), StartError> {
+) -> Result<(), ManagerError> {
     let may_start = async {
         elected.cancelled().await;
-        synced(&context.runtime).await
+        wait_for_cache_sync(&context.runtime).await
     };
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
@@ -561,7 +569,7 @@ mod tests {
             let mut renewals = 0;
             while renewals < 3 {
                 let (method, path) = requests.recv().await.unwrap();
-                assert!(!path.ends_with("/pods"), "a watch runs next to the Lease");
+                assert!(!path.ends_with("/pods"), "watches must be stalled");
                 renewals += u8::from(method == "PUT");
             }
             let (mut probe, mut response) =
@@ -578,7 +586,7 @@ mod tests {
 
     #[test]
     fn error_chain_lists_each_source_once() {
-        let error = StartError::from(config::parse("kind: Other").unwrap_err());
+        let error = ManagerError::from(config::parse("kind: Other").unwrap_err());
         assert_eq!(
             error_chain(&error),
             "unable to load the configuration: Object 'apiVersion' is missing"

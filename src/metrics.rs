@@ -41,13 +41,13 @@ pub struct Metrics {
     errors: IntCounterVec,
     panics: IntCounterVec,
     durations: HistogramVec,
-    active: IntGaugeVec,
-    waits: HistogramVec,
-    work: HistogramVec,
+    active_workers: IntGaugeVec,
+    queue_durations: HistogramVec,
+    work_durations: HistogramVec,
     requests: IntCounterVec,
     leader_status: IntGaugeVec,
-    slow_renewals: IntCounterVec,
-    expiries: GaugeVec,
+    lease_slow_path: IntCounterVec,
+    certificate_expiries: GaugeVec,
     dropped_events: IntCounterVec,
     watch_errors: IntCounterVec,
     failing_watches: IntGaugeVec,
@@ -103,18 +103,18 @@ impl Metrics {
                 &controller,
                 buckets::reconcile(),
             )?,
-            active: register.gauges(
+            active_workers: register.gauges(
                 &runtime("active_workers"),
                 "Reconciles in progress",
                 &controller,
             )?,
-            waits: register.histograms(
+            queue_durations: register.histograms(
                 "workqueue_queue_duration_seconds",
                 "Time that items waited in the queue",
                 &queue,
                 buckets::powers_of_ten(),
             )?,
-            work: register.histograms(
+            work_durations: register.histograms(
                 "workqueue_work_duration_seconds",
                 "Time spent processing items",
                 &queue,
@@ -130,7 +130,7 @@ impl Metrics {
                 "Whether this process holds the lease",
                 &["name"],
             )?,
-            slow_renewals: register.counters(
+            lease_slow_path: register.counters(
                 "leader_election_slowpath_total",
                 "Lease operations that had to read the Lease first",
                 &["name"],
@@ -155,7 +155,7 @@ impl Metrics {
                 "Stored objects that have undecodable fields",
                 &["kind"],
             )?,
-            expiries: register.float_gauges(
+            certificate_expiries: register.float_gauges(
                 "lws_certificate_expiry_timestamp_seconds",
                 "Expiry of the webhook certificates, in Unix seconds",
                 &["kind"],
@@ -222,9 +222,9 @@ impl Metrics {
                 counters.with_label_values(&[name]);
             }
             self.durations.with_label_values(&[name]);
-            self.active.with_label_values(&[name]);
-            self.waits.with_label_values(&[name, name]);
-            self.work.with_label_values(&[name, name]);
+            self.active_workers.with_label_values(&[name]);
+            self.queue_durations.with_label_values(&[name, name]);
+            self.work_durations.with_label_values(&[name, name]);
         }
         for result in RESULTS {
             self.reconciles.with_label_values(&[CERT_ROTATOR, result]);
@@ -271,8 +271,8 @@ impl Metrics {
     /// Records the start of a reconcile and the time that its key waited in the queue.
     pub fn reconcile_started(&self, controller: Controller, waited: Duration) {
         let name = controller.name();
-        self.active.with_label_values(&[name]).inc();
-        self.waits
+        self.active_workers.with_label_values(&[name]).inc();
+        self.queue_durations
             .with_label_values(&[name, name])
             .observe(waited.as_secs_f64());
     }
@@ -285,10 +285,12 @@ impl Metrics {
         duration: Duration,
     ) {
         let name = controller.name();
-        self.active.with_label_values(&[name]).dec();
+        self.active_workers.with_label_values(&[name]).dec();
         let seconds = duration.as_secs_f64();
         self.durations.with_label_values(&[name]).observe(seconds);
-        self.work.with_label_values(&[name, name]).observe(seconds);
+        self.work_durations
+            .with_label_values(&[name, name])
+            .observe(seconds);
         let label = match result.retry {
             Some(Retry::Failed { .. } | Retry::After(_)) => "error",
             Some(Retry::Conflict) => "requeue",
@@ -337,14 +339,14 @@ impl Metrics {
     }
 
     /// Returns the counter of operations that had to read `lease` first.
-    pub fn slow_renewals(&self, lease: &str) -> IntCounter {
-        self.slow_renewals.with_label_values(&[lease])
+    pub fn lease_slow_path(&self, lease: &str) -> IntCounter {
+        self.lease_slow_path.with_label_values(&[lease])
     }
 
     /// Records the expiry of the `ca` or `serving` certificate.
     pub fn set_expiry(&self, kind: &str, expiry: Timestamp) {
         let since_1970 = expiry.duration_since(Timestamp::UNIX_EPOCH);
-        self.expiries
+        self.certificate_expiries
             .with_label_values(&[kind])
             .set(since_1970.as_secs_f64());
     }

@@ -1,6 +1,8 @@
-//! Shares the core [`Runtime`] between watches, reconciles and metrics.
+//! Shares the [`Runtime`], which holds the object cache and the work queues, between watches,
+//! reconciles and metrics.
 //!
-//! The lock is held to apply one change or take one snapshot, never for planning or I/O.
+//! The lock is held to apply one change or to copy the objects that one reconcile reads (its
+//! snapshot), never for planning or I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +16,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
-/// A safety net only: the simulator shows that the controllers converge without resyncs.
+/// Interval at which all objects are requeued. This is only a precaution: the simulation tests show
+/// that the controllers converge without resyncs.
 const RESYNC_PERIOD: Duration = Duration::from_secs(600);
 
 /// A watched kind.
@@ -97,8 +100,9 @@ impl SharedRuntime {
         self.started.elapsed()
     }
 
-    /// Reads the runtime. Readers overtake waiting writers, so a metrics scrape never waits for a
-    /// snapshot. Snapshots cannot starve writers, because starting a reconcile is itself a write.
+    /// Reads the runtime. Readers take priority over waiting writers, so a metrics scrape is never
+    /// queued behind a writer that waits for a slow snapshot. Snapshots cannot starve writers,
+    /// because dequeuing a key needs the write lock.
     pub fn read<T>(&self, read: impl FnOnce(&Runtime) -> T) -> T {
         read(&self.runtime.read_recursive())
     }
@@ -148,7 +152,7 @@ impl SharedRuntime {
         items
     }
 
-    /// Sets the scheduling capabilities of the cluster, and reconciles everything with them.
+    /// Stores which gang scheduling features are available, and requeues all objects.
     pub fn set_capabilities(&self, capabilities: Capabilities) {
         self.update(|runtime, now| {
             runtime.cache_mut().set_capabilities(capabilities);

@@ -65,7 +65,7 @@ fn api(provider: SchedulerProvider) -> &'static str {
 }
 
 /// Returns whether all kinds that the provider needs are served.
-fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
+fn are_required_kinds_served(provider: SchedulerProvider, served: ServedKinds) -> bool {
     match provider {
         SchedulerProvider::Kubernetes => served.workload && served.pod_group,
         SchedulerProvider::Volcano => served.pod_group,
@@ -96,7 +96,7 @@ impl Discovery {
         };
         if let Some(provider) = capabilities.scheduler_provider {
             capabilities.served = discovery.discover(provider).await.unwrap_or_default();
-            if is_complete(provider, capabilities.served) {
+            if are_required_kinds_served(provider, capabilities.served) {
                 discovery.start_watches(provider);
             }
         }
@@ -116,7 +116,7 @@ impl Discovery {
             return;
         };
         let mut backoff = MIN_BACKOFF;
-        while !is_complete(provider, capabilities.served) {
+        while !are_required_kinds_served(provider, capabilities.served) {
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
             let served = self.discover(provider).await.unwrap_or(capabilities.served);
@@ -129,7 +129,7 @@ impl Discovery {
                 "served kinds of {} changed",
                 api(provider)
             );
-            if is_complete(provider, served) {
+            if are_required_kinds_served(provider, served) {
                 self.start_watches(provider);
                 self.runtime.wait_for_sync().await;
             }
@@ -145,9 +145,10 @@ impl Discovery {
     }
 
     fn start_watches(&self, provider: SchedulerProvider) {
-        self.runtime.require_sync(watches::gang_kinds(provider));
+        self.runtime
+            .require_sync(watches::gang_scheduling_kinds(provider));
         let client = &self.clients.watches;
-        let tasks = watches::start_gangs(provider, client, &self.runtime, &self.recorder);
+        let tasks = watches::start_gang_scheduling(provider, client, &self.runtime, &self.recorder);
         tokio::spawn(tasks.join_all());
     }
 

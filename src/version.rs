@@ -75,17 +75,9 @@ mod tests {
 
     #[test]
     fn user_agent_has_version_platform_and_short_commit() {
-        assert_eq!(
-            agent("v1.0.0", "linux", "amd64", "a1b2c3d4e5"),
-            "lws/v1.0.0 (linux/amd64) a1b2c3d"
-        );
-        assert_eq!(
-            agent("v1.0.0", "linux", "arm64", ""),
-            "lws/v1.0.0 (linux/arm64) unknown"
-        );
-        assert_eq!(
-            agent("v1.0.0", "linux", "arm64", "abc"),
-            "lws/v1.0.0 (linux/arm64) abc"
-        );
+        for (commit, short) in [("a1b2c3d4e5", "a1b2c3d"), ("", "unknown"), ("abc", "abc")] {
+            let expected = format!("lws/v1.0.0 (linux/amd64) {short}");
+            assert_eq!(agent("v1.0.0", "linux", "amd64", commit), expected);
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Starts one watch per kind and feeds the cache.
 //!
-//! To save memory, child objects are selected by label and trimmed to the fields that are used.
-//! The largest kinds are decoded into the partial types of [`wire`], which skip all other fields.
+//! To save memory, child objects are selected by label and trimmed to the fields that are used. The
+//! largest kinds are decoded into the partial types of [`wire`], which skip all other fields.
+//! [`Lenient`] drops values that cannot be decoded, so that one bad object does not fail a LIST.
 
 mod monitor;
 mod transport;
@@ -38,12 +39,12 @@ use crate::informer;
 use crate::informer::InformerEvent;
 use crate::runtime::{SharedRuntime, Watched};
 
-/// Selects LeaderWorkerSet revisions. The StatefulSet controller's own revisions also have the name
-/// label, so they are excluded by their hash label.
+/// Selects LeaderWorkerSet revisions. The StatefulSet controller's own revisions also have the
+/// `name` label, so they are excluded by their `hash` label.
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
 
 /// Returns the kinds that a gang scheduler needs. Not every cluster serves them.
-pub fn gang_kinds(provider: SchedulerProvider) -> &'static [Watched] {
+pub fn gang_scheduling_kinds(provider: SchedulerProvider) -> &'static [Watched] {
     match provider {
         SchedulerProvider::Kubernetes => &[
             Watched::Written(Kind::Workload),
@@ -86,8 +87,8 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
-/// Starts the watches of [`gang_kinds`]. They run until the result is dropped.
-pub fn start_gangs(
+/// Starts the watches of [`gang_scheduling_kinds`]. They run until the result is dropped.
+pub fn start_gang_scheduling(
     provider: SchedulerProvider,
     client: &Client,
     runtime: &Arc<SharedRuntime>,
@@ -102,8 +103,8 @@ pub fn start_gangs(
     let labeled = || watcher::Config::default().labels(label::NAME);
     match provider {
         SchedulerProvider::Kubernetes => {
-            // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the name
-            // label.
+            // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the
+            // `leaderworkerset.sigs.k8s.io/name` label.
             watches.add(
                 Kind::Workload,
                 watcher::Config::default(),
@@ -127,7 +128,8 @@ pub fn start_gangs(
     watches.tasks
 }
 
-/// Starts all watches except those of [`gang_kinds`]. They run until the result is dropped.
+/// Starts all watches except those of [`gang_scheduling_kinds`]. They run until the result is
+/// dropped.
 pub fn start(
     client: &Client,
     runtime: &Arc<SharedRuntime>,
@@ -234,6 +236,7 @@ pub fn start(
 
 type Metadata<K> = Lenient<PartialObjectMeta<K>>;
 
+/// Converts an object to its cached form, which has only the fields that the controllers read.
 fn trim<K, T: From<K>>(decoded: Lenient<K>) -> T {
     decoded.object.into()
 }

@@ -70,9 +70,9 @@ pub struct Webhooks {
     pub tls: Tls,
     /// The source of the serving certificate.
     pub source: CertSource,
-    /// The feature gates and cluster capabilities that admission depends on.
+    /// The gang scheduling features that the configuration and the cluster enable.
     pub capabilities: watch::Receiver<Capabilities>,
-    /// The cache that evictions are decided from. A standby maintains it too.
+    /// The cache that the eviction webhook reads. Replicas without the Lease maintain it too.
     pub runtime: Arc<SharedRuntime>,
 }
 

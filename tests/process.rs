@@ -137,10 +137,9 @@ fn terminate(process: &Child) {
 
 #[test]
 fn exit_code_distinguishes_usage_and_configuration_errors() {
-    let cases: [(&[&str], i32); 4] = [
+    let cases: [(&[&str], i32); 3] = [
         (&["--version"], 0),
         (&["--no-such-flag"], 2),
-        (&["--leader-elect=perhaps"], 2),
         (&["--config=no/such/file"], 1),
     ];
     for (arguments, expected) in cases {

@@ -4,11 +4,11 @@ kind: ClusterRole
 metadata:
   name: manager-role
 rules:
-# A finalizer keeps failed pods for debugging. It is removed when their namespace is deleted.
+# Detects terminating namespaces, to remove the finalizer that keeps failed pods for debugging.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Topology labels place workers next to their leader. The Ready condition reveals a lost node.
+# Reads topology labels to place workers with their leader, and conditions to detect lost nodes.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
@@ -16,7 +16,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [create, delete, get, list, patch, update, watch]
-# Group readiness is a pod condition.
+# Sets the condition for the group-ready readiness gate.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [get, patch, update]
@@ -27,7 +27,7 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
-# Enforces disruptionPolicy: a PodDisruptionBudget counts leaders, evicted in place of workers.
+# Enforces disruptionPolicy: evicts a worker's leader instead, subject to a PodDisruptionBudget.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [create, delete, get, list, patch, watch]

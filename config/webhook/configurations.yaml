@@ -31,8 +31,8 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
 # Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet, and denies it for a
-# worker StatefulSet. It fails open, in which case leaders are paced once the controller observes
-# the change.
+# worker StatefulSet. It fails open, in which case maxUnavailable applies only once the controller
+# observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

@@ -1,4 +1,4 @@
-"""Counts primes on a Ray cluster of all members of a group.
+"""Counts primes on a Ray cluster that consists of the pods of one group.
 
 The leader waits for LWS_GROUP_SIZE nodes and then serves GET /primes/N. Each node selects its
 share of the numbers by LWS_WORKER_INDEX, and the leader sums the results.
@@ -32,9 +32,10 @@ def nodes():
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         limit = int(self.path.rpartition("/")[2])
-        places = [NodeAffinitySchedulingStrategy(node, soft=False) for node in nodes()]
-        answers = ray.get([count.options(scheduling_strategy=place).remote(limit) for place in places])
-        body = json.dumps({"primes": sum(one["primes"] for one in answers), "members": answers}).encode()
+        strategies = [NodeAffinitySchedulingStrategy(node, soft=False) for node in nodes()]
+        results = ray.get([count.options(scheduling_strategy=each).remote(limit) for each in strategies])
+        primes = sum(result["primes"] for result in results)
+        body = json.dumps({"primes": primes, "members": results}).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))

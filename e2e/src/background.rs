@@ -1,4 +1,4 @@
-//! Runs commands that print until they are interrupted.
+//! Runs long-running commands, such as `kubectl lws status --watch`, in the background.
 
 use std::fs;
 use std::process::{Child, Command};

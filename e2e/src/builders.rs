@@ -22,7 +22,7 @@ impl LwsBuilder {
         }))
     }
 
-    /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
+    /// Stops KWOK (the fake kubelet) from writing pod statuses, so that the test controls them.
     pub fn manual_readiness(self) -> Self {
         self.pod(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
     }
@@ -69,7 +69,7 @@ impl LwsBuilder {
         self.spec(json!({"groupIdentity": identity}))
     }
 
-    /// Gives leaders their own template, so that changes to the worker template skip them.
+    /// Gives leaders their own template, so that worker template changes do not apply to them.
     pub fn default_leader_template(self) -> Self {
         self.group(json!({"leaderTemplate": default_pod()}))
     }
@@ -172,7 +172,7 @@ impl DsBuilder {
         self.each_role(json!({"spec": rollout_strategy(&limits)}))
     }
 
-    /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
+    /// Stops KWOK (the fake kubelet) from writing pod statuses, so that the test controls them.
     pub fn manual_readiness(self) -> Self {
         self.pods(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
     }
@@ -195,9 +195,22 @@ impl DsBuilder {
 }
 
 impl From<DsBuilder> for Value {
-    fn from(roles: DsBuilder) -> Self {
-        roles.0
+    fn from(ds: DsBuilder) -> Self {
+        ds.0
     }
+}
+
+/// Builds a pod with this `metadata` and the container `c`.
+pub fn standalone_pod(metadata: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": default_pod()["spec"]})
+}
+
+/// Builds a StatefulSet or Deployment with 0 replicas that is unrelated to any LeaderWorkerSet.
+pub fn unrelated_workload(kind: &str, name: &str) -> Value {
+    let labels = json!({"app": name});
+    let template = json!({"metadata": {"labels": labels}, "spec": default_pod()["spec"]});
+    let spec = json!({"replicas": 0, "selector": {"matchLabels": labels}, "template": template});
+    json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
 fn rollout_strategy(limits: &Value) -> Value {

@@ -62,7 +62,8 @@ pub(crate) fn kubernetes() -> Kubernetes {
     }
 }
 
-/// Returns the `maxUnavailable` that a StatefulSet stores, which is null on older versions.
+/// Returns the `maxUnavailable` that a StatefulSet stores if `applied` is written. Kubernetes
+/// versions without the MaxUnavailableStatefulSet feature gate drop the field, which gives null.
 pub fn stored_max_unavailable(applied: i64) -> Value {
     json!(kubernetes().has_max_unavailable().then_some(applied))
 }

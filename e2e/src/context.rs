@@ -226,12 +226,13 @@ impl TestContext {
         self.state.lock()
     }
 
-    /// Returns the current length of the history, for use as a `since` argument.
+    /// Returns the number of changes observed so far. Pass it as `since` to a query of
+    /// [`NamespaceState`] to consider only later changes.
     pub fn history_position(&self) -> usize {
         self.state().history().len()
     }
 
-    /// Waits until `condition` holds. It is also called before the expected objects exist.
+    /// Waits until `condition` holds. The condition must handle objects that do not exist yet.
     pub async fn wait_for(
         &self,
         description: &str,
@@ -276,6 +277,14 @@ impl TestContext {
         self.sync_watches().await
     }
 
+    /// Waits until a DisaggregatedSet is available and a role has exactly `groups` ready groups.
+    pub async fn wait_for_role(&self, ds: &str, role: &str, groups: i64) -> Result<()> {
+        self.wait_for(&format!("{role} has {groups} groups"), |state| {
+            state.is_ds_available(ds) && state.is_role_ready(ds, role, groups)
+        })
+        .await
+    }
+
     /// Waits until an object exists.
     pub async fn wait_for_object(&self, kind: Kind, name: &str) -> Result<()> {
         let holds = |state: &NamespaceState| state.has(kind, name);
@@ -314,7 +323,7 @@ impl TestContext {
     /// Waits until an event has this type and reason, and a message containing `text`.
     pub async fn wait_for_event(&self, event_type: &str, reason: &str, text: &str) -> Result<()> {
         let holds = |state: &NamespaceState| state.has_event(event_type, reason, text);
-        self.wait_for(&format!("a {reason} event says {text:?}"), holds)
+        self.wait_for(&format!("a {reason} event contains {text:?}"), holds)
             .await
     }
 
@@ -379,13 +388,8 @@ impl TestContext {
         }
     }
 
-    /// Sleeps, to check afterwards that something did not happen.
-    pub async fn sleep(&self, time: Duration) {
-        tokio::time::sleep(time).await;
-    }
-
-    /// Adds a node for the duration of the test. [`RESERVED_TAINT`] keeps the pods of other
-    /// tests off it.
+    /// Adds a node for the duration of the test. [`RESERVED_TAINT`] keeps the pods of other tests
+    /// off it. KWOK (the fake kubelet) manages the node if `labels` include `type: kwok`.
     pub async fn add_node(&self, name: &str, labels: Value) -> Result<()> {
         self.add_node_with(name, labels, json!({})).await
     }
@@ -485,7 +489,8 @@ pub async fn wait_for(
         .with_context(|| format!("timed out after {TIMEOUT:?} waiting until {description}"))?
 }
 
-/// Copies the watch events of one kind into `state`.
+/// Copies the watch events of one kind into `state`, and notifies `changes` after each one and
+/// `listed` after each LIST.
 async fn observe(
     kind: Kind,
     api: Api<DynamicObject>,

@@ -27,7 +27,7 @@ const KINDS: [&str; 5] = [
 ];
 /// The LocalQueue whose quota the test sets. `examples/kueue` uses this name.
 pub const QUEUE: &str = "user-queue";
-/// A topology-aware LocalQueue with ample quota.
+/// A LocalQueue for topology-aware scheduling, with enough quota for every test.
 pub const TOPOLOGY_QUEUE: &str = "topology-queue";
 
 /// A running Kueue with two queues in the namespace of a test.

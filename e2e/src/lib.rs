@@ -15,6 +15,9 @@
 //!   leader `demo-0` and the workers `demo-0-1` and `demo-0-2`. Each pod has one container, `c`.
 //! - `DsBuilder::new("llm", &[("prefill", 2)])` is a DisaggregatedSet whose role `prefill` has 2
 //!   groups of one pod. Its *children* are the LeaderWorkerSets that run its roles.
+//! - The cluster has the fake nodes `fake-0` to `fake-2`, labeled `rack=rack-0` and so on. KWOK
+//!   manages every node with the label `type=kwok`.
+//! - The *history* lists all observed changes. `since` is an index into it.
 //! - A namespace is in *steady state* once no object has changed for 2 seconds.
 //! - To *drive* a rollout is to mark its new groups ready, one at a time.
 //! - A *foreign* object is one that the controller does not own.
@@ -32,7 +35,7 @@ mod state;
 mod tls;
 
 pub use background::BackgroundCommand;
-pub use builders::{DsBuilder, LwsBuilder};
+pub use builders::{DsBuilder, LwsBuilder, standalone_pod, unrelated_workload};
 pub use cluster::{
     build_manager, build_plugin, client_config, plugin_command, stored_max_unavailable,
 };

@@ -33,18 +33,18 @@ pub enum Kind {
     DisaggregatedSet,
     /// DisaggregatedSetRoleScaler.
     Scaler,
-    /// Workload.
+    /// Workload of `scheduling.k8s.io`.
     Workload,
-    /// PodGroup.
+    /// PodGroup of `scheduling.k8s.io`.
     PodGroup,
 }
 
 impl Kind {
     /// Returns the kinds that the Kubernetes version under test serves.
     pub(crate) fn served() -> impl Iterator<Item = Self> {
-        let gangs = kubernetes().has_gang_scheduling();
+        let has_gangs = kubernetes().has_gang_scheduling();
         let all = Self::iter();
-        all.filter(move |kind| gangs || !matches!(kind, Self::Workload | Self::PodGroup))
+        all.filter(move |kind| has_gangs || !matches!(kind, Self::Workload | Self::PodGroup))
     }
 
     /// Returns a client for this kind in a namespace.
@@ -52,7 +52,8 @@ impl Kind {
         Api::namespaced_with(client, namespace, &self.resource())
     }
 
-    pub(crate) fn resource(self) -> ApiResource {
+    /// Returns the group, version and names of this kind.
+    pub fn resource(self) -> ApiResource {
         const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
         let (group, version, kind) = match self {
             Self::Lws => ("leaderworkerset.x-k8s.io", "v1", "LeaderWorkerSet"),

@@ -39,23 +39,20 @@ pub struct Scraper {
 
 impl Scraper {
     /// Creates a ServiceAccount that is bound to a role for reading metrics.
-    pub fn bound(target: &Target) -> Result<Self> {
-        let scraper = Self::unbound(target, "scraper")?;
-        let role = "--verb=get --non-resource-url=/metrics";
-        let words = ["create", "clusterrole", "e2e-metrics-reader"];
-        target.kubectl(&[&words[..], &role.split(' ').collect::<Vec<_>>()].concat())?;
-        target.kubectl(&[
-            "create",
-            "clusterrolebinding",
-            "e2e-metrics-reader",
-            "--clusterrole=e2e-metrics-reader",
-            "--serviceaccount=default:scraper",
-        ])?;
+    pub fn authorized(target: &Target) -> Result<Self> {
+        let scraper = Self::unauthorized(target, "scraper")?;
+        for line in [
+            "create clusterrole e2e-metrics-reader --verb=get --non-resource-url=/metrics",
+            "create clusterrolebinding e2e-metrics-reader --clusterrole=e2e-metrics-reader \
+             --serviceaccount=default:scraper",
+        ] {
+            target.kubectl(&line.split(' ').collect::<Vec<_>>())?;
+        }
         Ok(scraper)
     }
 
     /// Creates a ServiceAccount without permissions.
-    pub fn unbound(target: &Target, name: &str) -> Result<Self> {
+    pub fn unauthorized(target: &Target, name: &str) -> Result<Self> {
         target.kubectl(&["-n", "default", "create", "serviceaccount", name])?;
         let token = target.kubectl(&["-n", "default", "create", "token", name])?;
         Ok(Self {

@@ -244,9 +244,9 @@ impl NamespaceState {
     }
 
     /// Returns whether an event has this type and reason, and a message containing `substring`.
-    pub fn has_event(&self, kind: &str, reason: &str, substring: &str) -> bool {
+    pub fn has_event(&self, event_type: &str, reason: &str, substring: &str) -> bool {
         self.all(Kind::Event).any(|event| {
-            event["type"] == kind
+            event["type"] == event_type
                 && event["reason"] == reason
                 && event.str_at("/note").contains(substring)
         })

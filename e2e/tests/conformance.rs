@@ -20,6 +20,7 @@ use real::RealCluster;
 /// Traces spend most of their time waiting, so several run concurrently.
 const CONCURRENCY: usize = 8;
 const TRACES: u64 = 50;
+/// The number of traces in `cargo xtask test --suite simulation`.
 const FULL_LEVEL_TRACES: u64 = 200;
 
 fn seeds() -> Vec<u64> {
@@ -39,19 +40,19 @@ async fn simulator_matches_the_real_cluster() -> Result<()> {
     let outcomes =
         traces.map(async |trace| on_shared_cluster(async |ctx| run(&trace, ctx).await).await);
     let outcomes: Vec<Result<()>> = outcomes.buffer_unordered(CONCURRENCY).collect().await;
-    let number = outcomes.len();
+    let total = outcomes.len();
     let failures: Vec<String> = outcomes
         .into_iter()
         .filter_map(|outcome| outcome.err().map(|error| format!("{error:#}")))
         .collect();
     if !failures.is_empty() {
         bail!(
-            "{} of {number} traces differ:\n\n{}",
+            "{} of {total} traces differ:\n\n{}",
             failures.len(),
             failures.join("\n")
         );
     }
-    println!("{number} traces are equal");
+    println!("{total} traces match");
     Ok(())
 }
 
@@ -77,8 +78,9 @@ async fn run(trace: &Trace, ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
+/// Formats the operations up to the one at index `number`, followed by the differences it caused.
 fn report(trace: &Trace, number: usize, lines: &str) -> String {
-    let mut text = format!("trace {} ({}):\n", trace.seed, trace.family);
+    let mut text = format!("trace {} ({}):\n", trace.seed, trace.generator);
     for (step, operation) in trace.operations.iter().take(number + 1).enumerate() {
         let _ = writeln!(text, "  {step}. {operation:?}");
     }

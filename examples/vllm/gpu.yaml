@@ -1,6 +1,6 @@
 # Two groups of two hosts with eight GPUs each, using vLLM's built-in launcher instead of Ray.
 # This minimal manifest uses only upstream fields. It does not drain requests; see production.yaml.
-# Run with the real model server on CPUs and a small model, but not on GPUs.
+# Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,6 +1,6 @@
 # `prefill` processes prompts and `decode` generates tokens, on separate hosts. They transfer the
 # model's key-value (KV) cache with NIXL, NVIDIA's transfer library. A router is needed; see
-# README.md. The policies and the readiness gate are not in upstream LWS, as in production.yaml.
+# README.md. The policies and the readiness gate are extensions to the upstream LWS API.
 # Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet

@@ -1,6 +1,6 @@
 # gpu.yaml plus draining, health checks, and policies for crashes, lost nodes and evictions.
 # The policies and the readiness gate are not in upstream LWS; see docs/tasks/availability.md.
-# Run with the real model server on CPUs and a small model, but not on GPUs.
+# Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -12,9 +12,9 @@ spec:
     # Needs no spare GPUs. If you have some, maxUnavailable: 0 and maxSurge: 1 keep full capacity.
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}
   disruptionPolicy:
-    maxUnavailable: 1                    # a drain moves one group at a time
+    maxUnavailable: 1                    # a node drain evicts one group at a time
   failurePolicy:
-    terminationGracePeriodSeconds: 2     # a crashed group has nothing to drain
+    terminationGracePeriodSeconds: 2     # a crashed group cannot finish its requests
     startupDeadlineSeconds: 3600         # includes pulling the image and downloading the model
     unreadyDeadlineSeconds: 120
     # A force-deleted pod may still be running if its node is only cut off from the control plane.

@@ -17,18 +17,18 @@ const METADATA: &str =
 
 /// Builds the HTTP request. The client adds the server address.
 pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower::BoxError> {
-    let manager = match request {
+    let field_manager = match request {
         Request::Patch { target, .. } if target.kind == Kind::StatefulSet => PATCH_FIELD_MANAGER,
         _ => FIELD_MANAGER,
     };
-    let query = format!("fieldManager={manager}");
+    let query = format!("fieldManager={field_manager}");
     let (method, uri, media_type, body) = match request {
         Request::Create { target, body, .. } => (
             Method::POST,
-            format!("{}?{query}", collection(target)),
+            format!("{}?{query}", collection_path(target)),
             JSON,
-            // A patch re-encodes the immutable `data` of a ControllerRevision, and the API server
-            // rejects it unless that yields the stored bytes.
+            // The API server re-encodes the immutable `data` of a ControllerRevision on every
+            // patch, and rejects the patch if the bytes change. So store it in Go's encoding.
             if target.kind == Kind::ControllerRevision {
                 canonical(body).into_bytes()
             } else {
@@ -37,14 +37,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
         ),
         Request::DryRun { target, body } => (
             Method::POST,
-            format!("{}?{query}&dryRun=All", collection(target)),
+            format!("{}?{query}&dryRun=All", collection_path(target)),
             JSON,
             to_vec(body)?,
         ),
-        Request::Read { target } => (Method::GET, object(target)?, JSON, Vec::new()),
+        Request::Read { target } => (Method::GET, object_path(target)?, JSON, Vec::new()),
         Request::Apply { target, body } => (
             Method::PATCH,
-            format!("{}?{query}&force=true", object(target)?),
+            format!("{}?{query}&force=true", object_path(target)?),
             "application/apply-patch+yaml",
             to_vec(body)?,
         ),
@@ -59,14 +59,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             };
             (
                 Method::PATCH,
-                format!("{}{suffix}?{query}", object(target)?),
+                format!("{}{suffix}?{query}", object_path(target)?),
                 "application/merge-patch+json",
                 to_vec(body)?,
             )
         }
         Request::MergeStatus { target, body } => (
             Method::PATCH,
-            format!("{}/status?{query}", object(target)?),
+            format!("{}/status?{query}", object_path(target)?),
             "application/strategic-merge-patch+json",
             to_vec(body)?,
         ),
@@ -88,7 +88,8 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
                 grace_period_seconds: grace_period_seconds.map(i64::from),
                 ..DeleteOptions::default()
             };
-            (Method::DELETE, object(target)?, JSON, to_vec(&options)?)
+            let body = to_vec(&options)?;
+            (Method::DELETE, object_path(target)?, JSON, body)
         }
     };
     let accepted = if request.reads_metadata_only() {
@@ -105,7 +106,7 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
         .map_err(Into::into)
 }
 
-fn collection(target: &Target) -> String {
+fn collection_path(target: &Target) -> String {
     let (version, plural) = (target.kind.api_version(), target.kind.plural());
     let root = if version.contains('/') { "apis" } else { "api" };
     let namespace = &target.key.namespace;
@@ -117,12 +118,12 @@ fn collection(target: &Target) -> String {
 
 /// Returns the path of an object. Some names come from tenants' annotations, so a name must not be
 /// able to select another resource or add query parameters.
-fn object(target: &Target) -> Result<String, String> {
+fn object_path(target: &Target) -> Result<String, String> {
     let name = &*target.key.name;
     if matches!(name, "" | "." | "..") || name.contains(['/', '%', '?', '#']) {
         return Err(format!("invalid {} name {name:?}", target.kind.name()));
     }
-    Ok(format!("{}/{name}", collection(target)))
+    Ok(format!("{}/{name}", collection_path(target)))
 }
 
 #[cfg(test)]

@@ -183,17 +183,17 @@ async fn encodes_each_intent() {
 
 #[tokio::test]
 async fn requests_only_metadata_unless_the_object_is_needed() {
-    let mut upgrading = create();
+    let mut create_and_convert_managed_fields = create();
     if let Intent::Create {
         upgrade_managed_fields,
         ..
-    } = &mut upgrading
+    } = &mut create_and_convert_managed_fields
     {
         *upgrade_managed_fields = true;
     }
     for (intent, is_full_object) in [
         (create(), false),
-        (upgrading, true),
+        (create_and_convert_managed_fields, true),
         (apply(), true),
         (patch(Subresource::Status), false),
         (delete(Propagation::Background), true),
@@ -218,21 +218,21 @@ fn classifies_error_responses() {
     use ErrorKind::*;
 
     let deletion = delete(Propagation::Background);
-    let none = json!({});
+    let empty = json!({});
     let uid = json!({"causes": [{"field": "metadata.uid", "reason": "FieldValueInvalid", "message": "m"}]});
     let terminating = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
     let namespace = json!({"kind": "namespaces", "name": "ns"});
     for (intent, code, reason, details, expected) in [
-        (apply(), 404, "NotFound", &none, NotFound),
+        (apply(), 404, "NotFound", &empty, NotFound),
         (create(), 404, "NotFound", &namespace, NamespaceTerminating),
-        (create(), 404, "NotFound", &none, Rejected),
-        (create(), 409, "AlreadyExists", &none, AlreadyExists),
-        (apply(), 409, "Conflict", &none, Conflict),
-        (deletion, 409, "Conflict", &none, Conflict),
+        (create(), 404, "NotFound", &empty, Rejected),
+        (create(), 409, "AlreadyExists", &empty, AlreadyExists),
+        (apply(), 409, "Conflict", &empty, Conflict),
+        (deletion, 409, "Conflict", &empty, Conflict),
         (apply(), 422, "Invalid", &uid, Conflict),
-        (apply(), 422, "Invalid", &none, Rejected),
-        (apply(), 400, "BadRequest", &none, Rejected),
-        (apply(), 403, "Forbidden", &none, Rejected),
+        (apply(), 422, "Invalid", &empty, Rejected),
+        (apply(), 400, "BadRequest", &empty, Rejected),
+        (apply(), 403, "Forbidden", &empty, Rejected),
         (
             create(),
             403,
@@ -240,14 +240,14 @@ fn classifies_error_responses() {
             &terminating,
             NamespaceTerminating,
         ),
-        (apply(), 405, "MethodNotAllowed", &none, Rejected),
-        (apply(), 413, "RequestEntityTooLarge", &none, Rejected),
-        (apply(), 401, "Unauthorized", &none, Unknown),
-        (apply(), 429, "TooManyRequests", &none, Throttled),
-        (apply(), 500, "InternalError", &none, Unknown),
-        (apply(), 502, "", &none, Unknown),
-        (apply(), 503, "ServiceUnavailable", &none, Unknown),
-        (apply(), 504, "Timeout", &none, Unknown),
+        (apply(), 405, "MethodNotAllowed", &empty, Rejected),
+        (apply(), 413, "RequestEntityTooLarge", &empty, Rejected),
+        (apply(), 401, "Unauthorized", &empty, Unknown),
+        (apply(), 429, "TooManyRequests", &empty, Throttled),
+        (apply(), 500, "InternalError", &empty, Unknown),
+        (apply(), 502, "", &empty, Unknown),
+        (apply(), 503, "ServiceUnavailable", &empty, Unknown),
+        (apply(), 504, "Timeout", &empty, Unknown),
     ] {
         let mut executor = Executor::new(vec![Step::new(Reason::StatusDiffers, intent)]);
         let request = executor.next_request().unwrap();

@@ -44,6 +44,7 @@ pub(super) fn decode(text: &str) -> Result<Configuration, DecodeError> {
     serde_path_to_error::deserialize(document).map_err(DecodeError::Field)
 }
 
+/// Converts a YAML error. A duplicate key also gets the wording of Go's decoder.
 fn yaml_error(error: serde_saphyr::Error) -> DecodeError {
     let message = error.to_string();
     DecodeError::Yaml(if message.contains("duplicate mapping key") {
@@ -54,12 +55,12 @@ fn yaml_error(error: serde_saphyr::Error) -> DecodeError {
 }
 
 fn check_kind_and_version(document: &Value) -> Result<(), DecodeError> {
-    let text = |name: &'static str, missing| match document.get(name) {
+    let required = |name: &'static str, name_in_error| match document.get(name) {
         Some(Value::String(text)) if !text.is_empty() => Ok(text.as_str()),
-        Some(_) | None => Err(DecodeError::Missing(missing)),
+        Some(_) | None => Err(DecodeError::Missing(name_in_error)),
     };
-    let kind = text("kind", "Kind")?;
-    let version = text("apiVersion", "apiVersion")?;
+    let kind = required("kind", "Kind")?;
+    let version = required("apiVersion", "apiVersion")?;
     if kind == KIND && matches!(version.strip_prefix(GROUP), Some("/v1" | "/v1alpha1")) {
         return Ok(());
     }

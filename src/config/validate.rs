@@ -12,20 +12,23 @@ const PROVIDERS: [&str; 2] = ["kubernetes", "volcano"];
 
 /// Returns all invalid fields.
 pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
-    let mut field_errors = invalid("webhook", configuration.webhook.validate());
+    let mut field_errors = to_field_errors("webhook", configuration.webhook.validate());
     let certificates = &configuration.internal_cert_management;
     if certificates.enable {
-        field_errors.extend(invalid("internalCertManagement", certificates.validate()));
+        field_errors.extend(to_field_errors(
+            "internalCertManagement",
+            certificates.validate(),
+        ));
     }
     let gang = configuration.gang_scheduling_management.as_ref();
-    field_errors.extend(gang.and_then(provider));
+    field_errors.extend(gang.and_then(provider_error));
     field_errors.extend(gates::field_errors(&configuration.feature_gates));
-    field_errors.extend(rate(&configuration.client_connection));
+    field_errors.extend(qps_error(&configuration.client_connection));
     field_errors
 }
 
 /// Rejects a `qps` that overflowed `f32`. It would be logged as YAML that cannot be loaded again.
-fn rate(client: &ClientConnection) -> Option<FieldError> {
+fn qps_error(client: &ClientConnection) -> Option<FieldError> {
     let qps = client.qps;
     (!qps.is_finite()).then(|| {
         FieldError::new(
@@ -36,8 +39,8 @@ fn rate(client: &ClientConnection) -> Option<FieldError> {
     })
 }
 
-/// Validates the provider. As in upstream, the error path omits the section name.
-fn provider(gang: &GangSchedulingManagement) -> Option<FieldError> {
+/// Validates the gang scheduling provider. As in upstream, the error path omits the section name.
+fn provider_error(gang: &GangSchedulingManagement) -> Option<FieldError> {
     let (kind, detail) = match gang.scheduler_provider.as_deref().unwrap_or_default() {
         "" => (
             FieldErrorType::Required,
@@ -53,7 +56,7 @@ fn provider(gang: &GangSchedulingManagement) -> Option<FieldError> {
 }
 
 /// Converts the errors of the `validator` crate into Kubernetes field errors under `section`.
-fn invalid(section: &str, result: Result<(), ValidationErrors>) -> Vec<FieldError> {
+fn to_field_errors(section: &str, result: Result<(), ValidationErrors>) -> Vec<FieldError> {
     let Err(errors) = result else {
         return Vec::new();
     };

@@ -1,4 +1,4 @@
-//! Finds out why children of a LeaderWorkerSet are missing.
+//! Finds out why child objects of a LeaderWorkerSet, such as pods, cannot be created.
 //!
 //! A StatefulSet reports a rejected pod only in an event. Events are expensive to watch, so they
 //! are listed on demand, with backoff, and only while a child stays missing.
@@ -24,7 +24,7 @@ use crate::runtime::SharedRuntime;
 
 /// Time that a child may be missing before events are listed. Also the requeue interval while one
 /// is missing, because the creation of a worker pod does not trigger a reconcile.
-pub(super) const GRACE: Duration = Duration::from_secs(5);
+pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_EVENTS: u32 = 500;
@@ -40,7 +40,7 @@ pub struct CreateFailures {
 
 /// The polling state of one LeaderWorkerSet.
 struct Lookup {
-    due: Instant,
+    next_refresh: Instant,
     backoff: Duration,
     /// The latest message by the UID of the owner that lacks a child.
     messages: Arc<Mutex<BTreeMap<Uid, String>>>,
@@ -48,7 +48,7 @@ struct Lookup {
 }
 
 impl CreateFailures {
-    /// Creates an empty record that lists events with `client`.
+    /// Creates an empty cache of events, which is filled through `client`.
     pub fn new(client: Client, runtime: Arc<SharedRuntime>) -> Self {
         Self {
             client,
@@ -72,22 +72,23 @@ impl CreateFailures {
         let now = Instant::now();
         let is_first = previous.is_none();
         let mut lookup = previous.unwrap_or_else(|| Lookup {
-            due: now + GRACE,
-            backoff: GRACE,
+            next_refresh: now + GRACE_PERIOD,
+            backoff: GRACE_PERIOD,
             messages: Arc::default(),
             refresh: None,
         });
         if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
-            // After a restart, wait for the events so that a reported failure does not disappear.
+            // The manager has restarted. Wait for the events, so that the status update does not
+            // clear the `ReplicaFailure` condition.
             let messages = list(self.client.clone(), &lws.key().namespace).await;
             *lookup.messages.lock() = messages;
-        } else if lookup.due <= now
+        } else if lookup.next_refresh <= now
             && lookup
                 .refresh
                 .as_ref()
                 .is_none_or(|task| task.is_finished())
         {
-            lookup.due = now + lookup.backoff;
+            lookup.next_refresh = now + lookup.backoff;
             lookup.backoff = MAX_BACKOFF.min(lookup.backoff * 2);
             self.refresh(lws.key().clone(), &mut lookup);
         }
@@ -108,7 +109,8 @@ impl CreateFailures {
         self.lookups.lock().remove(key);
     }
 
-    /// Lists events in the background, so that the request does not delay the status.
+    /// Lists events in the background, so that the request does not delay the status update.
+    /// Enqueues the LeaderWorkerSet if there are any.
     fn refresh(&self, key: ObjectKey, lookup: &mut Lookup) {
         let (client, runtime) = (self.client.clone(), self.runtime.clone());
         let lock = self.namespaces.lock(&key.namespace);
@@ -144,7 +146,8 @@ async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
         let created = event.metadata.creation_timestamp.as_ref();
         event.last_timestamp.as_ref().or(created).map(|time| time.0)
     });
-    // The group controller reports on the LeaderWorkerSet, with the leader as the related object.
+    // If a leader pod lacks its worker StatefulSet, the event is on the LeaderWorkerSet and names
+    // that pod as the related object.
     let messages = events.into_iter().filter_map(|event| {
         let owner = event.related.unwrap_or(event.involved_object).uid?;
         Some((owner.as_str().into(), event.message?))

@@ -110,7 +110,8 @@ async fn scrape_does_not_wait_for_a_slow_snapshot() {
     let (sender, scraped) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         runtime.read(|_| {
-            // With an ordinary read lock, the scrapes would queue behind this watch event.
+            // This write simulates a watch event. With an ordinary read lock, the scrapes would
+            // queue behind it.
             scope.spawn(|| runtime.update(|_, _| {}));
             scope.spawn(|| sender.send((0..20).all(|_| metrics.encode().is_ok())));
             assert_eq!(scraped.recv_timeout(TIMEOUT), Ok(true));

@@ -15,6 +15,7 @@ struct Server(Arc<Mutex<Stored>>);
 struct Stored {
     lease: Option<Value>,
     version: u64,
+    /// If true, every request hangs.
     is_down: bool,
     /// If set, every request fails with 503, and this counts the GETs of the Lease.
     rejected: Option<u32>,
@@ -55,7 +56,7 @@ impl Server {
         }
         let sent =
             serde_json::from_slice::<Value>(&body.collect_bytes().await?).unwrap_or_default();
-        let (code, response) = self.stored().exchange(&head.method, head.uri.path(), sent);
+        let (code, response) = self.stored().respond(&head.method, head.uri.path(), sent);
         Ok(Response::builder()
             .status(code)
             .body(Body::from(response.to_string().into_bytes()))?)
@@ -82,7 +83,7 @@ impl Stored {
         lease
     }
 
-    fn exchange(&mut self, method: &Method, path: &str, sent: Value) -> (StatusCode, Value) {
+    fn respond(&mut self, method: &Method, path: &str, sent: Value) -> (StatusCode, Value) {
         let failure = |code: u16, reason: &str| json!({"kind": "Status", "status": "Failure", "code": code, "reason": reason, "message": reason});
         if path.ends_with("/events") {
             return (StatusCode::CREATED, json!({"metadata": {}}));

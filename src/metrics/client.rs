@@ -7,7 +7,7 @@ use http::{Request, Response};
 use prometheus::IntCounterVec;
 use tower::{Layer, Service};
 
-/// A layer of a client that counts its requests.
+/// A tower layer that counts the requests of a client.
 #[derive(Clone, Debug)]
 pub struct CountRequests {
     counters: IntCounterVec,

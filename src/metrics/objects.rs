@@ -76,7 +76,7 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
     )?;
     let exhausted = register.gauges(
         "lws_group_restart_budget_exhausted",
-        "Groups currently stopped by an exhausted restart budget",
+        "Groups currently stopped for exceeding maxGroupRestarts",
         OBJECT_LABELS,
     )?;
     for lws in keys.iter().filter_map(|key| cache.lws(key)) {
@@ -97,7 +97,8 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
     Ok(())
 }
 
-/// Exports the responses to group failures. The restart budget is `maxGroupRestarts`.
+/// Exports how often failed groups were recreated, delayed by the restart backoff, or stopped for
+/// exceeding their restart budget, `maxGroupRestarts`.
 fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) -> Result<()> {
     let recreations = register.counters(
         "lws_group_recreations_total",
@@ -111,7 +112,7 @@ fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) ->
     )?;
     let exhaustions = register.counters(
         "lws_group_restart_budget_exhausted_total",
-        "Groups stopped after exhausting their restart budget",
+        "Groups stopped for exceeding maxGroupRestarts",
         OBJECT_LABELS,
     )?;
     for key in keys {
@@ -162,7 +163,7 @@ fn export_roles(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Result<(
 fn export_deadlines(register: Registrar<'_>, cache: &Cache, lws: &Keys, ds: &Keys) -> Result<()> {
     let exceeded = register.gauges(
         "lws_progress_deadline_exceeded",
-        "Whether the rollout of a set has exceeded progressDeadlineSeconds",
+        "Whether a rollout has exceeded progressDeadlineSeconds",
         &["kind", "namespace", "name"],
     )?;
     let export = |kind: Kind, key: &ObjectKey, conditions: &[Condition]| {

@@ -10,15 +10,17 @@ use lws_core::plan::conditions::find_true;
 use lws_core::plan::outcome::Outcome;
 use lws_core::plan::{CauseEvent, Intent, Plan, Reason, Step};
 use lws_core::runtime::{Controller, Planned, Reconcile};
+use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 use super::buckets;
 
-/// Bounds the series per DisaggregatedSet. A slice is an independent copy of all its roles.
+/// Maximum number of slices per DisaggregatedSet that get a series. A slice is an independent copy
+/// of all its roles.
 const MAX_SLICES: u32 = 256;
 
-/// A counter of the responses to group failures in one LeaderWorkerSet.
+/// A counter of the actions taken on the failed groups of one LeaderWorkerSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Counter {
     /// Recreations that the restart backoff delayed.
@@ -33,7 +35,7 @@ pub(super) enum Counter {
 }
 
 impl Counter {
-    /// Returns the counter that a successful `step` increments.
+    /// Returns the counter to increment if `step`, a planned write, succeeds.
     fn for_step(step: &Step) -> Option<Self> {
         let (reason, cause) = match (step.reason, &step.intent) {
             (Reason::BackoffStarted, _) => return Some(Self::Backoffs),
@@ -76,16 +78,17 @@ struct State {
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
     counted: BTreeMap<ObjectKey, (Uid, Reason)>,
-    /// Whether the last reconcile found no safe rollout step for each slice, by DisaggregatedSet.
+    /// The result of [`Progress::blocked`], as of the last reconcile of each DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
 
 impl Progress {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let rollouts = HistogramVec::new(
-            HistogramOpts::new("lws_rollout_duration_seconds", "Duration of rollouts")
-                .buckets(buckets::minutes()),
+        let rollouts = Registrar(registry).histograms(
+            "lws_rollout_duration_seconds",
+            "Duration of rollouts",
             &["kind", "outcome"],
+            buckets::minutes(),
         )?;
         let startups = Histogram::with_opts(
             HistogramOpts::new(
@@ -94,7 +97,6 @@ impl Progress {
             )
             .buckets(buckets::minutes()),
         )?;
-        registry.register(Box::new(rollouts.clone()))?;
         registry.register(Box::new(startups.clone()))?;
         for kind in ["lws", "ds"] {
             rollouts.with_label_values(&[kind, "completed"]);
@@ -130,7 +132,8 @@ impl Progress {
             Planned::DisaggregatedSet(snapshot, planned) => {
                 let conditions = &snapshot.ds.status.conditions;
                 let rolling = find_true(conditions, "Progressing");
-                // `Progressing` is also false after a missed deadline, which completes nothing.
+                // `Progressing` is also false once `progressDeadlineSeconds` is exceeded, which
+                // must not count as a completed rollout.
                 if rolling.is_some() || find_true(conditions, "Stalled").is_none() {
                     self.observe_rollout("ds", key, rolling, now);
                 }
@@ -203,11 +206,11 @@ impl Progress {
         };
         let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|sts| sts.is_ready());
         let mut state = self.state.lock();
-        let was = state
+        let previous = state
             .groups
             .get(key)
             .filter(|(uid, _)| *uid == leader.meta.uid);
-        let was_ready = was.map(|(_, was_ready)| *was_ready);
+        let was_ready = previous.map(|(_, was_ready)| *was_ready);
         if was_ready == Some(false)
             && is_ready
             && let Some(created) = leader.meta.creation_timestamp
@@ -228,7 +231,7 @@ impl Progress {
         state.counted.remove(key);
     }
 
-    /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `lws` applied.
+    /// Increments the [`Counter`] of each successful write in the reconcile of a group of `lws`.
     fn record_group_writes(&self, lws: &ObjectKey, plan: &Plan, outcome: &Outcome) {
         for (step, response) in plan.steps.iter().zip(&outcome.responses) {
             let Some(counter) = Counter::for_step(step).filter(|_| response.is_some()) else {
@@ -258,7 +261,8 @@ impl Progress {
             .unwrap_or_default()
     }
 
-    /// Returns whether the rollout of each slice has no safe step, by DisaggregatedSet.
+    /// Returns for each slice, by DisaggregatedSet, whether its rollout is blocked: no role can be
+    /// scaled within `maxSurge` and `maxUnavailable`.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
         self.state.lock().blocked.clone()
     }

@@ -162,8 +162,8 @@ fn group_startup_is_timed_once() {
             .progress
             .observe_group(&key, &group(uid, is_ready), now);
     };
+    // A group that is already ready when it is first observed is not timed.
     observe("a", true, 130);
-    // A group that is already ready is not timed.
     assert_exports(&metrics, "lws_group_ready_duration_seconds_count 0");
     observe("b", false, 140);
     observe("b", true, 145);

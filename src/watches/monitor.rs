@@ -19,10 +19,10 @@ use crate::events::EventRecorder;
 use crate::identity;
 use crate::metrics::WatchMetrics;
 
-/// Consecutive error responses after which each further one emits an event.
+/// Number of consecutive error responses at which events start to be emitted.
 const REPORT_AFTER: u32 = 3;
 const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Characters that always fit into the 1 KiB note of an event.
+/// Maximum characters in the note of an event. Even 4-byte characters fit its 1 KiB limit.
 const MAX_NOTE_LEN: usize = 256;
 
 /// The health of the watch of one kind.
@@ -30,7 +30,8 @@ pub(super) struct Monitor {
     kind: Watched,
     metrics: WatchMetrics,
     object_events: EventRecorder,
-    /// Emits on the manager's own pod, where `kubectl lws doctor` looks. Needs no Lease.
+    /// Emits events on the manager's own pod, even without the Lease. `kubectl lws doctor` reports
+    /// them.
     manager_events: Recorder,
     error_responses: AtomicU32,
     /// The errors that were last reported, by object UID.

@@ -1,8 +1,8 @@
 //! The client of one watch. It handles two things that kube's `watcher` does not expose.
 //!
-//! The watcher yields nothing when a watch request succeeds, so a quiet watch that has recovered
-//! looks like a failing one. It also fails a whole list on one byte of invalid UTF-8, which raw
-//! JSON fields such as the `data` of a ControllerRevision can hold.
+//! The watcher yields nothing when a watch request succeeds, so a recovered watch without events
+//! cannot be distinguished from a failing one. It also fails a whole list on one byte of invalid
+//! UTF-8, which raw JSON fields such as the `data` of a ControllerRevision can hold.
 
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::handlers::{bad_request, too_large};
 
-/// A review contains at most two objects, and the API server accepts 3 MiB for each.
+/// An AdmissionReview contains at most two objects, and the API server accepts 3 MiB for each.
 const MAX_BODY_BYTES: usize = (7 << 20) - 1;
 /// The API server waits at most this long for a webhook.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,7 +35,7 @@ impl BodyReader {
         }
     }
 
-    /// Reads enough for [`Self::peek`].
+    /// Buffers the beginning of the body for [`Self::peek`].
     pub(crate) async fn read_prefix(&mut self) -> Result<(), Box<Status>> {
         while self.prefix.len() < PREFIX_BYTES
             && let Some(chunk) = self.next().await?
@@ -75,7 +75,8 @@ impl BodyReader {
         Ok(bytes)
     }
 
-    /// Discards the rest. A client that is still sending would see a reset, not the response.
+    /// Reads and discards the rest of the body. Otherwise a client that is still sending would get
+    /// a connection reset instead of the response.
     pub(crate) async fn drain(mut self) {
         self.prefix = Vec::new();
         while Instant::now() < self.deadline && matches!(self.next().await, Ok(Some(_))) {}

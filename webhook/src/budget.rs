@@ -1,7 +1,7 @@
-//! A fixed amount of a resource, shared by clients that do not trust each other.
+//! Shares a fixed number of connections or buffered bytes between untrusted clients.
 //!
-//! With a plain semaphore, whichever client fills it first blocks all others. A [`Budget`] makes
-//! room by evicting reservations of the client that uses the most.
+//! With a plain semaphore, whichever client fills it first blocks all others. A [`Budget`] instead
+//! makes room by cancelling ("evicting") reservations of the client that uses the most.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,13 +25,13 @@ pub(crate) struct Budget {
     capacity: usize,
     /// Enforces the capacity while evicted holders are still releasing their resources.
     permits: Arc<Semaphore>,
-    ledger: Mutex<Ledger>,
+    reservations: Mutex<Reservations>,
 }
 
 /// The reservations that have not been evicted.
 #[derive(Debug, Default)]
-struct Ledger {
-    /// A counter that provides IDs and the order of use.
+struct Reservations {
+    /// A logical clock, which provides the ID and `last_used` of each entry.
     clock: u64,
     entries: BTreeMap<u64, Entry>,
 }
@@ -57,7 +57,7 @@ impl Budget {
         Arc::new(Self {
             capacity,
             permits: Arc::new(Semaphore::new(capacity)),
-            ledger: Mutex::default(),
+            reservations: Mutex::default(),
         })
     }
 
@@ -74,18 +74,18 @@ impl Budget {
             .ok()
             .filter(|_| amount <= self.capacity)?;
         let id = {
-            let mut ledger = self.ledger.lock();
-            let id = ledger.tick();
+            let mut reservations = self.reservations.lock();
+            let id = reservations.tick();
             let entry = Entry {
                 owner,
                 amount,
                 last_used: id,
                 evicted: evicted.clone(),
             };
-            ledger.entries.insert(id, entry);
-            while ledger.used() > self.capacity {
-                let victim = ledger.victim()?;
-                ledger.entries.remove(&victim)?.evicted.cancel();
+            reservations.entries.insert(id, entry);
+            while reservations.used() > self.capacity {
+                let victim = reservations.victim()?;
+                reservations.entries.remove(&victim)?.evicted.cancel();
             }
             id
         };
@@ -101,7 +101,7 @@ impl Budget {
     }
 }
 
-impl Ledger {
+impl Reservations {
     fn tick(&mut self) -> u64 {
         self.clock += 1;
         self.clock
@@ -111,7 +111,8 @@ impl Ledger {
         self.entries.values().map(|entry| entry.amount).sum()
     }
 
-    /// Selects the least recently used entry of the heaviest user, by address and then namespace.
+    /// Selects the entry to evict: the least recently used one of the address, and then the
+    /// namespace, that has reserved the most.
     ///
     /// The address comes first because a direct client can claim any namespace.
     fn victim(&self) -> Option<u64> {
@@ -136,9 +137,9 @@ impl Ledger {
 impl Reservation {
     /// Marks the reservation as recently used.
     pub(crate) fn touch(&self) {
-        let mut ledger = self.budget.ledger.lock();
-        let now = ledger.tick();
-        if let Some(entry) = ledger.entries.get_mut(&self.id) {
+        let mut reservations = self.budget.reservations.lock();
+        let now = reservations.tick();
+        if let Some(entry) = reservations.entries.get_mut(&self.id) {
             entry.last_used = now;
         }
     }
@@ -146,7 +147,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.budget.ledger.lock().entries.remove(&self.id);
+        self.budget.reservations.lock().entries.remove(&self.id);
     }
 }
 

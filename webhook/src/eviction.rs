@@ -1,7 +1,7 @@
-//! The webhook for `pods/eviction`, which carries out [`lws_core::admission::eviction`].
+//! The webhook for `pods/eviction`. It executes the decisions of [`lws_core::admission::eviction`].
 //!
-//! Under a `disruptionPolicy`, the eviction of a worker is forwarded to its leader, so that a
-//! PodDisruptionBudget counts whole groups.
+//! Under a `disruptionPolicy`, a request to evict a worker pod evicts its leader pod instead, so
+//! that a PodDisruptionBudget counts whole groups.
 //!
 //! It is the only webhook with side effects, so it authenticates its caller. It also sees every
 //! eviction in the cluster, so a request that it cannot read gets an HTTP error, which
@@ -72,8 +72,11 @@ struct ReviewObject {
 #[strum(serialize_all = "snake_case")]
 enum Outcome {
     Allowed,
+    /// The leader pod with this name was evicted instead.
     Forwarded(Arc<str>),
+    /// The API server responded with 429, usually because of a PodDisruptionBudget.
     Blocked(String),
+    /// The group is already being evicted or replaced.
     Waiting,
     NotFound,
     Conflict,
@@ -82,7 +85,7 @@ enum Outcome {
 
 impl From<Outcome> for Status {
     fn from(outcome: Outcome) -> Self {
-        // Clients retry only on 429. `kubectl drain` takes 404 as success and aborts on the rest.
+        // Clients retry only on 429. `kubectl drain` treats 404 as success and aborts otherwise.
         let retry = |message: &str| Self::failure(message, "TooManyRequests").with_code(429);
         match outcome {
             Outcome::Allowed => Self::success(),
@@ -140,7 +143,8 @@ impl Evictions {
             .with_state(self.clone())
     }
 
-    /// Maintains the secret path in the webhook configuration. Never completes.
+    /// Keeps a secret token, which authenticates the API server, in the URL path of the webhook
+    /// configuration. Never completes.
     pub async fn maintain_token(&self) {
         self.token.maintain(self.client.clone()).await;
     }
@@ -163,8 +167,9 @@ impl Evictions {
         let outcome = match self.decide(&request).await {
             Decision::Allow => Outcome::Allowed,
             decision => {
-                // The task outlives the response: an eviction that is cancelled after the API server
-                // has counted it in the PodDisruptionBudget would block the next one for 2 minutes.
+                // The task outlives the response: an eviction that is cancelled after the API
+                // server has counted it in the PodDisruptionBudget would block the next one for 2
+                // minutes.
                 let task = tokio::spawn(self.clone().execute(decision, request, options));
                 match timeout(RESPONSE_TIMEOUT, task).await {
                     Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
@@ -201,9 +206,10 @@ impl Evictions {
         if let Decision::Replaced { node, created } = &decision
             && !node.is_empty()
         {
-            // A drain evicts immediately after cordoning, which a cache would not show yet.
+            // The pod has just replaced an evicted one, so it is evicted only if its node is being
+            // drained. Read the Node directly, because the cache may not show the cordon yet.
             let nodes = Api::<Node>::all(self.client.clone());
-            let node = self.call(&request.pod, nodes.get_opt(node)).await?;
+            let node = self.send(&request.pod, nodes.get_opt(node)).await?;
             request.is_node_draining = node
                 .and_then(|node| node.spec)
                 .is_some_and(|spec| is_draining(&spec, *created));
@@ -216,7 +222,7 @@ impl Evictions {
             Decision::Wait => Outcome::Waiting,
             Decision::Conflict => Outcome::Conflict,
             Decision::Replaced { .. } => Outcome::NotFound,
-            Decision::Uncached => match self.call(pod, pods.get_metadata_opt(&pod.name)).await? {
+            Decision::Uncached => match self.send(pod, pods.get_metadata_opt(&pod.name)).await? {
                 None => Outcome::NotFound,
                 Some(pod) if Meta::filtered(&pod.metadata).lws_key().is_some() => Outcome::Waiting,
                 Some(_) => Outcome::Allowed,
@@ -224,7 +230,7 @@ impl Evictions {
             Decision::EvictLeader(leader, uid) => {
                 let (eviction, params) = (eviction(&leader, &uid, &options), PostParams::default());
                 let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
-                let _: Status = self.call(&leader, evict).await?;
+                let _: Status = self.send(&leader, evict).await?;
                 // A dry run would be retried forever, because the pod never disappears.
                 if options.dry_run.is_some() {
                     return Ok(Outcome::Allowed);
@@ -237,7 +243,7 @@ impl Evictions {
 
     /// Sends an API request on behalf of `pod`, unless one is in flight or its namespace has too
     /// many. Workers that are evicted together thus cause only one eviction of their leader.
-    async fn call<T>(
+    async fn send<T>(
         &self,
         pod: &ObjectKey,
         request: impl Future<Output = kube::Result<T>>,

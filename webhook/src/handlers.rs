@@ -58,7 +58,8 @@ impl Webhook {
         }
     }
 
-    /// Returns the response body for a request body. This is CPU-bound.
+    /// Returns the response body for a request body. This is CPU-bound. `capabilities` are the gang
+    /// scheduling features that are available.
     pub(crate) fn handle(
         self,
         body: &[u8],
@@ -129,10 +130,10 @@ impl Webhook {
         let patch = match self {
             Self::MutateLws => lws::mutate(object),
             Self::MutateStatefulSet => {
-                if let Some(denial) = old.and_then(|old| stateful_set::validate(object, old)) {
-                    return Ok(deny(response, "spec.template", denial));
+                match old.map_or(Ok(None), |old| stateful_set::admit_update(object, old)) {
+                    Ok(patch) => patch,
+                    Err(denial) => return Ok(deny(response, "spec.template", denial)),
                 }
-                old.and_then(|old| stateful_set::mutate(object, old))
             }
             Self::MutatePod if old.is_none() => {
                 let request = pod::Request {
@@ -260,6 +261,7 @@ fn top_level_field(path: &str) -> &str {
     path.split(['.', '[']).next().unwrap_or_default()
 }
 
+/// Returns a cryptographically secure random number.
 pub(crate) fn random() -> Result<u128, Box<Status>> {
     let mut bytes = [0; 16];
     let source = rustls::crypto::ring::default_provider().secure_random;

@@ -1,4 +1,4 @@
-//! Takes a request through buffering, queueing and its handler.
+//! Routes admission requests. Each one is buffered, queued and then passed to its handler.
 //!
 //! Memory is bounded at every stage: by a [`Budget`] of bytes while a request is read or queued, by
 //! a [`Workers`] permit while it is handled, and by the budget again until the response is written.
@@ -27,8 +27,9 @@ use crate::workers::Workers;
 const JSON: &str = "application/json";
 /// Total size of all buffered request and response bodies.
 const BUFFER_BYTES: usize = 32 << 20;
-/// Minimum reservation per request. A backlog of small requests thus exhausts the budget, which
-/// evicts by namespace, before it exhausts the connections, which all tenants share.
+/// Minimum reservation per request. It makes a backlog of small requests reach the byte limit
+/// before the connection limit. The byte limit cancels requests of the busiest namespace only,
+/// whereas all namespaces share the connections of the API server.
 const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 / 4);
 
 /// The admission endpoints and the resources that they share.
@@ -44,7 +45,8 @@ impl Admission {
     /// The connection limit for a server with these endpoints.
     pub const MAX_CONNECTIONS: usize = 512;
 
-    /// Creates the endpoints. Each request uses the latest value of `capabilities`.
+    /// Creates the endpoints. Each request uses the latest value of `capabilities`, the gang
+    /// scheduling features that are available.
     pub fn new(capabilities: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
         Self {
             capabilities,
@@ -99,7 +101,9 @@ impl Admission {
         self.metrics.record_denial(webhook.kind(), &status.reason);
         reader.drain().await;
 
-        // `failurePolicy: Ignore` covers HTTP errors but not denials, and conversion has no denial.
+        // Respond with an HTTP error instead of a denial. The StatefulSet webhook relies on
+        // `failurePolicy: Ignore`, which does not apply to denials, and a conversion cannot be
+        // denied.
         if matches!(webhook, Webhook::MutateStatefulSet | Webhook::Convert) {
             let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::BAD_REQUEST);
             return (code, status.message).into_response();

@@ -64,7 +64,7 @@ pub struct Server {
 impl Server {
     /// Creates a plain HTTP server.
     ///
-    /// Beyond `max_connections`, a new connection evicts the least recently used connection of the
+    /// Beyond `max_connections`, a new connection closes the least recently used connection of the
     /// IP address that has the most.
     pub fn new(listener: TcpListener, router: Router, max_connections: usize) -> Self {
         Self {
@@ -196,7 +196,7 @@ impl Connection {
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_TIMEOUT)
             .max_buf_size(IO_BUFFER_BYTES)
-            // Otherwise hyper may copy a response into a buffer that no budget covers.
+            // Otherwise hyper may copy a response into a buffer that no memory limit covers.
             .writev(true)
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = pin!(connection);

@@ -8,6 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::json_size::JsonSize;
 
+/// Maximum concurrent handlers for small requests, for large requests, and per namespace.
 const SMALL_WORKERS: usize = 6;
 const LARGE_WORKERS: usize = 1;
 const WORKERS_PER_NAMESPACE: usize = 2;
@@ -41,7 +42,8 @@ impl Workers {
         namespace: &str,
         body: &[u8],
     ) -> Option<[OwnedSemaphorePermit; 2]> {
-        // A backlog waits here. The shared queues are FIFO, so namespaces take turns in them.
+        // A namespace's backlog waits for its own semaphore. The shared ones are FIFO, so
+        // namespaces take turns in them.
         let permit = self.semaphore(namespace).acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;

@@ -15,10 +15,11 @@ const EXAMPLES: &str = "Examples:
   cargo xtask cluster status
   cargo xtask cluster down --all
 
-The control plane is real (etcd, kube-apiserver, kube-controller-manager, kube-scheduler); nodes and pods are fake
-(KWOK): pods get Ready but run nothing; `--real-node` adds a node that runs containers. The binaries come from
-$KUBEBUILDER_ASSETS, or are downloaded or built once into a cache directory: $LWS_CACHE_DIR, else
-$XDG_CACHE_HOME/lws, else ~/.cache/lws. KUBECONFIG is never read or changed.";
+The control plane is real: etcd, kube-apiserver, kube-controller-manager and kube-scheduler. KWOK
+simulates the nodes, so pods become Ready but run nothing. `--real-node` adds a node that runs
+containers. The binaries come from $KUBEBUILDER_ASSETS, or are downloaded or built once into a cache
+directory: $LWS_CACHE_DIR, else $XDG_CACHE_HOME/lws, else ~/.cache/lws. KUBECONFIG is never read or
+changed.";
 
 /// Arguments of `cargo xtask cluster`.
 #[derive(Args)]
@@ -36,7 +37,7 @@ enum Command {
         #[command(flatten)]
         name: Name,
         /// Version of the control plane: 1.34 (prebuilt), 1.35, 1.36 or 1.37.
-        #[arg(long, value_name = "VERSION", default_value = "1.37", value_parser = kubernetes)]
+        #[arg(long, value_name = "VERSION", default_value = "1.37", value_parser = parse_version)]
         kubernetes: Kubernetes,
         /// Number of fake nodes.
         #[arg(long, default_value_t = 3)]
@@ -109,7 +110,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     }
 }
 
-fn kubernetes(name: &str) -> Result<Kubernetes, String> {
+fn parse_version(name: &str) -> Result<Kubernetes, String> {
     Kubernetes::named(name).ok_or_else(|| {
         let names = Kubernetes::ALL.map(Kubernetes::name).join(", ");
         format!("supported versions: {names}")

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use lws_api::names::label::GROUP_INDEX;
 use lws_testenv::{
     Cluster, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions, Options,
     Progress, Target, Tools,
 };
 
-use crate::demo::uids::{GROUP_LABEL, Uids};
+use crate::demo::uids::Uids;
 use crate::repository;
 
 mod rollout;
@@ -33,7 +34,7 @@ it: see --webhook-host.";
 /// Name of the local cluster.
 const CLUSTER: &str = "demo";
 const EXAMPLE: &str = "examples/nginx/lws.yaml";
-const SET: &str = "leaderworkerset-sample";
+const LWS_NAME: &str = "leaderworkerset-sample";
 const DELETED_WORKER: &str = "leaderworkerset-sample-0-1";
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Fake pods are ready within seconds; real ones pull an image first.
@@ -89,7 +90,7 @@ fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
     heading("1. A control plane on this machine");
     let mut options = Options::new(CLUSTER);
     options.kubernetes = Tools::prebuilt_version()?;
-    // Cargo's progress bar owns the last line of the terminal.
+    // Print whole lines, because Cargo's progress bar redraws the last line at the same time.
     options.progress = Progress::Lines;
     options.interrupt = interrupt.clone();
     let starting = thread::spawn(move || Cluster::temporary(&options));
@@ -153,37 +154,37 @@ fn run_steps(
     heading("3. A LeaderWorkerSet of two groups of three pods");
     let example = repository::root().join(EXAMPLE).display().to_string();
     print!("{}", target.kubectl(&["apply", "-f", &example])?);
-    wait_until(&manager, interrupt, &format!("{SET} is ready"), || {
+    wait_until(&manager, interrupt, &format!("{LWS_NAME} is ready"), || {
         is_ready(target)
     })?;
     show(target, "lws,sts,pods,svc")?;
 
     heading("4. One worker is deleted: its group is recreated, and the other group keeps running");
-    let before = Uids::read(target, SET)?;
+    let before = Uids::read(target, LWS_NAME)?;
     println!("$ kubectl delete pod {DELETED_WORKER}");
     print!("{}", target.kubectl(&["delete", "pod", DELETED_WORKER])?);
     wait_until(&manager, interrupt, "group 0 is recreated", || {
-        Ok(before.is_replaced_by(&Uids::read(target, SET)?) && is_ready(target)?)
+        Ok(before.is_replaced_by(&Uids::read(target, LWS_NAME)?) && is_ready(target)?)
     })?;
-    let after = Uids::read(target, SET)?;
+    let after = Uids::read(target, LWS_NAME)?;
     print!("\n{}", before.compare(&after));
     before.check_recreated(&after)?;
     let plugin = binary.with_file_name("kubectl-lws");
-    show_status(target, &plugin, SET)?;
+    show_status(target, &plugin, LWS_NAME)?;
 
     heading("5. A DisaggregatedSet rolls out a new image to both of its roles");
     rollout::show(target, &plugin, &manager, interrupt)?;
 
     if !arguments.exit {
-        let scale = format!("kubectl scale lws {SET} --replicas=4");
+        let scale = format!("kubectl scale lws {LWS_NAME} --replicas=4");
         let delete = format!("kubectl delete pod {DELETED_WORKER} --force --grace-period=0");
         wait_for_interrupt(target, &manager, interrupt, &[&scale, &delete])?;
     }
     if arguments.uses_existing_cluster() {
         target.kubectl(&[
             "delete",
-            &format!("lws/{SET}"),
-            rollout::SET,
+            &format!("lws/{LWS_NAME}"),
+            rollout::RESOURCE,
             "--cascade=foreground",
             "--timeout=120s",
         ])?;
@@ -209,7 +210,7 @@ fn wait_until(
 
 fn is_ready(target: &Target) -> Result<bool> {
     let path = "jsonpath={.status.readyReplicas} {.status.replicas} {.spec.replicas}";
-    let counts = target.kubectl(&["get", "lws", SET, "-o", path])?;
+    let counts = target.kubectl(&["get", "lws", LWS_NAME, "-o", path])?;
     let mut counts = counts.split_whitespace();
     let ready = counts.next();
     Ok(counts.next() == ready && counts.next() == ready && ready.is_some())
@@ -242,10 +243,10 @@ fn wait_for_interrupt(
 ) -> Result<()> {
     heading("6. Your turn");
     println!("In another terminal:\n");
-    for line in shell(target) {
+    for line in shell_setup(target) {
         println!("  {line}");
     }
-    println!("  kubectl get lws,sts,pods -L {GROUP_LABEL}");
+    println!("  kubectl get lws,sts,pods -L {GROUP_INDEX}");
     for command in commands {
         println!("  {command}");
     }
@@ -262,7 +263,7 @@ fn wait_for_interrupt(
 }
 
 /// Returns the commands that point a shell at the cluster.
-fn shell(target: &Target) -> Vec<String> {
+fn shell_setup(target: &Target) -> Vec<String> {
     if Cluster::get(CLUSTER).is_ok_and(|cluster| cluster.kubeconfig() == target.kubeconfig()) {
         return vec![format!(
             "eval \"$(cargo xtask cluster env --name {CLUSTER})\""

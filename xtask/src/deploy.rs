@@ -130,7 +130,7 @@ fn require(program: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the first engine that works. A Docker client without a daemon does not.
+/// Returns the first usable container engine. This skips a Docker client without a daemon.
 fn find_engine() -> Result<&'static str> {
     let installed = || ENGINES.into_iter().filter(|engine| is_installed(engine));
     let Some(first) = installed().next() else {
@@ -161,7 +161,7 @@ fn node_platform(context: &str) -> Result<Option<String>> {
     Ok(only.map(|architecture| format!("linux/{architecture}")))
 }
 
-/// An image in an engine's local storage.
+/// An image in a container engine's local storage.
 struct Image {
     engine: &'static str,
     reference: String,

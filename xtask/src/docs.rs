@@ -68,7 +68,7 @@ pub fn check() -> Result<()> {
     let pages = pages(&root)?;
     let mut errors = Vec::new();
     for file in &pages {
-        errors.extend(dead_links(file)?);
+        errors.extend(broken_links(file)?);
         errors.extend(commands::check(file)?);
         for name in unknown_names(&fs::read_to_string(file)?, &names) {
             errors.push(format!("{}: unknown name {name}", file.display()));
@@ -109,7 +109,7 @@ fn core_sources(root: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// Returns the pages in `docs/` that the index does not link to.
+/// Returns the pages in `docs/` that `index`, the text of `SUMMARY.md`, does not link to.
 fn missing_pages(root: &Path, pages: &[PathBuf], index: &str) -> BTreeSet<String> {
     let names = pages.iter().filter_map(|page| {
         let name = page.strip_prefix(root.join("docs")).ok()?;
@@ -154,12 +154,12 @@ fn collect(dir: &Path, suffix: &str, files: &mut Vec<PathBuf>) -> Result<()> {
     Ok(())
 }
 
-fn dead_links(page: &Path) -> Result<Vec<String>> {
+fn broken_links(page: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(page)?;
     let dir = page.parent().unwrap_or(page);
-    let dead = links(&text).filter(|link| !link_resolves(page, dir, link));
-    Ok(dead
-        .map(|link| format!("{}: dead link {link}", page.display()))
+    let broken = links(&text).filter(|link| !link_resolves(page, dir, link));
+    Ok(broken
+        .map(|link| format!("{}: broken link {link}", page.display()))
         .collect())
 }
 
@@ -201,7 +201,8 @@ fn anchor(heading: &str) -> String {
     kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
-/// Returns the labels, annotations, variables, gates and finalizers that `page` omits.
+/// Returns the labels, annotations, variables, scheduling and readiness gates, and finalizers that
+/// are defined in the Rust code `source` but not documented in `page`.
 fn missing_names(source: &str, page: &str) -> BTreeSet<String> {
     let source = source.split("#[cfg(test)]").next().unwrap_or_default();
     let values = source.split('"').skip(1).step_by(2);
@@ -218,7 +219,8 @@ fn missing_names(source: &str, page: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the event reasons that `page` omits. Finds only literals passed to a constructor.
+/// Returns the event reasons in the Rust code `source` that `page` omits. Finds only literals
+/// passed to a constructor.
 fn missing_events(source: &str, page: &str) -> BTreeSet<String> {
     let calls = ["::normal(", "::warning("];
     let call_sites = calls.iter().flat_map(|call| source.split(call).skip(1));
@@ -302,7 +304,7 @@ mod tests {
 
     #[test]
     fn reports_undocumented_events() {
-        let source = "Event::normal(set, \"ScalerCreated\", a)\nEvent::warning(\n  x(),\n  \"FailedCreate\",\n)\nEvent::normal(set, reason, a)";
+        let source = "Event::normal(lws, \"ScalerCreated\", a)\nEvent::warning(\n  x(),\n  \"FailedCreate\",\n)\nEvent::normal(lws, reason, a)";
         let found = missing_events(source, "`ScalerCreated`");
         assert_eq!(found.iter().collect::<Vec<_>>(), ["FailedCreate"]);
     }

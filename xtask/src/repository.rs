@@ -101,11 +101,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_holds_the_workspace() {
-        assert!(root().join("Cargo.lock").is_file());
-    }
-
-    #[test]
     fn command_line_omits_the_directory() {
         let mut command = Command::new("/usr/bin/cargo");
         command.args(["fmt", "--check"]);

@@ -1,4 +1,5 @@
-//! `cargo xtask soak` and `cargo xtask replay`: long fault-injection tests and simulator replays.
+//! `cargo xtask soak` and `cargo xtask replay`: runs long fault-injection tests, and replays a
+//! seeded run of the deterministic cluster simulator in `crates/sim`.
 
 use std::process::Command;
 
@@ -7,7 +8,8 @@ use clap::Args;
 
 use crate::repository::{self, cargo};
 
-/// The variable that sizes randomized tests: `quick` (the default), `standard` or `full`.
+/// The variable that sets how many cases randomized tests run: `quick` (the default), `standard` or
+/// `full`.
 pub const LEVEL: &str = "LWS_TEST_LEVEL";
 
 const EXAMPLES: &str = "Examples:
@@ -28,7 +30,7 @@ pub struct Soak {
     /// Duration of the test.
     #[arg(long, default_value_t = 30)]
     minutes: u64,
-    /// First seed of the simulated cluster.
+    /// The first of the consecutive random seeds that the simulator runs.
     #[arg(long, default_value_t = 0, conflicts_with = "cluster")]
     first: u64,
     /// Use a local cluster with real processes, not the simulated one.
@@ -38,7 +40,7 @@ pub struct Soak {
     /// every ten.
     #[arg(long, default_value_t = 200, requires = "cluster")]
     sets: u64,
-    /// Seed of operations and faults.
+    /// Random seed for the operations and faults on the local cluster.
     #[arg(long, default_value_t = 0, requires = "cluster")]
     seed: u64,
 }
@@ -57,7 +59,7 @@ pub struct Replay {
     trace: bool,
 }
 
-/// Returns the command that runs the simulator tests, optimized and at full size.
+/// Returns the command that runs the simulator tests, optimized and with all seeds.
 ///
 /// Each test uses all cores and prints its own summary, so they run one at a time.
 pub fn all_tests() -> Command {

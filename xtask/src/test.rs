@@ -25,10 +25,10 @@ Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
 
 /// End-to-end tests mostly wait for the cluster, so more of them run than there are cores.
 const E2E_THREADS: &str = "6";
-/// The cluster that most tests of a checkout share.
+/// The name prefix of the cluster that most end-to-end tests share.
 const CLUSTER: &str = "e2e";
 /// Modules of the shared-cluster tests that also run on older versions of Kubernetes.
-const SMOKE: [&str; 10] = [
+const SMOKE_TESTS: [&str; 10] = [
     "admission::",
     "autoscaling::",
     "create::",
@@ -57,7 +57,7 @@ pub struct Arguments {
 enum Suite {
     /// Formatting, clippy, documentation and drift of generated files (default).
     Lint,
-    /// `cargo test` with a larger share of the simulator (default).
+    /// `cargo test`, with more random seeds for the cluster simulator (default).
     Unit,
     /// Packaging, and every feature on a real control plane with fake nodes (default).
     E2e,
@@ -65,7 +65,7 @@ enum Suite {
     Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
     RealNode,
-    /// Real vLLM through rollouts, evictions and failed ranks. Needs root on Linux.
+    /// Real vLLM during rollouts, evictions and process failures. Needs root on Linux.
     Vllm,
     /// Leader election while managers and the API server are killed or paused.
     Failover,
@@ -79,7 +79,8 @@ enum Suite {
     CertManager,
     /// The alerts and the dashboard, evaluated by promtool.
     Monitoring,
-    /// All simulator seeds and mutants, and its comparison with a real control plane.
+    /// The cluster simulator with all seeds and injected bugs, and its comparison with a real
+    /// control plane.
     Simulation,
     /// Every fuzz target for one minute. Needs a C++ compiler.
     Fuzz,
@@ -132,19 +133,19 @@ impl Suite {
                     on_shared_cluster(report, newest, &mut tests)
                 });
                 report.step("e2e on dedicated clusters", |report| {
-                    on_own_clusters(report, &[])
+                    on_dedicated_clusters(report, &[])
                 });
             }
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::stderr())?;
-                on_own_clusters(report, &["--ignored", "real_node::"])
+                on_dedicated_clusters(report, &["--ignored", "real_node::"])
             }),
             Self::Vllm => report.step("vLLM", |report| {
                 Vllm::prepare(Progress::stderr())?;
-                on_own_clusters(report, &["--ignored", "vllm::"])
+                on_dedicated_clusters(report, &["--ignored", "vllm::"])
             }),
             Self::Failover => report.step("failover", |report| {
-                on_own_clusters(report, &["--ignored", "leader_election::"])
+                on_dedicated_clusters(report, &["--ignored", "leader_election::"])
             }),
             Self::Scale => report.step("scale", |report| {
                 let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
@@ -152,15 +153,16 @@ impl Suite {
                 on_shared_cluster(report, newest, &mut tests)
             }),
             Self::OlderKubernetes => {
-                for version in Kubernetes::ALL.into_iter().filter(|v| *v != newest) {
+                for version in Kubernetes::ALL.into_iter().filter(|other| *other != newest) {
                     report.step(&format!("Kubernetes {}", version.name()), |report| {
-                        on_shared_cluster(report, version, e2e(&["shared_cluster"])?.args(SMOKE))
+                        let mut tests = e2e(&["shared_cluster"])?;
+                        on_shared_cluster(report, version, tests.args(SMOKE_TESTS))
                     });
                 }
             }
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
-                on_own_clusters(report, &["--ignored", "kueue::"])
+                on_dedicated_clusters(report, &["--ignored", "kueue::"])
             }),
             Self::CertManager => report.step("cert-manager", |report| {
                 Tools::ensure(&Cache::from_env()?, newest, Progress::stderr())?;
@@ -205,7 +207,7 @@ fn e2e(targets: &[&str]) -> Result<Command> {
     Ok(command("--"))
 }
 
-fn on_own_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
+fn on_dedicated_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
     // The tests would install the tools too, but without showing progress.
     Tools::ensure(
         &Cache::from_env()?,
@@ -220,15 +222,15 @@ fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Comma
     options.kubernetes = version;
     options.progress = Progress::stderr();
     options.interrupt = report.interrupt.clone();
-    stop_leftover(&options.name)?;
+    stop_stale_cluster(&options.name)?;
     let cluster = Cluster::temporary(&options)?;
     let outcome = report.tests(tests.env("LWS_KUBERNETES", version.name()));
     cluster.down()?;
     outcome
 }
 
-/// Stops the cluster that a directly started test left running, so that every run starts clean.
-fn stop_leftover(name: &str) -> Result<()> {
+/// Stops the cluster that a plain `cargo test` left running, so that every run starts clean.
+fn stop_stale_cluster(name: &str) -> Result<()> {
     let Some(cluster) = Cluster::find(name)? else {
         return Ok(());
     };

@@ -54,7 +54,8 @@ spec:
       openAPIV3Schema:
         description: >-
           A LeaderWorkerSet runs groups of pods, each group with one leader and zero or
-          more workers, and scales, updates and restarts each group as a whole.
+          more workers, and scales, updates and restarts each group as a whole. Fields
+          marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -120,7 +121,7 @@ spec:
                           description: >-
                             Ignore leaves a container restart to the kubelet.
                             RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter counts toward
-                            maxGroupRestarts. FailGroup stops the group as if its restart budget were exhausted.
+                            maxGroupRestarts. FailGroup stops the group as if it had exceeded maxGroupRestarts.
                           enum:
                           - Ignore
                           - RecreateGroupAndIgnoreMaxRestarts
@@ -8924,7 +8925,7 @@ spec:
                       maximum: 2147483647
                       type: integer
                     group:
-                      description: Index or key of the group.
+                      description: Value of the group-index label of the group.
                       type: string
                     message:
                       description: >-
@@ -8964,11 +8965,13 @@ spec:
                     format: date-time
                     type: string
                   replicas:
-                    description: Number of groups that the score refers to.
+                    description: Desired number of groups when the score was recorded.
                     format: int64
                     type: integer
                   score:
-                    description: Opaque measure of the furthest point that the rollout has reached.
+                    description: >-
+                      Opaque measure of the furthest point that the rollout has reached. Only a
+                      higher score counts as progress.
                     format: int64
                     type: integer
                   target:

@@ -1,4 +1,4 @@
-{{- /* Filled by the manager or cert-manager. The release owns it, so users can switch. */}}
+{{- /* Filled by the manager or cert-manager. Helm owns it in both cases, so users can switch. */}}
 apiVersion: v1
 kind: Secret
 metadata:

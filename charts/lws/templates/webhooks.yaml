@@ -37,8 +37,8 @@ webhooks:
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 # Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet, and denies it for a
-# worker StatefulSet. It fails open, in which case leaders are paced once the controller observes
-# the change.
+# worker StatefulSet. It fails open, in which case maxUnavailable applies only once the controller
+# observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

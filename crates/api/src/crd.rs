@@ -14,8 +14,8 @@ use crate::rolescaler::DisaggregatedSetRoleScaler;
 use crate::schema::rules;
 use crate::template::{CLAIM_TEMPLATE_FORMAT, POD_TEMPLATE_FORMAT};
 
-const POD_TEMPLATE_FRAGMENT: &str = include_str!("../schema/pod-template.json");
-const CLAIM_TEMPLATE_FRAGMENT: &str = include_str!("../schema/claim-template.json");
+const POD_TEMPLATE_SCHEMA: &str = include_str!("../schema/pod-template.json");
+const CLAIM_TEMPLATE_SCHEMA: &str = include_str!("../schema/claim-template.json");
 
 /// One published CRD.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,7 +37,7 @@ pub struct PublishedCrd {
 /// # Errors
 /// Fails if an embedded schema is not valid JSON.
 pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
-    let fragments = Fragments::read()?;
+    let embedded = EmbeddedSchemas::read()?;
     let lws = Root {
         rules: rules::leader_worker_set(),
         defaults_status: true,
@@ -49,9 +49,9 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
         ..Root::default()
     };
     Ok(vec![
-        publish::<LeaderWorkerSet>(&fragments, lws)?,
-        publish::<DisaggregatedSet>(&fragments, disaggregated_set)?,
-        publish::<DisaggregatedSetRoleScaler>(&fragments, Root::default())?,
+        generate::<LeaderWorkerSet>(&embedded, lws)?,
+        generate::<DisaggregatedSet>(&embedded, disaggregated_set)?,
+        generate::<DisaggregatedSetRoleScaler>(&embedded, Root::default())?,
     ])
 }
 
@@ -60,24 +60,26 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
 struct Root {
     required: &'static [&'static str],
     rules: Vec<Rule>,
+    /// Whether `status.observedGeneration` defaults to 0.
     defaults_status: bool,
 }
 
-/// The Kubernetes schemas of embedded templates.
-struct Fragments {
+/// The OpenAPI schemas of the Kubernetes types that the CRDs embed.
+struct EmbeddedSchemas {
     pod_template: Value,
     claim_template: Value,
 }
 
-impl Fragments {
+impl EmbeddedSchemas {
     fn read() -> Result<Self, serde_json::Error> {
         Ok(Self {
-            pod_template: serde_json::from_str(POD_TEMPLATE_FRAGMENT)?,
-            claim_template: serde_json::from_str(CLAIM_TEMPLATE_FRAGMENT)?,
+            pod_template: serde_json::from_str(POD_TEMPLATE_SCHEMA)?,
+            claim_template: serde_json::from_str(CLAIM_TEMPLATE_SCHEMA)?,
         })
     }
 
-    /// Returns the fragment that replaces `schema`, if it is a placeholder.
+    /// Returns the Kubernetes schema that replaces `schema`, if `schema` is the placeholder that
+    /// the types in [`crate::template`] derive.
     fn for_placeholder(&self, schema: &Map<String, Value>) -> Option<&Value> {
         match schema.get("format")?.as_str()? {
             POD_TEMPLATE_FORMAT => Some(&self.pod_template),
@@ -87,15 +89,15 @@ impl Fragments {
     }
 }
 
-fn publish<K: CustomResourceExt>(
-    fragments: &Fragments,
+fn generate<K: CustomResourceExt>(
+    embedded: &EmbeddedSchemas,
     root: Root,
 ) -> Result<PublishedCrd, serde_json::Error> {
     let crd = K::crd();
     let file = format!("{}_{}.yaml", crd.spec.group, crd.spec.names.plural);
     let mut definition = serde_json::to_value(crd)?;
     if let Some(schema) = definition.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
-        normalize(schema, fragments);
+        normalize(schema, embedded);
         complete_root(schema, root);
     }
     definition.sort_all_objects();
@@ -132,8 +134,8 @@ fn complete_root(schema: &mut Value, root: Root) {
     }
 }
 
-/// Makes a new object report generation 0 as observed. Without the field, kstatus (Helm, Flux)
-/// treats the object as ready until the controller first writes its status.
+/// Defaults `status.observedGeneration` to 0. Without the field, kstatus (Helm, Flux) treats the
+/// object as ready until the controller first writes its status.
 fn default_observed_generation(status: &mut Value) {
     for (pointer, default) in [
         ("", json!({"observedGeneration": 0})),
@@ -146,18 +148,18 @@ fn default_observed_generation(status: &mut Value) {
 }
 
 /// Recursively rewrites a derived schema to follow Kubernetes conventions.
-fn normalize(schema: &mut Value, fragments: &Fragments) {
+fn normalize(schema: &mut Value, embedded: &EmbeddedSchemas) {
     let Some(object) = schema.as_object_mut() else {
         return;
     };
-    if let Some(fragment) = fragments.for_placeholder(object) {
-        *schema = replace_placeholder(object, fragment);
+    if let Some(replacement) = embedded.for_placeholder(object) {
+        *schema = replace_placeholder(object, replacement);
         return;
     }
     normalize_keywords(object);
     for keyword in ["items", "additionalProperties"] {
         if let Some(inner) = object.get_mut(keyword) {
-            normalize(inner, fragments);
+            normalize(inner, embedded);
         }
     }
     for inner in object
@@ -166,13 +168,13 @@ fn normalize(schema: &mut Value, fragments: &Fragments) {
         .into_iter()
         .flat_map(Map::values_mut)
     {
-        normalize(inner, fragments);
+        normalize(inner, embedded);
     }
 }
 
-/// Returns `fragment` with the description of the placeholder that it replaces.
-fn replace_placeholder(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
-    let mut schema = fragment.clone();
+/// Returns `replacement` with the description of the placeholder that it replaces.
+fn replace_placeholder(placeholder: &Map<String, Value>, replacement: &Value) -> Value {
+    let mut schema = replacement.clone();
     if let (Some(schema), Some(description)) =
         (schema.as_object_mut(), placeholder.get("description"))
     {

@@ -31,7 +31,7 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
     status = "DisaggregatedSetStatus",
     derive = "Default",
     derive = "PartialEq",
-    doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together.",
+    doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.",
     printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
     printcolumn(
         name = "Desired",
@@ -113,29 +113,29 @@ impl DisaggregatedSetSpec {
         self.slices.unwrap_or(1)
     }
 
-    /// Returns the `minReadySeconds` of a role, which defaults to that of the set.
+    /// Returns the `minReadySeconds` of a role, which defaults to the top-level field.
     pub fn min_ready_seconds_for(&self, role: &Role) -> Option<i32> {
-        let own = role.spec.as_ref().and_then(|spec| spec.min_ready_seconds);
-        own.or(self.min_ready_seconds)
+        let overridden = role.spec.as_ref().and_then(|spec| spec.min_ready_seconds);
+        overridden.or(self.min_ready_seconds)
     }
 
-    /// Returns the `progressDeadlineSeconds` of a role, which defaults to that of the set.
+    /// Returns the `progressDeadlineSeconds` of a role, which defaults to the top-level field.
     pub fn progress_deadline_for(&self, role: &Role) -> Option<i32> {
-        let own = role
+        let overridden = role
             .spec
             .as_ref()
             .and_then(|spec| spec.progress_deadline_seconds);
-        own.or(self.progress_deadline_seconds)
+        overridden.or(self.progress_deadline_seconds)
     }
 
     /// Returns the highest `revisionHistoryLimit` of any role, because a revision covers all roles.
     pub fn effective_history_limit(&self) -> Option<i32> {
         let limits = self.roles.iter().filter_map(|role| {
-            let own = role
+            let overridden = role
                 .spec
                 .as_ref()
                 .and_then(|spec| spec.revision_history_limit);
-            own.or(self.revision_history_limit)
+            overridden.or(self.revision_history_limit)
         });
         limits.max()
     }
@@ -145,7 +145,8 @@ impl DisaggregatedSetSpec {
         self.scaling_policy
             .as_ref()
             .and_then(|policy| match policy.during_rollout {
-                // The API server defaults the current field, so it cannot take precedence.
+                // The API server always defaults `scaleDownDuringRollout`, so the deprecated field
+                // has to take precedence.
                 Some(DuringRollout::AdvanceRollout) => Some(ScaleDownPolicy::Immediate),
                 Some(DuringRollout::RolloutCoupled) | None => policy.scale_down_during_rollout,
             })
@@ -455,7 +456,7 @@ pub struct ReplicaStatus {
     /// Name of the role or sub-role.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Desired number of groups across all slices. Absent while the target is unknown.
+    /// Desired number of groups across all slices. Absent while it cannot be determined.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_replicas: Option<i32>,
     /// Number of groups across all slices and revisions.
@@ -467,12 +468,12 @@ pub struct ReplicaStatus {
     /// Number of groups at the desired revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
-    /// Groups that have been ready for minReadySeconds, and whose slice and revision have a ready
-    /// group of every required role. Newer than v1.0.0.
+    /// Number of groups that have been ready for minReadySeconds, and whose slice and revision have
+    /// a ready group of every required role (newer than upstream v1.0.0).
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
-    /// Desired groups minus maxUnavailable, over all slices. Absent while the target is unknown.
-    /// Newer than v1.0.0.
+    /// Desired groups minus maxUnavailable, across all slices (newer than upstream v1.0.0). Absent
+    /// if desiredReplicas is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available_replicas: Option<i32>,
 }
@@ -502,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn deprecated_scaling_policy_survives_defaulting() {
+    fn deprecated_advance_rollout_takes_precedence() {
         for (deprecated, current, expected) in [
             ("AdvanceRollout", "Deferred", ScaleDownPolicy::Immediate),
             ("RolloutCoupled", "Deferred", ScaleDownPolicy::Deferred),

@@ -69,7 +69,7 @@ pub struct NodeLostPolicy {
 pub struct FailureRule {
     /// Ignore leaves a container restart to the kubelet. RecreateGroupAndIgnoreMaxRestarts and
     /// RecreateGroup recreate the group, and only the latter counts toward maxGroupRestarts.
-    /// FailGroup stops the group as if its restart budget were exhausted.
+    /// FailGroup stops the group as if it had exceeded maxGroupRestarts.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -105,7 +105,7 @@ pub enum FailureAction {
     /// Recreates the group within its restart budget.
     #[default]
     RecreateGroup,
-    /// Stops the group until it is recovered.
+    /// Stops the group as if it had exceeded `maxGroupRestarts`.
     FailGroup,
 }
 
@@ -159,7 +159,7 @@ pub struct PodConditionPattern {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecentFailure {
-    /// Index or key of the group.
+    /// Value of the group-index label of the group.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Name of the pod that failed.

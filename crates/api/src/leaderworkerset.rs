@@ -46,7 +46,7 @@ use crate::template::{ClaimTemplate, PodTemplate};
     status = "LeaderWorkerSetStatus",
     derive = "Default",
     derive = "PartialEq",
-    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and zero or more workers, and scales, updates and restarts each group as a whole.",
+    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and zero or more workers, and scales, updates and restarts each group as a whole. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -190,7 +190,8 @@ pub struct LeaderWorkerSetSpec {
 
 impl LeaderWorkerSetSpec {
     /// Returns whether `disruptionPolicy` changes the leader pods by adding the `group-ready`
-    /// readiness gate. Hash leaders always have it, and a leader without workers does not need it.
+    /// readiness gate. With `groupIdentity: Hash` leaders always have it, and a leader without
+    /// workers does not need it.
     pub fn adds_leader_gate(&self) -> bool {
         let gates = self
             .leader_worker_template
@@ -281,8 +282,9 @@ impl LeaderWorkerSetSpec {
         self.placement_policy.as_ref()?.subgroup_topology()
     }
 
-    /// Replaces `placement_policy` with the canonical form of the effective placement. A level
-    /// that the field does not make exclusive falls back to its annotation on the set.
+    /// Replaces `placement_policy` with the canonical form of the effective placement. If the field
+    /// does not place groups or subgroups exclusively, the corresponding `exclusive-topology`
+    /// annotation of the LeaderWorkerSet applies.
     pub fn with_effective_placement(
         mut self,
         annotations: Option<&BTreeMap<String, String>>,

@@ -16,8 +16,9 @@ pub const FIELD_MANAGER: &str = "lws";
 pub const WATCH_FAILED: &str = "WatchFailed";
 /// Reason of the event that follows [`WATCH_FAILED`] once the watch works again.
 pub const WATCH_RECOVERED: &str = "WatchRecovered";
-/// Field manager of merge patches to StatefulSets. An `Update` entry of [`FIELD_MANAGER`] would be
-/// mistaken for the one that a create leaves, and would replace the entry of our apply.
+/// Field manager of merge patches to StatefulSets. Under [`FIELD_MANAGER`], a patch would leave an
+/// `Update` entry in `managedFields` like that of a create. The controller converts such an entry
+/// to `Apply`, which would replace the entry of its last server-side apply.
 pub const PATCH_FIELD_MANAGER: &str = "lws-patch";
 /// Reporting controller of events about a LeaderWorkerSet.
 pub const REPORTING_CONTROLLER: &str = "leaderworkerset";
@@ -30,13 +31,13 @@ pub mod label {
     pub const NAME: &str = "leaderworkerset.sigs.k8s.io/name";
     /// `0` for a leader, the ordinal 1 … size−1 for a worker.
     pub const WORKER_INDEX: &str = "leaderworkerset.sigs.k8s.io/worker-index";
-    /// Ordinal: decimal index of the group; Hash: the group key.
+    /// The decimal index of an Ordinal group, or the [`GROUP_KEY`] of a Hash group.
     pub const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
     /// 40 hex characters that identify the group.
     pub const GROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/group-key";
     /// Hash of the ControllerRevision that the object was created from.
     pub const REVISION: &str = "leaderworkerset.sigs.k8s.io/template-revision-hash";
-    /// `leader` or `worker`, on the metadata of workload objects only.
+    /// `leader` or `worker`, on StatefulSets and Deployments but not on their pods.
     pub const ROLE: &str = "leaderworkerset.sigs.k8s.io/role";
     /// `lws`, `replica` or `role`, on `scheduling.k8s.io` PodGroups: one covers the whole
     /// LeaderWorkerSet, one group, or the leader or the workers of one group.
@@ -94,8 +95,8 @@ pub mod annotation {
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     /// JSON map from `<revision>/<group index>` to restart count, on the LeaderWorkerSet.
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
-    /// JSON object on the set: for each restart count, a digest of the last leader counted.
-    /// Newer than upstream v1.0.0.
+    /// JSON map from each key of [`GROUP_RESTART_COUNTS`] to a digest of the UID of the last leader
+    /// that was counted, so that a retry does not count it twice. Newer than upstream v1.0.0.
     pub const GROUP_RESTART_CHARGED_LEADERS: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-charged-leaders";
     /// Digest of the UIDs of a group's workers, on its leader. Newer than upstream v1.0.0.
@@ -111,9 +112,11 @@ pub mod annotation {
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
     /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
     pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
-    /// The leader's UID, once its group was ready under a policy with deadlines. An extension.
+    /// The leader's own UID, set on it when its group first becomes ready, if the `failurePolicy`
+    /// has deadlines. An extension.
     pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
-    /// The restart counts of a pod that `Ignore` rules have covered. An extension.
+    /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
+    /// extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
     /// The unit of Kubernetes gang scheduling, as in [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
@@ -128,7 +131,8 @@ pub mod annotation {
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
     /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.
     pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
-    /// The user's description of a change, on a set. Copied to its current ControllerRevision.
+    /// The user's description of a change, on a LeaderWorkerSet or DisaggregatedSet. Copied to its
+    /// current ControllerRevision.
     pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
     /// The manifest stored by client-side apply. Never copied to child objects.
     pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -178,7 +182,7 @@ pub mod ds_label {
 
 /// Annotations of a DisaggregatedSet and its child LeaderWorkerSets.
 pub mod ds_annotation {
-    /// On a child: the replicas that its role was meant to have at its revision.
+    /// On a child: the desired replicas of its role while its revision was the current one.
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
     /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
     pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
@@ -188,11 +192,13 @@ pub mod ds_annotation {
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
     /// On a child: the groups currently allocated to each sub-role.
     pub const SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/subrole-replicas";
-    /// On a child: the replicas that each sub-role was meant to have at its revision.
+    /// On a child: the desired replicas of each sub-role while its revision was the current one.
     pub const INITIAL_SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-subrole-replicas";
     /// On a child: the target sub-role counts of a scale-down in progress.
     pub const SUBROLE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-plan";
-    /// On a Hash leader that is marked for removal: its earlier deletion cost, `none` or `gated`.
+    /// On a Hash leader whose pod deletion cost was lowered for a sub-role scale-down: the cost to
+    /// restore. `none` means that it had none, and `gated` that it had the cost of a leader with
+    /// the [`super::REPLACEMENT_GATE`].
     pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
     /// Older key of [`SUBROLE_PLAN`]: read, never written.
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";
@@ -216,7 +222,7 @@ pub mod ds_env {
 pub const BUDGET_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
 /// Scheduling gate that holds a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
-/// Readiness gate of Hash leaders.
+/// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
 /// Extended resource of TPU pods.
 pub const TPU_RESOURCE: &str = "google.com/tpu";

@@ -1,4 +1,5 @@
-//! `spec.placementPolicy` of a LeaderWorkerSet, which is newer than upstream v1.0.0.
+//! `spec.placementPolicy` of a LeaderWorkerSet, which kubernetes-sigs/lws added after v1.0.0. A
+//! group is a leader pod with its workers, and a subgroup is a fixed-size part of a group.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -48,7 +49,7 @@ pub struct SubGroupPlacement {
     pub topology: Option<String>,
 }
 
-/// Placement of one level: groups or subgroups.
+/// The exclusivity of the topology domain of a group or subgroup.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum GroupPlacementType {
@@ -59,7 +60,7 @@ pub enum GroupPlacementType {
 }
 
 impl GroupPlacement {
-    /// Returns the canonical policy for two topology keys, or `None` if neither level has one.
+    /// Returns the canonical policy for two topology keys, or `None` if both are absent or empty.
     pub fn exclusive(group: Option<&str>, subgroup: Option<&str>) -> Option<Self> {
         let [group, subgroup] = [group, subgroup].map(|key| key.filter(|key| !key.is_empty()));
         group.or(subgroup)?;

@@ -14,10 +14,11 @@ pub struct RolloutProgress {
     /// Opaque identifier of the rollout.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub target: String,
-    /// Number of groups that the score refers to.
+    /// Desired number of groups when the score was recorded.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i64,
-    /// Opaque measure of the furthest point that the rollout has reached.
+    /// Opaque measure of the furthest point that the rollout has reached. Only a higher score
+    /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub score: i64,
     /// Time of the last progress. Absent once the rollout is complete or has reached its partition.

@@ -1,4 +1,5 @@
-//! The DisaggregatedSetRoleScaler resource: the scale target of an External role or sub-role.
+//! The DisaggregatedSetRoleScaler resource: the scale target of a DisaggregatedSet role or sub-role
+//! with `scaling.mode: External`.
 //!
 //! The controller creates it. Autoscalers and users set its `spec.replicas`.
 

@@ -77,7 +77,7 @@ pub struct CompositePolicy {
     pub gang: Option<CompositeGang>,
 }
 
-/// Gang of groups.
+/// Gang scheduling settings for a collection of pod groups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CompositeGang {
@@ -98,7 +98,7 @@ pub struct LeafPolicy {
     pub gang: Option<LeafGang>,
 }
 
-/// Gang of pods.
+/// Gang scheduling settings for a collection of pods.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeafGang {

@@ -262,10 +262,7 @@ mod tests {
 
     #[test]
     fn claim_name_defaults_to_empty() {
-        let claim = ClaimTemplate::new(json!({
-            "metadata": {"name": "data"},
-            "spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}},
-        }));
+        let claim = ClaimTemplate::new(json!({"metadata": {"name": "data"}}));
         assert_eq!(claim.name(), "data");
         assert_eq!(ClaimTemplate::default().name(), "");
     }

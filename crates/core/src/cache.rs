@@ -1,9 +1,10 @@
-//! The watch cache: trimmed objects, secondary indexes, and the last states of deleted worker pods
-//! ([`Tombstone`]).
+//! The watch cache: objects reduced to the fields that the controllers read, secondary indexes, and
+//! the last states of deleted worker pods ([`Tombstone`]).
 //!
 //! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return the keys to
-//! enqueue. Controllers read the cache to take snapshots. Standby replicas maintain it too, so that
-//! a worker deletion is not missed during a failover.
+//! enqueue ([`Triggers`]). Controllers read the cache to take snapshots. Replicas of the manager
+//! that do not hold the Lease (standbys) maintain it too, so that a worker deletion is not missed
+//! during a failover.
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
@@ -71,7 +72,7 @@ pub struct Cache {
     claims_by_ds: Index<ObjectKey>,
     ready_workers: ready_workers::ReadyWorkers,
     claims_by_controller: Index<Uid>,
-    /// Objects without a controller, by LeaderWorkerSet name label and kind.
+    /// Objects without a controller, by the LeaderWorkerSet in their labels and by kind.
     orphans: Index<(ObjectKey, Kind)>,
     namespaces: Objects<Meta>,
     disaggregated_sets: Objects<Ds>,
@@ -169,7 +170,8 @@ impl Cache {
         labeled.filter(move |pod| lws.is_none_or(|lws| self.is_member(lws, pod)))
     }
 
-    /// Returns whether a pod that has the name label of `lws` is one of its leaders or workers.
+    /// Returns whether a pod that is labeled with the name of `lws` is one of its leaders or
+    /// workers.
     pub fn is_member(&self, lws: &Lws, pod: &Pod) -> bool {
         if !membership::is_leader(lws, &pod.meta) {
             return membership::is_worker(lws, &pod.meta);
@@ -253,7 +255,7 @@ impl Cache {
         self.children_by_ds.lookup(ds, &self.leader_worker_sets)
     }
 
-    /// Returns the ControllerRevisions of a DisaggregatedSet, by name label.
+    /// Returns the ControllerRevisions labeled with the name of a DisaggregatedSet.
     pub fn ds_revisions<'a>(
         &'a self,
         ds: &ObjectKey,
@@ -314,7 +316,7 @@ impl Cache {
         }
     }
 
-    /// Returns whether enough is cached to attribute a deleted worker to a leader.
+    /// Returns whether the cache can tell which leader pod a deleted worker belonged to.
     ///
     /// If the worker's StatefulSet is unknown, it was either deleted or its watch is lagging. The
     /// tombstone must wait until that watch has caught up with the pod, or a failure could be
@@ -429,7 +431,8 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of ControllerRevisions. Only an orphan triggers a LeaderWorkerSet.
+    /// Applies a change of ControllerRevisions. A LeaderWorkerSet is enqueued only for a revision
+    /// that has no controller.
     pub fn apply_revisions(&mut self, change: Change<Revision>) -> Triggers {
         self.record_latest_version(Kind::ControllerRevision, &change);
         let mut triggers = Triggers::default();
@@ -560,12 +563,12 @@ impl Cache {
     }
 }
 
-/// Returns the LeaderWorkerSet and `pod-template-hash` of a ReplicaSet or Hash leader.
+/// Returns the LeaderWorkerSet and `pod-template-hash` of a ReplicaSet or one of its pods.
 fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
     Some((meta.lws_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
 }
 
-/// Returns the DisaggregatedSet of a ControllerRevision, unless it belongs to one of the children.
+/// Returns the DisaggregatedSet of a ControllerRevision, unless it belongs to a LeaderWorkerSet.
 fn ds_of_revision(meta: &Meta) -> Option<ObjectKey> {
     meta.ds_key().filter(|_| meta.lws_key().is_none())
 }

@@ -1,7 +1,8 @@
 //! The logic of the lws controllers and webhooks, without I/O.
 //!
-//! Nothing in this crate uses a client, a clock, randomness or tasks. The manager and the simulator
-//! supply those, and both drive the controllers through [`runtime`].
+//! Nothing in this crate uses a client, a clock, randomness or tasks. The manager binary and the
+//! cluster simulator (`crates/sim`) supply those, and both drive the controllers through
+//! [`runtime`].
 //!
 //! Each layer imports only from the layers listed before it:
 //!

@@ -1,9 +1,10 @@
 //! The output of a controller: an ordered list of writes and events, as data.
 //!
 //! Controllers perform no I/O. They return a [`Plan`], whose steps the [`executor`] turns into API
-//! requests. The manager can stop after any step, so every prefix of a plan must be safe. A
-//! *foreign* object has a required name but another owner. The *leader workload* is the StatefulSet
-//! or Deployment that creates the leader pods.
+//! requests. The manager can stop after any step, so every prefix of a plan must be safe. A *group*
+//! is a leader pod with its workers, and a *child* is a LeaderWorkerSet of a DisaggregatedSet
+//! unless another owner is named. A *foreign* object has a required name but another owner. The
+//! *leader workload* is the StatefulSet or Deployment that creates the leader pods.
 
 pub(crate) mod batch;
 mod cause;
@@ -121,7 +122,8 @@ pub enum Intent {
         target: Target,
         /// The UID precondition.
         uid: Uid,
-        /// The version precondition, or `None` if the cache is known to reflect the last apply.
+        /// The resourceVersion precondition, or `None` if the cache is known to reflect the last
+        /// apply.
         resource_version: Option<Arc<str>>,
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
@@ -134,7 +136,8 @@ pub enum Intent {
         target: Target,
         /// The UID precondition.
         uid: Uid,
-        /// The version precondition, or `None` if the patch does not depend on other fields.
+        /// The resourceVersion precondition, or `None` if the patch does not depend on other
+        /// fields.
         resource_version: Option<Arc<str>>,
         /// The subresource to patch.
         subresource: Subresource,
@@ -147,7 +150,8 @@ pub enum Intent {
         target: Target,
         /// The UID precondition.
         uid: Uid,
-        /// The version precondition, or `None` if the condition does not depend on other fields.
+        /// The resourceVersion precondition, or `None` if the condition does not depend on other
+        /// fields.
         resource_version: Option<Arc<str>>,
         /// The whole condition.
         condition: Value,
@@ -158,8 +162,8 @@ pub enum Intent {
         target: Target,
         /// The UID precondition, which protects a replacement of the same name.
         uid: Uid,
-        /// The version precondition, or `None` if the deletion does not depend on the object's
-        /// state.
+        /// The resourceVersion precondition, or `None` if the deletion does not depend on the
+        /// object's state.
         resource_version: Option<Arc<str>>,
         /// The propagation policy.
         propagation: Propagation,
@@ -315,22 +319,23 @@ pub enum Reason {
     LeaderWorkloadDiffers,
     /// The leader workload has no controller and is to be adopted.
     LeaderWorkloadOrphaned,
-    /// The following writes are safe only if the cached owner is current.
+    /// The cached owner is checked against the API server before it adopts an object.
     OwnerCheck,
     /// An orphaned child is adopted.
     OrphanAdopted,
     /// An orphaned child cannot be reused and is deleted.
     OrphanObsolete,
-    /// A worker StatefulSet has a retention policy or metadata that must not be inherited.
+    /// A worker StatefulSet has a retention policy that deletes claims, or labels or annotations of
+    /// a deployment tool that were copied from the LeaderWorkerSet.
     WorkerStsDiffers,
     /// The metadata of a PersistentVolumeClaim does not match the retention policy.
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
-    /// The template matches an earlier revision. A check distinguishes a rollback from a stale
-    /// cache.
+    /// The template matches an earlier revision, so the LeaderWorkerSet is checked against the API
+    /// server to distinguish a rollback from a stale cache.
     TemplateReverted,
-    /// A new template is checked before it is rolled out.
+    /// A new template is checked with a dry-run pod creation before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.
     ServiceMissing,
@@ -346,21 +351,22 @@ pub enum Reason {
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
     WorkersRecorded,
-    /// A group with deadlines is ready for the first time.
+    /// A group whose failure policy has deadlines is ready for the first time.
     StartupCompleted,
     /// A container restart matches an `Ignore` rule.
     RestartIgnored,
-    /// The response of the failure policy is stored on the leader.
+    /// The cause of a failure and the action of the failure policy are annotated on the leader.
     FailureRecorded,
     /// The workers of a crashed group get the grace period of the failure policy.
     GroupCrashed,
     /// A pod of the group failed.
     GroupFailed,
-    /// A Hash leader is in a terminal phase, and its ReplicaSet does not delete such pods.
+    /// A leader with `groupIdentity: Hash` is in a terminal phase, and its ReplicaSet does not
+    /// delete such pods.
     LeaderTerminated,
-    /// The node of a member is not ready.
+    /// The node of a pod of the group is not ready.
     NodeLost,
-    /// The leader is stuck terminating on a lost node, so its workers are deleted.
+    /// The leader is stuck terminating on a node that is not ready, so its workers are deleted.
     LeaderStuck,
     /// The pod is stuck terminating on an unreachable node, and is force-deleted.
     PodUnreachable,
@@ -374,7 +380,8 @@ pub enum Reason {
     GroupReleased,
     /// The restart counts of deleted groups or revisions are removed.
     CountsObsolete,
-    /// A replacement Hash group inherits the restart count of a deleted group.
+    /// With `groupIdentity: Hash`, a replacement group inherits the restart count of a deleted
+    /// group.
     CountInherited,
     /// The scheduling gate of a leader is removed.
     GateRemoved,
@@ -396,8 +403,8 @@ pub enum Reason {
     RevisionDrained,
     /// An existing child LeaderWorkerSet is adopted for its role.
     ChildAdopted,
-    /// The DisaggregatedSet lacks the annotation with its revision hash version.
-    HashVersionMissing,
+    /// An annotation that the controller maintains on the DisaggregatedSet is missing or outdated.
+    AnnotationsOutdated,
     /// An externally scaled role has no DisaggregatedSetRoleScaler.
     ScalerMissing,
     /// The role of a scaler is no longer scaled externally.

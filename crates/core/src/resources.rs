@@ -27,7 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::model::{CompactMap, Kind, Lws, Meta, is_tool_key};
 use crate::plan::ownership::controller_reference;
@@ -48,6 +48,11 @@ pub(crate) fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<Strin
     let defaults = to_json(T::default());
     fields.retain(|name, field| defaults.get(name) != Some(field));
     fields
+}
+
+/// Builds the merge patch that sets the non-default fields of `spec`.
+pub(crate) fn spec_patch<T: Serialize + Default>(spec: &T) -> Value {
+    json!({"spec": non_default_fields(spec)})
 }
 
 /// Serializes an API type. This cannot fail, because all of their map keys are strings.

@@ -10,6 +10,6 @@ mod schema_defaults;
 
 pub(crate) use normalize::{normalize, without_nulls};
 
-/// The field that marks a revision in which `disruptionPolicy` adds the leaders' readiness gate.
-/// The limits of the policy are not part of a revision.
+/// The field that marks a revision in which `disruptionPolicy` adds a readiness gate to the
+/// leaders. The limits of the policy are not part of a revision.
 pub(crate) const LEADER_GATE: &str = "leaderReadinessGate";

@@ -1,7 +1,8 @@
 //! The controller runtime, as state machines without I/O.
 //!
-//! The manager drives these types against an API server, and the simulator drives the same types
-//! against a fake one. Start with [`Runtime`]; `docs/design/runtime.md` explains the design.
+//! The manager drives these types against an API server, and the simulator (`crates/sim`) drives
+//! the same types against a fake one. Start with [`Runtime`]; `docs/design/runtime.md` explains the
+//! design.
 //!
 //! A `now` of type [`Duration`](std::time::Duration) is monotonic time since the process started.
 

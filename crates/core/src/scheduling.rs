@@ -16,7 +16,7 @@ pub(crate) mod volcano;
 
 pub use self::error::{SchedulingError, SchedulingReason};
 pub(crate) use self::native::names::{
-    INCARNATION_LENGTH, PodGroupScope, pod_group_name, split_incarnation, worker_annotation,
+    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, worker_annotation,
     workload_name,
 };
 pub use self::native::parent::Parent;

@@ -1,5 +1,5 @@
-//! Fuzzes the admission of pods and of sets (LeaderWorkerSets and DisaggregatedSets), and checks
-//! that the controllers can run what it accepts.
+//! Fuzzes the admission of pods, LeaderWorkerSets and DisaggregatedSets, and checks that the
+//! controllers can run what it accepts.
 
 use anyhow::{Context, Result, ensure};
 use lws_core::admission::{disaggregatedset, lws};
@@ -47,47 +47,47 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let Some((sent, old)) = request(bytes) else {
         return Ok(());
     };
-    let set = patched(&sent, lws::mutate(&sent))?;
-    let again = lws::mutate(&set);
+    let resource = patched(&sent, lws::mutate(&sent))?;
+    let again = lws::mutate(&resource);
     ensure!(again.is_none(), "defaulting is not idempotent: {again:?}");
-    check(&set, old.as_ref(), lws::validate)
+    check(&resource, old.as_ref(), lws::validate)
 }
 
 /// Admits a DisaggregatedSet, or an update given as `[new, old]`.
 pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
-    let Some((set, old)) = request(bytes) else {
+    let Some((resource, old)) = request(bytes) else {
         return Ok(());
     };
-    check(&set, old.as_ref(), disaggregatedset::validate)
+    check(&resource, old.as_ref(), disaggregatedset::validate)
 }
 
-/// Validates a set and reconciles it. Even an invalid set can be stored while the webhook is
+/// Validates a resource and reconciles it. Even an invalid one can be stored while the webhook is
 /// absent.
-fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
-    let set = &with_name(set);
+fn check(resource: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
+    let resource = &with_name(resource);
     for capabilities in capability_sets() {
-        let errors = validate(set, old, &capabilities);
-        let unchanged = validate(set, Some(set), &capabilities);
+        let errors = validate(resource, old, &capabilities);
+        let unchanged = validate(resource, Some(resource), &capabilities);
         let is_in_metadata = |error: &FieldError| error.path.starts_with("metadata");
         ensure!(
             unchanged.iter().all(is_in_metadata),
             "an update that changes nothing is denied: {unchanged}"
         );
         let is_accepted = old.is_none() && errors.is_empty();
-        controllers::run(std::slice::from_ref(set), capabilities, is_accepted)
+        controllers::run(std::slice::from_ref(resource), capabilities, is_accepted)
             .with_context(|| format!("accepted: {is_accepted}, {capabilities:?}"))?;
     }
     Ok(())
 }
 
 /// Sets the name and namespace, which the API server guarantees.
-fn with_name(set: &Value) -> Value {
-    let mut set = set.clone();
-    let name = set.pointer("/metadata/name").and_then(Value::as_str);
+fn with_name(resource: &Value) -> Value {
+    let mut resource = resource.clone();
+    let name = resource.pointer("/metadata/name").and_then(Value::as_str);
     let name = name.filter(|name| !name.is_empty()).unwrap_or("x");
     let metadata = json!({"metadata": {"name": name, "namespace": NAMESPACE}});
-    json_patch::merge(&mut set, &metadata);
-    set
+    json_patch::merge(&mut resource, &metadata);
+    resource
 }
 
 fn object(bytes: &[u8]) -> Option<Value> {

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use lws::config::parse;
 
-/// Checks that an accepted configuration is logged as an equivalent file.
+/// Checks that the YAML that the manager logs for an accepted configuration parses to the same
+/// configuration.
 pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return Ok(());

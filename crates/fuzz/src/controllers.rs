@@ -1,7 +1,8 @@
 //! Runs the controllers on arbitrary objects in the simulator's API server.
 //!
-//! Each StatefulSet gets only its first pod and writes have a quota. Few objects therefore exist,
-//! and work that grows with a requested number exceeds the fuzzer's time and memory limits.
+//! Each StatefulSet gets only its first pod, and writes are limited by a quota, so few objects
+//! exist. If a controller's work grows with a number in the spec instead, such as `replicas`, it
+//! exceeds the fuzzer's time or memory limit.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::api::apps::v1 as apps;
@@ -27,14 +28,16 @@ use serde_json::{Value, json};
 
 use crate::webhook::{admit, capability_sets, parse};
 
-/// Enough rounds for a DisaggregatedSet to get the workers of its first group.
+/// The number of rounds, each of which reconciles every object once. It is enough for a
+/// DisaggregatedSet to get the workers of its first group.
 const ROUNDS: usize = 5;
 /// The objects that the controllers can create in one round.
 const CREATES_PER_ROUND: usize = 8;
 /// The JSON bytes after which writes are rejected. The API server keeps every version in memory.
 const STORAGE_BYTES: usize = 512 * 1024;
-/// The limit on planned API operations, in addition to those for existing objects: one batch of
-/// LeaderWorkerSets, their dry runs, and a scaler for each of 32 sub-roles of 10 roles.
+/// The limit on the API operations of one reconcile, in addition to those for existing objects. It
+/// allows for the LeaderWorkerSets that one reconcile creates, their dry runs, and a
+/// DisaggregatedSetRoleScaler for each of 32 sub-roles of 10 roles.
 const MAX_STEPS: usize = 512;
 
 /// Reconciles an array of stored objects of any kind.
@@ -47,8 +50,8 @@ pub(crate) fn stored(bytes: &[u8]) -> Result<()> {
         .try_for_each(|capabilities| run(&objects, capabilities, false))
 }
 
-/// Stores `objects` without admission and reconciles them. If they `passed_admission`, plans must
-/// have no errors and pods must be admitted.
+/// Stores `objects` without admission and reconciles them. If they `passed_admission`, no reconcile
+/// may report an error and pods must be admitted.
 pub(crate) fn run(
     objects: &[Value],
     capabilities: Capabilities,
@@ -185,7 +188,7 @@ impl Harness {
                 Err(Denial::TooLarge { .. }) => {}
                 Err(denial) => ensure!(
                     !self.passed_admission,
-                    "a pod of an accepted set is denied: {denial}"
+                    "a pod of an accepted resource is denied: {denial}"
                 ),
             }
             break;

@@ -1,6 +1,6 @@
 //! Fuzz targets for untrusted input.
 //!
-//! `cargo xtask fuzz` runs them under libFuzzer, which enforces the time and memory budgets.
+//! `cargo xtask fuzz` runs them under libFuzzer, which enforces the time and memory limits.
 //! `corpus/` holds seeds and regression inputs for each target, and `cargo test` replays them.
 
 #![deny(missing_docs)]
@@ -15,7 +15,7 @@ mod webhook;
 
 use anyhow::Result;
 
-/// The invariants of one type of input.
+/// A fuzz target, which checks one type of input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
     /// The name on the command line and of the corpus directory.
@@ -26,8 +26,7 @@ pub struct Target {
 impl Target {
     /// Checks one input, after expanding its `$repeat` and `$nest` directives.
     ///
-    /// # Errors
-    /// Fails if an invariant is violated. Input that the product rejects is not an error.
+    /// Fails if an invariant is violated. Input that lws rejects is not an error.
     pub fn run(&self, input: &[u8]) -> Result<()> {
         let expanded = expand::expand(input);
         (self.check)(expanded.as_ref().map_or(input, String::as_bytes))

@@ -40,7 +40,7 @@ fuzz_crossover!(|one: &[u8], other: &[u8], out: &mut [u8], seed: u32| {
     else {
         return 0;
     };
-    mutation::cross(&mut document, &other, &mut rng);
+    mutation::crossover(&mut document, &other, &mut rng);
     let capacity = out.len();
     write(&document, out, capacity).unwrap_or_default()
 });

@@ -20,7 +20,7 @@ pub fn mutate(document: &mut Value, rng: &mut Rng) {
     };
     // Large inputs are slow to check, so they are rare.
     if rng.usize(..32) == 0 {
-        return inflate(value, rng);
+        return enlarge(value, rng);
     }
     match rng.usize(..7) {
         0 => *value = edge_case(rng),
@@ -29,12 +29,12 @@ pub fn mutate(document: &mut Value, rng: &mut Rng) {
         3 => insert(value, copy, rng),
         4 => insert(value, edge_case(rng), rng),
         5 => set_large_number(value, rng),
-        _ => nudge(value, rng),
+        _ => change_slightly(value, rng),
     }
 }
 
 /// Copies a value of `other` into the document, at the same path where possible.
-pub fn cross(document: &mut Value, other: &Value, rng: &mut Rng) {
+pub fn crossover(document: &mut Value, other: &Value, rng: &mut Rng) {
     let pointers = pointers(other);
     let Some(pointer) = rng.choice(&pointers) else {
         return;
@@ -113,7 +113,7 @@ fn set_large_number(value: &mut Value, rng: &mut Rng) {
 }
 
 /// Wraps a value in a `$repeat` or `$nest` directive, which makes it very long or deeply nested.
-fn inflate(value: &mut Value, rng: &mut Rng) {
+fn enlarge(value: &mut Value, rng: &mut Rng) {
     if rng.usize(..4) == 0 {
         // serde_json stops at 128 levels.
         *value = json!({NEST: [rng.choice([50, 110, 120, 128, 10_000]), value]});
@@ -140,11 +140,11 @@ fn inflate(value: &mut Value, rng: &mut Rng) {
 }
 
 /// Changes a value slightly.
-fn nudge(value: &mut Value, rng: &mut Rng) {
+fn change_slightly(value: &mut Value, rng: &mut Rng) {
     let step = i64::from(rng.bool()) * 2 - 1;
     match value {
         Value::Null => *value = json!({}),
-        Value::Bool(is) => *is = !*is,
+        Value::Bool(flag) => *flag = !*flag,
         Value::Number(number) => {
             let number = number.as_i64().unwrap_or_default();
             *value = match rng.usize(..3) {
@@ -220,7 +220,7 @@ mod tests {
         let other = json!({"a/b~c": {"d": 1}});
         let crossed = |seed| {
             let mut document = json!({"a/b~c": {}});
-            cross(&mut document, &other, &mut Rng::with_seed(seed));
+            crossover(&mut document, &other, &mut Rng::with_seed(seed));
             document
         };
         assert!((0..20).any(|seed| crossed(seed) == other));

@@ -21,8 +21,8 @@ pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let Ok(object) = serde_json::from_slice::<Value>(bytes) else {
         return Ok(());
     };
-    let [sets, disaggregated_sets, scalers] = &*SCHEMAS;
-    check::<LeaderWorkerSet>(&object, sets)?;
+    let [leader_worker_sets, disaggregated_sets, scalers] = &*SCHEMAS;
+    check::<LeaderWorkerSet>(&object, leader_worker_sets)?;
     check::<DisaggregatedSet>(&object, disaggregated_sets)?;
     check::<DisaggregatedSetRoleScaler>(&object, scalers)
 }
@@ -31,30 +31,30 @@ fn check<T: DeserializeOwned + Serialize + PartialEq + Debug>(
     object: &Value,
     schema: &Value,
 ) -> Result<()> {
-    let Ok(read) = T::deserialize(object) else {
+    let Ok(decoded) = T::deserialize(object) else {
         return Ok(());
     };
-    let written = serde_json::to_value(&read)?;
-    let [input, kept] = [object, &written].map(|object| object.get("spec").unwrap_or(&Value::Null));
-    if let Some(path) = lost(input, kept, schema) {
+    let encoded = serde_json::to_value(&decoded)?;
+    let [input, kept] = [object, &encoded].map(|object| object.get("spec").unwrap_or(&Value::Null));
+    if let Some(path) = lost_field(input, kept, schema) {
         bail!("spec.{path} is lost: {input} is written as {kept}");
     }
-    let again = T::deserialize(&written)?;
-    ensure!(again == read, "{read:?} is read again as {again:?}");
+    let again = T::deserialize(&encoded)?;
+    ensure!(again == decoded, "{decoded:?} is read again as {again:?}");
     Ok(())
 }
 
 /// Returns the path of a declared field that changed. An empty string equals an absent field.
-fn lost(input: &Value, written: &Value, schema: &Value) -> Option<String> {
+fn lost_field(input: &Value, encoded: &Value, schema: &Value) -> Option<String> {
     match input {
         Value::Object(fields) => fields.iter().find_map(|(name, field)| {
-            let kept = written.get(name).unwrap_or(&Value::Null);
+            let kept = encoded.get(name).unwrap_or(&Value::Null);
             let properties = schema.get("properties").and_then(|known| known.get(name));
             let schema = properties.or_else(|| schema.get("additionalProperties"))?;
             let below = if RAW.contains(&name.as_str()) {
                 (field != kept).then(String::new)
             } else {
-                lost(field, kept, schema)
+                lost_field(field, kept, schema)
             };
             below.map(|path| format!("{name}.{path}"))
         }),
@@ -62,8 +62,8 @@ fn lost(input: &Value, written: &Value, schema: &Value) -> Option<String> {
             let schema = schema.get("items")?;
             let mut items = items.iter().enumerate();
             items.find_map(|(index, item)| {
-                let kept = written.get(index).unwrap_or(&Value::Null);
-                lost(item, kept, schema).map(|path| format!("{index}.{path}"))
+                let kept = encoded.get(index).unwrap_or(&Value::Null);
+                lost_field(item, kept, schema).map(|path| format!("{index}.{path}"))
             })
         }
         Value::Null => None,
@@ -78,7 +78,7 @@ fn lost(input: &Value, written: &Value, schema: &Value) -> Option<String> {
             None
         }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            (input != written).then(String::new)
+            (input != encoded).then(String::new)
         }
     }
 }

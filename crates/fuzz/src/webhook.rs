@@ -48,7 +48,8 @@ pub(crate) fn admit(
         Err(denial) => return Ok(Err(denial)),
     };
     let again = mutate(&admitted);
-    // A pod named `*-0` without a worker index becomes a leader. The controllers create none.
+    // A pod named `*-0` without a worker index label becomes a leader, so a second admission treats
+    // it differently. The controllers create no such pod.
     let is_leader = |pod: &Value| {
         let labels = pod.pointer("/metadata/labels");
         labels.and_then(|labels| labels.get(label::WORKER_INDEX)) == Some(&json!("0"))

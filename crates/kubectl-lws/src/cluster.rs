@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// Returns the untyped API for LeaderWorkerSets or DisaggregatedSets in the namespace.
-    pub fn sets(&self, kind: Kind) -> Api<Lenient<DynamicObject>> {
+    pub fn dynamic_api(&self, kind: Kind) -> Api<Lenient<DynamicObject>> {
         Api::namespaced_with(self.client.clone(), &self.namespace, &kind.resource())
     }
 }
@@ -94,15 +94,16 @@ impl Connection {
     }
 
     async fn config(&self) -> Result<Config> {
-        let (mut config, explicit) = match self.load_kubeconfig().await {
-            // A pod has no kubeconfig. Elsewhere its absence is the error to report.
+        let (mut config, proxy_url) = match self.load_kubeconfig().await {
+            // Fall back to the in-cluster configuration. Outside a pod that fails too, and the
+            // kubeconfig error is the more useful one.
             Err(error) if self.context.is_none() && self.kubeconfig.is_none() => {
                 (Config::incluster().or(Err(error))?, None)
             }
             loaded => loaded?,
         };
         let env = |name: &str| std::env::var(name).ok();
-        config.proxy_url = lws_proxy::select(&config.cluster_url, explicit.as_deref(), env)
+        config.proxy_url = lws_proxy::select(&config.cluster_url, proxy_url.as_deref(), env)
             .context("invalid proxy URL")?;
         Ok(config)
     }
@@ -120,10 +121,10 @@ impl Connection {
                 .or_else(|| kubeconfig.current_context.clone()),
             ..KubeConfigOptions::default()
         };
-        let explicit = lws_proxy::proxy_url(&kubeconfig, options.context.as_ref());
+        let proxy_url = lws_proxy::proxy_url(&kubeconfig, options.context.as_ref());
         Ok((
             Config::from_custom_kubeconfig(kubeconfig, &options).await?,
-            explicit,
+            proxy_url,
         ))
     }
 }
@@ -152,7 +153,7 @@ impl Kind {
         }
     }
 
-    /// Returns the label that holds an object's name on its dependents.
+    /// Returns the key of the label that names the object on its pods and other dependents.
     pub fn name_label(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => label::NAME,

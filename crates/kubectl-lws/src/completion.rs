@@ -70,7 +70,7 @@ fn with_names(command: Command, connection: &Connection) -> Command {
     let command = command.mut_args(|argument| {
         let connection = connection.clone();
         match argument.get_id().as_str() {
-            "name" => argument.add(ArgValueCandidates::new(move || sets(&connection))),
+            "name" => argument.add(ArgValueCandidates::new(move || object_names(&connection))),
             "namespace" | "system_namespace" => {
                 argument.add(ArgValueCandidates::new(move || namespaces(&connection)))
             }
@@ -81,7 +81,8 @@ fn with_names(command: Command, connection: &Connection) -> Command {
     command.mut_subcommands(|command| with_names(command, connection))
 }
 
-fn sets(connection: &Connection) -> Vec<CompletionCandidate> {
+/// Offers `KIND/NAME` for every object, and `NAME` unless both kinds have an object of that name.
+fn object_names(connection: &Connection) -> Vec<CompletionCandidate> {
     let lws = names::<LeaderWorkerSet>(connection, |cluster| cluster.api());
     let ds = names::<DisaggregatedSet>(connection, |cluster| cluster.api());
     let (lws, ds) = (BTreeSet::from_iter(lws), BTreeSet::from_iter(ds));

@@ -1,6 +1,7 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
-//! [`installation`] inspects the cluster with reads and dry runs. [`checks`] evaluates the results.
+//! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
+//! results. [`watches`] and [`stored`] read and evaluate their own objects.
 
 mod checks;
 mod gang;

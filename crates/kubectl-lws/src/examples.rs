@@ -13,17 +13,14 @@ use crate::validate::{self, AssumedConfig, Provider};
 
 const NAMESPACE: &str = "demo";
 
-/// Recursively lists the files with the extension `suffix`.
-pub fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
+/// Recursively lists the files that have the given extension.
+pub fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            found.extend(files(&path, suffix));
-        } else if path
-            .extension()
-            .is_some_and(|extension| extension == suffix)
-        {
+            found.extend(files(&path, extension));
+        } else if path.extension().is_some_and(|actual| actual == extension) {
             found.push(path);
         }
     }
@@ -41,8 +38,8 @@ fn examples_are_valid() {
     assert!(files.len() >= 15, "{files:?}");
     // The gang examples assume the configuration from docs/concepts/gang-scheduling.md.
     for file in files {
-        let has_gangs = file.starts_with(examples().join("gang"));
-        let scheduler_provider = has_gangs.then_some(Provider::Kubernetes);
+        let uses_gang_scheduling = file.starts_with(examples().join("gang"));
+        let scheduler_provider = uses_gang_scheduling.then_some(Provider::Kubernetes);
         let assumed = AssumedConfig { scheduler_provider };
         for manifest in manifest::read(std::slice::from_ref(&file)).unwrap() {
             let result = validate::validate(&manifest, None, assumed).unwrap();
@@ -102,6 +99,7 @@ fn variables(pod: &Value) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// Runs the LeaderWorkerSet in `file` and returns the pods of its first group.
 fn example(file: &str) -> Vec<Value> {
     let manifests = manifest::read(&[examples().join(file)]).unwrap();
     let lws = manifests
@@ -111,7 +109,8 @@ fn example(file: &str) -> Vec<Value> {
     first_group(lws)
 }
 
-/// Each case lists, per pod of the first group, substrings of its command line.
+/// Each case lists, per pod of the first group, substrings of its command line. A rank is the
+/// index of a process in a distributed inference server.
 #[test]
 fn launch_commands_get_rank_size_and_leader_address() {
     let cases: [(&str, &[&[&str]]); 6] = [

@@ -27,8 +27,8 @@ pub fn lws_manifest(image: &str, spec: &str) -> Manifest {
     manifest(Kind::LeaderWorkerSet, lws_spec(image, spec))
 }
 
-/// Returns the DisaggregatedSet `llm` with the roles `prefill` and `decode`. The last three
-/// arguments hold further spec fields as YAML.
+/// Returns the DisaggregatedSet `llm` with the roles `prefill` and `decode`. `spec`, `prefill`
+/// and `decode` hold further fields, as YAML, of its own spec and of the spec of each role.
 pub fn ds_manifest(image: &str, spec: &str, prefill: &str, decode: &str) -> Manifest {
     let roles = json!({"roles": [
         {"name": "prefill", "spec": lws_spec(image, prefill)},

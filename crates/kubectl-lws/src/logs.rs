@@ -97,12 +97,12 @@ impl Logs<'_> {
         } = self;
         let (api, mut selector) = (cluster.api::<LeaderWorkerSet>(), name.selector());
         let failed = || format!("cannot read {name}");
-        let sets = match name.kind {
+        let owners = match name.kind {
             Kind::LeaderWorkerSet => vec![api.get(&name.name).await.with_context(failed)?.object],
             Kind::DisaggregatedSet => {
                 // This ends `--follow` once the DisaggregatedSet is deleted.
                 cluster
-                    .sets(name.kind)
+                    .dynamic_api(name.kind)
                     .get(&name.name)
                     .await
                     .with_context(failed)?;
@@ -114,7 +114,7 @@ impl Logs<'_> {
             .list::<Pod>(&selector)
             .await
             .context("cannot list pods")?;
-        let members = sets.iter().flat_map(|lws| {
+        let members = owners.iter().flat_map(|lws| {
             let is_labeled =
                 |pod: &mut Pod| pod.labels().get(label::NAME) == lws.metadata.name.as_ref();
             objects::members(lws, pods.extract_if(.., is_labeled).collect())
@@ -122,7 +122,8 @@ impl Logs<'_> {
         Ok(members.collect())
     }
 
-    /// Streams every run of the selected containers once. `--tail` applies only to `initial` runs.
+    /// Streams the logs of the selected containers, including those that start or restart later.
+    /// `--tail` applies only to the `initial` ones.
     async fn follow(&self, initial: &[Source]) -> Result<()> {
         let Arguments {
             filter,
@@ -131,7 +132,7 @@ impl Logs<'_> {
         } = self.arguments;
         let (sender, started) = mpsc::unbounded();
         let mut known = BTreeSet::new();
-        let changes = watch::set_and_pods(&self.cluster, &self.name);
+        let changes = watch::object_and_pods(&self.cluster, &self.name);
         let discover = watch::on_change(changes, async || {
             // Nothing matches while the group is being recreated.
             let sources = filter.select(&self.pods().await?).unwrap_or_default();

@@ -68,7 +68,8 @@ pub fn qualify(args: &[NameArg]) -> Vec<NameArg> {
 }
 
 impl NameArg {
-    /// Finds the object. Fails if it does not exist, or if both kinds have a bare name.
+    /// Finds the object. Fails if it does not exist, or if the argument has no kind and matches
+    /// both a LeaderWorkerSet and a DisaggregatedSet.
     pub async fn resolve(&self, cluster: &Cluster) -> Result<ObjectName> {
         let found = self.resolve_preferring_lws(cluster).await?;
         if self.kind.is_none() && found.kind == Kind::LeaderWorkerSet {
@@ -105,7 +106,11 @@ impl NameArg {
     }
 
     async fn exists(&self, cluster: &Cluster, kind: Kind) -> kube::Result<bool> {
-        Ok(cluster.sets(kind).get_opt(&self.name).await?.is_some())
+        Ok(cluster
+            .dynamic_api(kind)
+            .get_opt(&self.name)
+            .await?
+            .is_some())
     }
 }
 
@@ -188,7 +193,7 @@ impl Selection {
 async fn select(cluster: &Cluster, kinds: &[Kind], selector: &str) -> Result<Vec<ObjectName>> {
     let mut names = Vec::new();
     for &kind in kinds {
-        let objects = list_if_accessible(&cluster.sets(kind), kind, selector).await?;
+        let objects = list_if_accessible(&cluster.dynamic_api(kind), kind, selector).await?;
         let standalone = objects.iter().filter(|object| parent(*object).is_none());
         names.extend(standalone.map(|object| ObjectName::new(kind, &object.name_any())));
     }

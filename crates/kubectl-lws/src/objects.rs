@@ -1,4 +1,5 @@
-//! Reads objects so that an undecodable value in one of them does not fail a command.
+//! Helpers for reading objects. A field that cannot be deserialized is dropped with a warning (see
+//! [`Lenient`]), so that one malformed object does not fail a command.
 
 use std::fmt::Debug;
 
@@ -60,7 +61,7 @@ pub fn describe_errors<K: Resource>(kind: &str, decoded: &Lenient<K>) -> String 
     )
 }
 
-/// Returns the pods that are members of `lws`, out of those that have its name label.
+/// Filters pods that were listed by label down to those that belong to a group of `lws`.
 pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
     retain_members(&lws.clone().into(), &mut pods, |pod| {
         Meta::filtered(pod.meta())
@@ -68,8 +69,8 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
     pods
 }
 
-/// Returns whether `group` is the index, the shortened `group-key` label or the name of the leader
-/// of a pod's group.
+/// Returns whether the command line argument `group` selects the pod's group: by index, by leader
+/// pod name or, with `groupIdentity: Hash`, by a prefix of the hash that replaces the index.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
     let index = pod.labels().get(label::GROUP_INDEX);
     let is_key = group.len() >= SHORT_KEY_LEN;

@@ -204,14 +204,14 @@ pub fn format(
 
 /// Writes to stdout.
 pub fn print(text: &str) -> Result<()> {
-    // The colors are already chosen. This only enables them on a Windows console.
+    // `text` has color codes only if they are enabled. `AutoStream` makes them work on Windows.
     let mut out = AutoStream::always(std::io::stdout().lock());
     out.write_all(text.as_bytes())?;
     out.flush()?;
     Ok(())
 }
 
-/// Writes a line to stderr. A failure to do so cannot be reported.
+/// Writes a line to stderr. Ignores a write error, as there is nowhere to report it.
 pub fn print_stderr(line: &str) {
     let _ = writeln!(std::io::stderr(), "{}", printable(line));
 }
@@ -273,9 +273,9 @@ mod tests {
     fn color_codes_do_not_affect_column_alignment() {
         let mut table = Table::new(&["NAME", "READY"]);
         table.row(vec!["├─ a".into(), Cell::styled(Style::Success, "1/1")]);
-        table.text(Style::Error, "   why");
+        table.text(Style::Error, "   note");
         table.row(vec!["longer-name".into(), "0/1".into()]);
-        let expected = "NAME          READY\n├─ a          1/1\n   why\nlonger-name   0/1\n";
+        let expected = "NAME          READY\n├─ a          1/1\n   note\nlonger-name   0/1\n";
         assert_eq!(table.render(Colors { enabled: false }), expected);
         let painted = table.render(Colors { enabled: true });
         assert!(

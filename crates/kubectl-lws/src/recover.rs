@@ -22,7 +22,7 @@ use crate::update::patch_params;
 /// Arguments of `kubectl lws recover`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  kubectl lws recover llm        Recover all exhausted groups
+  kubectl lws recover llm        Recover all groups that exceeded maxGroupRestarts
   kubectl lws recover llm 1      Recover only group 1
 
 Recovery resets the restart budget and removes the failed pods, so inspect them first.")]
@@ -33,11 +33,11 @@ pub struct Arguments {
     group: Option<String>,
 }
 
-/// Selects the leaders to annotate.
+/// Selects the leader pods to annotate.
 ///
 /// # Errors
-/// Fails if `group` does not exist or is not exhausted.
-pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
+/// Fails if `group` does not exist or has not exhausted its restart budget.
+pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| {
         leader
             .annotations()
@@ -60,7 +60,7 @@ pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod
     Ok(vec![leader])
 }
 
-fn index(leader: &Pod) -> &str {
+fn group_index(leader: &Pod) -> &str {
     leader
         .labels()
         .get(label::GROUP_INDEX)
@@ -96,18 +96,18 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
         .await
         .with_context(|| format!("cannot read {name}"))?;
     let leaders = objects::members(&lws.object, leaders);
-    let chosen = choose(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
-    if chosen.is_empty() {
+    let selected = select_leaders(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
+    if selected.is_empty() {
         output::print(&format!("no group of {} needs recovery\n", name.name))?;
     }
-    for leader in chosen {
+    for leader in selected {
         let patch = Patch::Merge(recovery_patch(leader));
         pods.patch(&leader.name_any(), &patch_params(), &patch)
             .await
             .context("cannot annotate the leader pod")?;
         output::print(&format!(
             "group {} of {} is recovered\n",
-            index(leader),
+            group_index(leader),
             name.name
         ))?;
     }
@@ -132,7 +132,7 @@ mod tests {
     fn selects_only_exhausted_groups() {
         let leaders = [leader("0", false), leader("1", true), leader("2", true)];
         let names = |group| -> Result<Vec<String>, String> {
-            Ok(choose(&leaders, group)?
+            Ok(select_leaders(&leaders, group)?
                 .into_iter()
                 .map(ResourceExt::name_any)
                 .collect())
@@ -148,7 +148,11 @@ mod tests {
         assert_eq!(names(Some("7")).unwrap_err(), "group 7 not found");
         let leaders = [leader("c6da7bcc0123", true), leader("12345678", true)];
         for (group, found) in [("c6da7bcc", true), ("c6da7b", false), ("1234567", false)] {
-            assert_eq!(choose(&leaders, Some(group)).is_ok(), found, "{group}");
+            assert_eq!(
+                select_leaders(&leaders, Some(group)).is_ok(),
+                found,
+                "{group}"
+            );
         }
     }
 

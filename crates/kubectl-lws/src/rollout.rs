@@ -1,7 +1,8 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 //!
-//! Pausing sets the partition in the spec, so other tools can see and revert it. DisaggregatedSets
-//! and LeaderWorkerSets with `groupIdentity: Hash` have no partition and cannot be paused.
+//! As in a StatefulSet, groups with an index below the *partition* are not updated. Pausing sets
+//! the partition in the spec, so other tools can see and revert it. DisaggregatedSets and
+//! LeaderWorkerSets with `groupIdentity: Hash` have no partition and cannot be paused.
 
 mod history;
 mod verify;
@@ -18,7 +19,7 @@ use kube::ResourceExt;
 use kube::api::{Api, Patch};
 use kube::runtime::watcher::watch_object;
 use kube::runtime::{WatchStreamExt, watcher};
-use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::annotation::RESTARTED_AT;
 use lws_core::model::decode::Lenient;
@@ -31,7 +32,7 @@ use crate::output::{self, Colors};
 use crate::update::{Update, update};
 use crate::{objects, watch};
 
-/// Time that the status may contradict the pods before it counts as stale.
+/// How long the status may report more ready groups than the pods show before it counts as stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// Commands of `kubectl lws rollout`.
@@ -55,7 +56,7 @@ pub enum Command {
         )]
         watch: bool,
         /// Maximum time to wait, such as 90s or 10m. Unlimited if omitted or 0.
-        #[arg(long, value_parser = duration)]
+        #[arg(long, value_parser = parse_timeout)]
         timeout: Option<Duration>,
     },
     /// List revisions, or show one or the difference between two.
@@ -99,7 +100,7 @@ If no rollout is in progress, sets it to replicas, so that the next change creat
 }
 
 /// Parses a timeout. As in kubectl, zero needs no unit and means no limit.
-fn duration(text: &str) -> Result<Duration, String> {
+fn parse_timeout(text: &str) -> Result<Duration, String> {
     let span = text.parse::<jiff::SignedDuration>().ok();
     let span = span.and_then(|span| Duration::try_from(span).ok());
     if text == "0" || span == Some(Duration::ZERO) {
@@ -117,7 +118,7 @@ pub enum Progress {
     Stalled(String),
 }
 
-/// Returns the state if the status reports a failure or predates the current generation.
+/// Returns the rollout state if the status reports a failure or predates the current generation.
 fn failed_or_stale(
     object: &impl ResourceExt,
     conditions: &[Condition],
@@ -129,12 +130,13 @@ fn failed_or_stale(
         let is_current = condition.observed_generation == object.meta().generation;
         is_current.then(|| format!("{name}: {}", condition.message))
     };
-    let retried = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
+    // The controller retries a failed creation, so only the Stalled condition is an error.
+    let create_failure = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
     let stale = (observed_generation < object.meta().generation.unwrap_or_default())
         .then(|| format!("Waiting for the controller to observe the update of {name}"));
     message(STALLED)
         .map(Progress::Stalled)
-        .or(retried.or(stale).map(Progress::Waiting))
+        .or(create_failure.or(stale).map(Progress::Waiting))
 }
 
 /// Returns the index below which groups are not updated.
@@ -155,11 +157,12 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
     let desired = object.spec.replicas();
     let partition = effective_partition(&object.spec);
     let to_update = desired.saturating_sub(partition).max(0);
-    // Surge groups count as updated, but replace no old group. They remain until the partition is
-    // 0.
+    // `updatedReplicas` includes the extra groups that `maxSurge` allows, although they replace no
+    // old group. They are removed only once the partition is 0.
     let surge = status.replicas.saturating_sub(desired).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
-    let ready = status.ready_replicas;
+    // A surge or scale-down can leave more groups ready than are desired.
+    let ready = status.ready_replicas.min(desired);
     if updated < to_update {
         let text = format!(
             "{updated} of {to_update} groups of {name} are updated, {ready} of {desired} are ready"
@@ -181,12 +184,13 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
     if partition > 0 && is_true(&status.conditions, "UpdateInProgress") {
         return Progress::Waiting(format!("{name} is waiting at partition {partition}"));
     }
-    let held_at = match partition {
+    let extent = match partition {
         0 => String::new(),
-        held_at => format!(" down to partition {held_at}"),
+        _ => format!(" down to partition {partition}"),
     };
     Progress::Done(format!(
-        "{name} is rolled out{held_at}: {ready} groups are ready"
+        "{name} is rolled out{extent}: {} groups are ready",
+        status.ready_replicas
     ))
 }
 
@@ -197,38 +201,45 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
     if let Some(state) = failed_or_stale(object, &status.conditions, status.observed_generation) {
         return state;
     }
-    let roles: Vec<String> = status
-        .entries()
+    let entries = status.entries();
+    let roles: Vec<String> = entries
         .iter()
-        .map(|role| {
-            let (updated, ready, desired) = (
-                role.updated_replicas,
-                role.ready_replicas,
-                role.desired_replicas
-                    .map_or_else(|| "?".to_owned(), |count| count.to_string()),
-            );
-            let mut specs = object.spec.roles.iter();
-            let spec = specs.find(|spec| role.name.split('/').next() == Some(&spec.name));
-            let available = match spec.and_then(|spec| object.spec.min_ready_seconds_for(spec)) {
-                Some(1..) => format!(", {} available", role.available_replicas),
-                _ => String::new(),
-            };
-            format!(
-                "{}: {updated} updated and {ready} ready of {desired}{available}",
-                role.name
-            )
-        })
+        .map(|role| describe_role(object, role))
         .collect();
-    let is_settled = status.entries().iter().all(|role| {
+    let is_complete = entries.iter().all(|role| {
         [role.replicas, role.ready_replicas, role.updated_replicas].map(Some)
             == [role.desired_replicas; 3]
     });
     let roles = roles.join("; ");
-    if is_settled && is_true(&status.conditions, "Available") {
+    if is_complete && is_true(&status.conditions, "Available") {
         Progress::Done(format!("{name} is rolled out: {roles}"))
     } else {
         Progress::Waiting(format!("{name}: {roles}"))
     }
+}
+
+/// Formats the group counts of a role, or of a sub-role, which is named `ROLE/SUB-ROLE`. Groups
+/// beyond the desired number, from a surge or scale-down, are reported only as pending removal.
+fn describe_role(ds: &DisaggregatedSet, role: &ReplicaStatus) -> String {
+    let limit = role.desired_replicas.unwrap_or(i32::MAX);
+    let mut text = format!(
+        "{}: {} updated and {} ready of {}",
+        role.name,
+        role.updated_replicas.min(limit),
+        role.ready_replicas.min(limit),
+        role.desired_replicas
+            .map_or_else(|| "?".to_owned(), |count| count.to_string()),
+    );
+    let mut specs = ds.spec.roles.iter();
+    let spec = specs.find(|spec| role.name.split('/').next() == Some(&spec.name));
+    if let Some(1..) = spec.and_then(|spec| ds.spec.min_ready_seconds_for(spec)) {
+        text += &format!(", {} available", role.available_replicas.min(limit));
+    }
+    let excess = role.replicas.saturating_sub(limit);
+    if excess > 0 {
+        text += &format!(", {excess} pending removal");
+    }
+    text
 }
 
 fn is_true(conditions: &[Condition], kind: &str) -> bool {
@@ -236,7 +247,7 @@ fn is_true(conditions: &[Condition], kind: &str) -> bool {
 }
 
 /// Returns the partition that pauses the rollout, or the reason why it cannot be paused.
-pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32, String> {
+pub fn pause(object: &LeaderWorkerSet, leader_sts: Option<&StatefulSet>) -> Result<i32, String> {
     let name = object.name_any();
     if object.spec.group_identity() == GroupIdentity::Hash {
         return Err(format!(
@@ -246,35 +257,37 @@ pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<
     let status = object.status.clone().unwrap_or_default();
     let spec_partition = object.spec.partition();
     let already_paused = format!("{name} is already paused at partition {spec_partition}");
-    let reached = leaders
-        .and_then(|object| {
-            // Under `OnDelete` groups are replaced out of order, so all of them must be held.
-            let strategy = object.spec.update_strategy.as_ref()?;
+    let sts_partition = leader_sts
+        .and_then(|sts| {
+            // The controller uses `OnDelete` to replace a failed group out of order. The
+            // StatefulSet then has no partition, so pausing must stop the update of every group.
+            let strategy = sts.spec.update_strategy.as_ref()?;
             let rolling = strategy.rolling_update.as_ref();
-            rolling.map_or(object.spec.replicas, |rolling| rolling.partition)
+            rolling.map_or(sts.spec.replicas, |rolling| rolling.partition)
         })
         .unwrap_or_default();
-    // Until the last leader is ready, a higher partition recreates leaders from the old revision.
-    let revisions = leaders.and_then(|object| object.status.as_ref());
+    // The StatefulSet keeps the old `currentRevision` until its last updated pod is ready. Until
+    // then, it would recreate pods below a raised partition from the old revision.
+    let sts_status = leader_sts.and_then(|sts| sts.status.as_ref());
     let is_finishing = spec_partition == 0
-        && revisions.is_some_and(|status| status.current_revision != status.update_revision);
+        && sts_status.is_some_and(|status| status.current_revision != status.update_revision);
     if !is_true(&status.conditions, "UpdateInProgress") && !is_finishing {
-        let all = object.spec.replicas();
+        let replicas = object.spec.replicas();
         // Raising the partition above updated groups would recreate them from the old revision when
         // they fail. Surge groups count as updated, so compare with all existing groups.
-        let holds_back = status.updated_replicas < all.max(status.replicas);
-        return if spec_partition > 0 && (spec_partition >= all || holds_back) {
+        let has_old_groups = status.updated_replicas < replicas.max(status.replicas);
+        return if spec_partition > 0 && (spec_partition >= replicas || has_old_groups) {
             Err(already_paused)
         } else {
-            Ok(all)
+            Ok(replicas)
         };
     }
-    match reached {
+    match sts_partition {
         0 => Err(format!(
             "{name} can no longer be paused: its last groups are being updated"
         )),
-        reached if reached <= spec_partition => Err(already_paused),
-        reached => Ok(reached),
+        _ if sts_partition <= spec_partition => Err(already_paused),
+        _ => Ok(sts_partition),
     }
 }
 
@@ -316,7 +329,7 @@ fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
 
 /// Builds a merge patch that sets the restart annotation on the pod templates.
 pub fn restart(object: &LeaderWorkerSet, now: Timestamp) -> Value {
-    let template = json!({"metadata": {"annotations": {RESTARTED_AT: format_timestamp(now)}}});
+    let template = template_restart_patch(now);
     let group = match object.spec.leader_worker_template.leader_template {
         Some(_) => json!({"workerTemplate": template, "leaderTemplate": template}),
         None => json!({"workerTemplate": template}),
@@ -334,7 +347,7 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
         for name in ["workerTemplate", "leaderTemplate"] {
             let path = format!("/spec/leaderWorkerTemplate/{name}");
             if let Some(template) = role.pointer_mut(&path).filter(|found| found.is_object()) {
-                annotate_restart(template, now);
+                json_patch::merge(template, &template_restart_patch(now));
             }
         }
     }
@@ -345,20 +358,10 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
     })
 }
 
-fn annotate_restart(template: &mut Value, now: Timestamp) {
-    let mut fields = template.as_object_mut();
-    for name in ["metadata", "annotations"] {
-        let below = fields.map(|found| found.entry(name).or_insert_with(|| json!({})));
-        fields = below.and_then(Value::as_object_mut);
-    }
-    if let Some(annotations) = fields {
-        annotations.insert(RESTARTED_AT.to_owned(), format_timestamp(now).into());
-    }
-}
-
-fn format_timestamp(now: Timestamp) -> String {
-    let seconds = Timestamp::from_second(now.as_second()).unwrap_or(now);
-    seconds.to_string()
+/// Builds the merge patch for one pod template. Like kubectl, it omits fractions of a second.
+fn template_restart_patch(now: Timestamp) -> Value {
+    let time = format!("{now:.0}");
+    json!({"metadata": {"annotations": {RESTARTED_AT: time}}})
 }
 
 /// Runs a command.
@@ -390,9 +393,9 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         Command::Pause { selection } => {
             let plan = async |name: &ObjectName| {
                 let object = get_pausable_lws(cluster, name).await?;
-                let leaders = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
-                let leaders = leaders.map(objects::with_warning);
-                plan_partition(&object, pause(&object, leaders.as_ref()), "paused")
+                let leader_sts = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
+                let leader_sts = leader_sts.map(objects::with_warning);
+                plan_partition(&object, pause(&object, leader_sts.as_ref()), "paused")
             };
             update(cluster, selection, &lws_only, "pause", plan).await?;
         }
@@ -432,13 +435,13 @@ async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<Leader
 fn plan_partition(
     object: &LeaderWorkerSet,
     partition: Result<i32, String>,
-    done: &str,
+    verb: &str,
 ) -> Result<Update> {
     let partition = partition.map_err(anyhow::Error::msg)?;
     Ok(Update {
         patch: Some(Patch::Merge(partition_patch(object, partition))),
         summary: format!(
-            "{done}: partition {} -> {partition}",
+            "{verb}: partition {} -> {partition}",
             object.spec.partition()
         ),
     })
@@ -486,13 +489,15 @@ async fn follow(
     Ok(())
 }
 
-/// Follows the status, and reports success only if the pods confirm it.
+/// Waits until the status reports a complete rollout, then checks that the pods are really ready.
 async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) -> Result<()> {
-    let mut contradicted = Duration::ZERO;
+    let mut stale_for = Duration::ZERO;
     loop {
         let done = match name.kind {
-            Kind::LeaderWorkerSet => follow_in(cluster.api(), name, watch, progress).await?,
-            Kind::DisaggregatedSet => follow_in(cluster.api(), name, watch, ds_progress).await?,
+            Kind::LeaderWorkerSet => follow_status(cluster.api(), name, watch, progress).await?,
+            Kind::DisaggregatedSet => {
+                follow_status(cluster.api(), name, watch, ds_progress).await?
+            }
         };
         let Some(done) = done else {
             return Ok(());
@@ -502,18 +507,18 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
             output::print(&format!("{done}\n"))?;
             return Ok(());
         };
-        if contradicted >= STALE_AFTER {
+        if stale_for >= STALE_AFTER {
             bail!(
                 "the status of {name} is stale: {shortfall}; check the manager with `kubectl lws doctor`"
             );
         }
-        if contradicted.is_zero() {
+        if stale_for.is_zero() {
             output::print(&format!(
                 "Waiting for the manager to update the status: {shortfall}\n"
             ))?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
-        contradicted += start.elapsed();
+        stale_for += start.elapsed();
     }
 }
 
@@ -529,7 +534,7 @@ fn show(progress: &Progress) -> Result<Option<String>> {
 }
 
 /// Prints every change of the progress, and returns the summary if the rollout completes.
-async fn follow_in<K>(
+async fn follow_status<K>(
     api: Api<Lenient<K>>,
     name: &ObjectName,
     watch: bool,

@@ -1,5 +1,10 @@
 //! Validates an object against its CRD as the API server does: defaults, strict decoding, the
 //! structural schema and CEL rules.
+//!
+//! The `jsonschema` crate is not used because it only validates: it neither applies defaults nor
+//! finds the unknown fields that Kubernetes prunes, and it ignores the `x-kubernetes-*` extensions.
+//! Adding those and translating its errors into the API server's messages would take most of this
+//! module's code.
 
 mod rules;
 
@@ -37,17 +42,17 @@ fn schema_of(kind: impl std::fmt::Display) -> Result<&'static Value> {
 /// Fails if the embedded CRDs cannot be loaded.
 pub fn structural_errors(kind: Kind, object: &Value) -> Result<Option<String>> {
     let mut validator = Validator::default();
-    validator.object("", schema_of(kind)?, &defaulted(kind, object)?);
+    validator.check_object("", schema_of(kind)?, &defaulted(kind, object)?);
     Ok(validator.into_message())
 }
 
-/// Returns what the CRD of `kind` would drop from a stored spec, and what it would reject.
+/// Describes the fields of a stored spec that the CRD of `kind` would prune or reject.
 pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
     let schema = schema_of(kind)?;
     let mut object = json!({"spec": spec});
     apply_defaults(schema, &mut object);
     let mut validator = Validator::default();
-    validator.object("", schema, &object);
+    validator.check_object("", schema, &object);
     if validator.errors.is_empty() {
         rules::check("", schema, &object, None, &mut validator.errors)?;
     }
@@ -62,7 +67,7 @@ pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
     Ok(dropped.chain(rejected).collect())
 }
 
-/// Returns the CEL rules that a defaulted object violates; with `old`, as an update.
+/// Returns the CEL rules that a defaulted object violates, as an update if `old` is set.
 pub fn violated_rules(kind: Kind, object: &Value, old: Option<&Value>) -> Result<Option<String>> {
     let mut validator = Validator::default();
     rules::check("", schema_of(kind)?, object, old, &mut validator.errors)?;
@@ -96,8 +101,10 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
     }
 }
 
+/// The results of a traversal of an object and its schema.
 #[derive(Default)]
 struct Validator {
+    /// Paths of the fields that the schema does not describe.
     unknown: Vec<String>,
     errors: Vec<FieldError>,
 }
@@ -117,18 +124,18 @@ impl Validator {
         }
     }
 
-    fn value(&mut self, path: &str, schema: &Value, value: &Value) {
-        if let Some(error) = check_value(path, schema, value) {
+    fn check_value(&mut self, path: &str, schema: &Value, value: &Value) {
+        if let Some(error) = check_keywords(path, schema, value) {
             self.errors.push(error);
             return;
         }
         match value {
-            Value::Object(_) => self.object(path, schema, value),
+            Value::Object(_) => self.check_object(path, schema, value),
             Value::Array(entries) => {
                 let mut keys = HashSet::new();
                 for (index, entry) in entries.iter().enumerate() {
                     let path = format!("{path}[{index}]");
-                    self.value(&path, &schema["items"], entry);
+                    self.check_value(&path, &schema["items"], entry);
                     if let Some(key) = list_key(schema, entry).and_then(|key| keys.replace(key)) {
                         self.errors
                             .push(FieldError::new(path, Duplicate, "").with_value(key));
@@ -139,18 +146,18 @@ impl Validator {
         }
     }
 
-    fn object(&mut self, path: &str, schema: &Value, value: &Value) {
+    fn check_object(&mut self, path: &str, schema: &Value, value: &Value) {
         for (name, field) in value.as_object().into_iter().flatten() {
             let path = child_path(path, name);
             match (path.as_str(), field_schema(schema, name)) {
-                ("metadata", _) => self.metadata(field),
-                // The status is decoded strictly, but then dropped.
+                ("metadata", _) => self.check_metadata(field),
+                // The API server rejects unknown fields in the status, but ignores its values.
                 ("status", Some(schema)) => {
                     let before = self.errors.len();
-                    self.value(&path, schema, field);
+                    self.check_value(&path, schema, field);
                     self.errors.truncate(before);
                 }
-                (_, Some(schema)) => self.value(&path, schema, field),
+                (_, Some(schema)) => self.check_value(&path, schema, field),
                 (_, None) if schema["x-kubernetes-preserve-unknown-fields"] == true => {}
                 (_, None) => self.unknown.push(path),
             }
@@ -164,7 +171,7 @@ impl Validator {
     }
 
     /// Checks `metadata`, which the CRD does not describe, by decoding it field by field.
-    fn metadata(&mut self, metadata: &Value) {
+    fn check_metadata(&mut self, metadata: &Value) {
         for (name, field) in non_null_fields(metadata) {
             let path = child_path("metadata", name);
             let mut field = field.clone();
@@ -172,7 +179,7 @@ impl Validator {
                 map.retain(|_, value| !value.is_null());
             }
             match ObjectMeta::deserialize(json!({name: field})) {
-                Ok(decoded) => self.dropped(path, &field, json!(decoded).get(name)),
+                Ok(decoded) => self.record_unknown(path, &field, json!(decoded).get(name)),
                 Err(error) => self
                     .errors
                     .push(FieldError::new(path, Invalid, error.to_string())),
@@ -180,16 +187,16 @@ impl Validator {
         }
     }
 
-    /// Records the fields of `value` that decoding dropped as unknown.
-    fn dropped(&mut self, path: String, value: &Value, decoded: Option<&Value>) {
+    /// Records the fields of `value` that are missing from `decoded` as unknown.
+    fn record_unknown(&mut self, path: String, value: &Value, decoded: Option<&Value>) {
         let Some(decoded) = decoded else {
             return self.unknown.push(path);
         };
         for (name, field) in non_null_fields(value) {
-            self.dropped(child_path(&path, name), field, decoded.get(name));
+            self.record_unknown(child_path(&path, name), field, decoded.get(name));
         }
         for (index, item) in entries(value).enumerate() {
-            self.dropped(format!("{path}[{index}]"), item, decoded.get(index));
+            self.record_unknown(format!("{path}[{index}]"), item, decoded.get(index));
         }
     }
 }
@@ -211,7 +218,7 @@ fn entries(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Returns what identifies `item`, if the items of its list must be unique.
+/// Returns the key of `item`, if the `x-kubernetes-list-type` of its list requires unique keys.
 fn list_key(list_schema: &Value, item: &Value) -> Option<Value> {
     match list_schema["x-kubernetes-list-type"].as_str()? {
         "set" => Some(item.clone()),
@@ -241,8 +248,8 @@ fn non_null_fields(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
 }
 
 /// Validates a value without its nested fields.
-fn check_value(path: &str, schema: &Value, value: &Value) -> Option<FieldError> {
-    let kind = kind(value);
+fn check_keywords(path: &str, schema: &Value, value: &Value) -> Option<FieldError> {
+    let kind = openapi_type(value);
     let expected = match &schema["x-kubernetes-int-or-string"] {
         Value::Bool(true) if kind == "string" => kind,
         Value::Bool(true) if kind != "integer" => "integer,string",
@@ -300,8 +307,7 @@ fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
     }
 }
 
-/// Returns the OpenAPI type of a value.
-fn kind(value: &Value) -> &'static str {
+fn openapi_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -368,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_see_the_old_object() {
+    fn cel_rules_compare_with_the_old_object() {
         let object = |identity: &str, size: i64| {
             let group = json!({"size": size, "subGroupPolicy": {"subGroupSize": 4}});
             json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": group}})

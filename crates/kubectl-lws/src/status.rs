@@ -94,7 +94,12 @@ fn changes(cluster: &Cluster, names: &[ObjectName], arguments: &Arguments) -> wa
         let api = fetch::lws_api(cluster, arguments.all_namespaces);
         return watch::objects(api, watcher::Config::default(), "LeaderWorkerSets".into());
     }
-    stream::select_all(names.iter().map(|name| watch::set_and_pods(cluster, name))).boxed()
+    stream::select_all(
+        names
+            .iter()
+            .map(|name| watch::object_and_pods(cluster, name)),
+    )
+    .boxed()
 }
 
 async fn list(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Result<String> {

@@ -10,7 +10,7 @@ use crate::output;
 
 /// Field manager of the plugin's writes.
 const FIELD_MANAGER: &str = "kubectl-lws";
-/// Number of retries after a conflict. The controller's status writes cause them during a rollout.
+/// Number of retries after a conflict, which the controller's status writes often cause.
 const MAX_RETRIES: u32 = 10;
 
 /// A planned change to one object.
@@ -44,7 +44,7 @@ pub async fn update(
     for name in selection.resolve(cluster, kinds).await? {
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
-    // A denial of the first update changes nothing, so it needs no dry run.
+    // The first update needs no dry run: if it is denied, nothing has been changed yet.
     let dry_run = patch_params().dry_run();
     for (update, name) in updates.iter().skip(1) {
         apply(cluster, name, update.clone(), &dry_run, &plan)
@@ -69,7 +69,7 @@ async fn apply(
     params: &PatchParams,
     plan: &impl AsyncFn(&ObjectName) -> Result<Update>,
 ) -> Result<String> {
-    let (api, mut retries) = (cluster.sets(name.kind), 0);
+    let (api, mut retries) = (cluster.dynamic_api(name.kind), 0);
     while let Some(patch) = update.patch.take() {
         match api.patch(&name.name, params, &patch).await {
             Ok(_) => break,

@@ -104,12 +104,12 @@ pub fn validate(
         }
     };
     let metadata = admission::lws::validate_metadata(&object);
-    let found = [&errors, &metadata]
+    let webhook_errors = [&errors, &metadata]
         .into_iter()
-        .find(|found| !found.is_empty());
-    // Most CEL rules repeat a check of the webhook, whose message also shows the value.
+        .find(|list| !list.is_empty());
+    // CEL rules come last, because most of them repeat a webhook check that has a better message.
     let denial = match schema::structural_errors(manifest.kind, &object)?
-        .or(found.map(ToString::to_string))
+        .or(webhook_errors.map(ToString::to_string))
     {
         None => schema::violated_rules(manifest.kind, &object, old)?,
         denial => denial,

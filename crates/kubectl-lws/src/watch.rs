@@ -24,7 +24,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum time between two reads, because a read may depend on objects that are not watched.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A stream with one item per watch event. Its errors are permanent.
+/// A stream with one item per watch event. It yields only errors that a retry cannot fix.
 pub type Changes = BoxStream<'static, Result<()>>;
 
 /// Watches the objects that `config` selects.
@@ -44,13 +44,13 @@ where
 }
 
 /// Watches a LeaderWorkerSet or DisaggregatedSet and its pods.
-pub fn set_and_pods(cluster: &Cluster, name: &ObjectName) -> Changes {
+pub fn object_and_pods(cluster: &Cluster, name: &ObjectName) -> Changes {
     let by_name = watcher::Config::default().fields(&format!("metadata.name={}", name.name));
     let by_label = watcher::Config::default().labels(&name.selector());
-    let set = objects(cluster.sets(name.kind), by_name, name.to_string());
+    let object = objects(cluster.dynamic_api(name.kind), by_name, name.to_string());
     let pods = cluster.api::<PartialObjectMeta<Pod>>();
     let pods = objects(pods, by_label, format!("the pods of {name}"));
-    stream::select(set, pods).boxed()
+    stream::select(object, pods).boxed()
 }
 
 /// Calls `read` after every batch of changes, until the watch or `read` fails permanently.
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn only_server_side_failures_of_a_read_are_retried() {
         for (code, expected) in [(403, false), (404, false), (429, true), (503, true)] {
-            let status = Status::failure("no", "R").with_code(code).boxed();
+            let status = Status::failure("failed", "Test").with_code(code).boxed();
             let error = anyhow::Error::new(kube::Error::Api(status)).context("cannot read");
             assert_eq!(is_transient(&error), expected, "{code}");
         }

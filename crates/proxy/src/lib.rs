@@ -14,7 +14,7 @@ use kube::config::Kubeconfig;
 /// environment variables select. `env` looks up a variable.
 ///
 /// # Errors
-/// If the selected proxy is not a valid URL.
+/// Fails if the selected proxy is not a valid URL.
 pub fn select(
     server: &Uri,
     proxy_url: Option<&str>,

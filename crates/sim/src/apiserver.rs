@@ -1,7 +1,8 @@
 //! A fake API server with resource versions, watches, preconditions, finalizers and grace periods.
 //!
-//! Objects are stored as JSON. Every write appends to a log, from which watches and stale LISTs are
-//! served. The `by` argument of a write identifies its author for invariants and reports.
+//! Objects are stored as JSON. Every write appends a [`Commit`] to a log, from which watches and
+//! stale LISTs are served. The `by` argument of a write names the client, for invariants and
+//! reports.
 
 pub mod api;
 mod apply;
@@ -45,7 +46,7 @@ pub struct Commit {
     pub version: u64,
     /// The time of the write.
     pub at: Timestamp,
-    /// The author. Manager replicas start with `lws`.
+    /// The client. The names of `lws-manager` replicas start with `lws`.
     pub by: &'static str,
     /// The event type.
     pub change: Change,
@@ -86,10 +87,12 @@ pub struct Deletion {
 #[derive(Clone, Debug)]
 pub struct Store {
     version: u64,
-    /// Resource versions are counted per kind, and UIDs per name, so that independent writes
-    /// commute. Exhaustive search relies on this to merge states.
+    /// Resource versions are counted per kind, and UIDs per name, so that independent writes give
+    /// the same result in any order. Exhaustive search relies on this to merge states.
     versions: BTreeMap<Kind, u64>,
+    /// How often each name has been created.
     instances: BTreeMap<Key, u32>,
+    /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
     now: Timestamp,
@@ -174,19 +177,12 @@ impl Store {
     /// Returns the objects of a kind as of `version`.
     pub fn list_at(&self, kind: Kind, version: u64) -> BTreeMap<Key, Arc<Value>> {
         let mut objects = BTreeMap::new();
-        for commit in self
-            .log
-            .iter()
-            .filter(|c| c.key.kind == kind && c.version <= version)
-        {
+        let commits = self.log.iter().filter(|c| c.key.kind == kind);
+        for commit in commits.filter(|c| c.version <= version) {
             match commit.change {
-                Change::Added | Change::Modified => {
-                    objects.insert(commit.key.clone(), commit.object.clone());
-                }
-                Change::Deleted => {
-                    objects.remove(&commit.key);
-                }
-            }
+                Change::Deleted => objects.remove(&commit.key),
+                _ => objects.insert(commit.key.clone(), commit.object.clone()),
+            };
         }
         objects
     }
@@ -327,7 +323,7 @@ impl Store {
         let mut object = (*live).clone();
         mark_deleted(&mut object, self.now, grace, finalizer);
         if grace_left(&object) == 0 && finalizers(&object).is_empty() {
-            return Ok(self.remove(by, key, object));
+            return Ok(self.commit(by, key.clone(), object, Change::Deleted));
         }
         if object == *live {
             Ok(live)
@@ -344,7 +340,7 @@ impl Store {
         let mut object = (*live).clone();
         metadata(&mut object).insert("deletionGracePeriodSeconds".into(), json!(0));
         if finalizers(&object).is_empty() {
-            self.remove(by, key, object);
+            self.commit(by, key.clone(), object, Change::Deleted);
         } else if object != *live {
             self.commit(by, key.clone(), object, Change::Modified);
         }
@@ -362,16 +358,16 @@ impl Store {
             return Ok(live.clone());
         }
         validate::check(key.kind, Some(live), &object)?;
-        let is_bound = object["spec"].get("nodeName") != live["spec"].get("nodeName");
-        let is_changed = object.get("spec") != live.get("spec") && !is_bound;
+        let is_binding = object["spec"].get("nodeName") != live["spec"].get("nodeName");
+        let is_changed = object.get("spec") != live.get("spec") && !is_binding;
         if key.kind.has_generation() && is_changed {
             let generation = live["metadata"]["generation"].as_i64().unwrap_or(0);
             object["metadata"]["generation"] = json!(generation.saturating_add(1));
         }
-        let is_terminal =
+        let is_removable =
             is_terminating(&object) && finalizers(&object).is_empty() && grace_left(&object) == 0;
-        if is_terminal {
-            return Ok(self.remove(by, key, object));
+        if is_removable {
+            return Ok(self.commit(by, key.clone(), object, Change::Deleted));
         }
         Ok(self.commit(by, key.clone(), object, Change::Modified))
     }
@@ -384,10 +380,6 @@ impl Store {
             .or_insert(json!(format!("uid-restored-{}", self.version)));
         meta.remove("managedFields");
         self.commit("user", key, object, Change::Added);
-    }
-
-    fn remove(&mut self, by: &'static str, key: &Key, object: Value) -> Arc<Value> {
-        self.commit(by, key.clone(), object, Change::Deleted)
     }
 
     fn commit(
@@ -432,7 +424,7 @@ fn drop_empty(fields: &mut Map<String, Value>) {
 /// Replaces a submitted status with the kind's initial status.
 fn init_status(kind: Kind, object: &mut Value) {
     match kind {
-        Kind::Pod => set(object, "status", json!({"phase": "Pending"})),
+        Kind::Pod => set_field(object, "status", json!({"phase": "Pending"})),
         Kind::StatefulSet
         | Kind::LeaderWorkerSet
         | Kind::DisaggregatedSet
@@ -494,7 +486,7 @@ fn keep_system_metadata(live: &Value, object: &mut Value) {
 
 fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Option<&str>) {
     let meta = metadata(object);
-    let shorter = meta
+    let is_shorter = meta
         .get("deletionGracePeriodSeconds")
         .and_then(Value::as_i64)
         .is_none_or(|old| grace < old);
@@ -505,7 +497,7 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
         let deadline = now + jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into()));
         meta.insert("deletionTimestamp".into(), json!(deadline.to_string()));
     }
-    if shorter {
+    if is_shorter {
         meta.insert("deletionGracePeriodSeconds".into(), json!(grace));
     }
     // This request's propagation policy replaces that of an earlier deletion.
@@ -580,7 +572,7 @@ pub fn value_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
 /// Returns the metadata, inserting it if it is missing.
 pub fn metadata(object: &mut Value) -> &mut Map<String, Value> {
     if !object.get("metadata").is_some_and(Value::is_object) {
-        set(object, "metadata", json!({}));
+        set_field(object, "metadata", json!({}));
     }
     object["metadata"]
         .as_object_mut()
@@ -588,7 +580,7 @@ pub fn metadata(object: &mut Value) -> &mut Map<String, Value> {
 }
 
 /// Sets a top-level field.
-pub fn set(object: &mut Value, name: &str, value: Value) {
+pub fn set_field(object: &mut Value, name: &str, value: Value) {
     if !object.is_object() {
         *object = json!({});
     }

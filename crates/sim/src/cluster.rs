@@ -25,7 +25,7 @@ impl Cluster {
     pub fn new() -> Self {
         let setup = Setup {
             standalone: true,
-            hash: true,
+            hash_identity: true,
             ..Setup::default()
         };
         Self {

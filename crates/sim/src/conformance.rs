@@ -1,10 +1,10 @@
 //! Comparison of the simulator with a real control plane.
 //!
 //! A [`Trace`] is a random list of requests. [`Simulated`] sends them to the simulator, and an
-//! end-to-end test sends them to a real cluster. After each request both converge, and their
-//! responses and [`View`]s must be equal.
+//! end-to-end test sends them to a real cluster. After each request, both wait until no object
+//! changes any more. Their responses and normalized objects ([`View`]s) must then be equal.
 
-mod families;
+mod generators;
 mod mask;
 mod simulated;
 mod trace;

@@ -1,4 +1,5 @@
-//! Runs whole reconciles without interleaving or a clock, for fuzz targets and benchmarks.
+//! Runs a reconcile from start to finish in one call and at a fixed time, for fuzz targets and
+//! benchmarks.
 
 use std::time::Duration;
 

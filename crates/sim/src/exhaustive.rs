@@ -3,9 +3,8 @@
 //! A sample of the states at the depth limit is also run to convergence.
 
 use std::collections::HashMap;
-use std::fmt;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,12 +15,12 @@ use crate::random::Rng;
 use crate::world::{Setup, World};
 
 /// One in this many states at the depth limit is run to convergence.
-const SAMPLE: u64 = 128;
+const SAMPLE_INTERVAL: u64 = 128;
 
 /// The limits of a search.
 #[derive(Clone, Copy, Debug)]
-pub struct Bound {
-    /// Steps from the start.
+pub struct Limits {
+    /// Maximum number of steps on a path.
     pub depth: u8,
     /// Maximum number of manager crashes on a path.
     pub crashes: u8,
@@ -29,7 +28,7 @@ pub struct Bound {
 
 /// Statistics of a search.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Explored {
+pub struct SearchStats {
     /// Distinct states that were expanded.
     pub states: u64,
     /// Transitions taken.
@@ -40,22 +39,7 @@ pub struct Explored {
     pub time: Duration,
 }
 
-impl fmt::Display for Explored {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            states,
-            steps,
-            leaves,
-            time,
-        } = self;
-        write!(
-            f,
-            "{states} states, {steps} steps, {leaves} at the depth limit, {time:.1?}"
-        )
-    }
-}
-
-/// A counterexample.
+/// A sequence of steps that violates an invariant.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
     /// The violation.
@@ -65,12 +49,12 @@ pub struct Counterexample {
 }
 
 struct Search {
-    bound: Bound,
+    limits: Limits,
     /// The greatest remaining depth with which each state was visited.
     visited: Mutex<HashMap<u64, u8>>,
     steps: AtomicU64,
     leaves: AtomicU64,
-    found: Mutex<Option<Counterexample>>,
+    counterexample: OnceLock<Counterexample>,
 }
 
 /// Runs `setup` to convergence, then explores every interleaving that follows `user_actions`.
@@ -80,8 +64,8 @@ struct Search {
 pub fn explore(
     setup: &Setup,
     user_actions: &[UserAction],
-    bound: Bound,
-) -> Result<Explored, Box<Counterexample>> {
+    limits: Limits,
+) -> Result<SearchStats, Box<Counterexample>> {
     let started = Instant::now();
     let without_path = |violation| {
         Box::new(Counterexample {
@@ -93,21 +77,18 @@ pub fn explore(
     start.run().map_err(without_path)?;
     start.explore_with(user_actions);
     let search = Search {
-        bound,
+        limits,
         visited: Mutex::new(HashMap::new()),
         steps: AtomicU64::new(0),
         leaves: AtomicU64::new(0),
-        found: Mutex::new(None),
+        counterexample: OnceLock::new(),
     };
-    search.all(&start);
-    if let Some(found) = search.found.into_inner().ok().flatten() {
-        return Err(Box::new(found));
+    search.run(&start);
+    if let Some(counterexample) = search.counterexample.into_inner() {
+        return Err(Box::new(counterexample));
     }
-    Ok(Explored {
-        states: search
-            .visited
-            .into_inner()
-            .map_or(0, |visited| visited.len() as u64),
+    Ok(SearchStats {
+        states: search.visited.into_inner().unwrap().len() as u64,
         steps: search.steps.into_inner(),
         leaves: search.leaves.into_inner(),
         time: started.elapsed(),
@@ -116,20 +97,20 @@ pub fn explore(
 
 impl Search {
     /// Expands the first levels breadth-first and distributes the subtrees over all cores.
-    fn all(&self, start: &World) {
-        let mut roots = vec![(start.clone(), self.bound.crashes, Vec::new())];
-        let mut depth_left = self.bound.depth;
+    fn run(&self, start: &World) {
+        let mut roots = vec![(start.clone(), self.limits.crashes, Vec::new())];
+        let mut depth_left = self.limits.depth;
         while roots.len() < 64 && depth_left > 0 && !roots.is_empty() {
             depth_left -= 1;
             let next = roots
                 .iter()
-                .flat_map(|(world, crashes, path)| self.next(world, *crashes, path))
+                .flat_map(|(world, crashes, path)| self.successors(world, *crashes, path))
                 .filter(|(world, crashes, _)| self.is_new(world, *crashes, depth_left))
                 .collect();
             roots = next;
         }
         let next = AtomicUsize::new(0);
-        let work = || {
+        let worker = || {
             while let Some((world, crashes, path)) = roots.get(next.fetch_add(1, Ordering::Relaxed))
             {
                 self.visit(world, *crashes, depth_left, path);
@@ -137,7 +118,7 @@ impl Search {
         };
         thread::scope(|scope| {
             for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-                scope.spawn(work);
+                scope.spawn(worker);
             }
         });
     }
@@ -146,11 +127,11 @@ impl Search {
         if depth_left == 0 {
             return self.visit_leaf(world, path);
         }
-        for (next, crashes, path) in self.next(world, crashes, path) {
-            if self.found.lock().is_ok_and(|found| found.is_some()) {
+        for (next, crashes, path) in self.successors(world, crashes, path) {
+            if self.counterexample.get().is_some() {
                 return;
             }
-            // Most states are leaves, and hashing them would save no further exploration.
+            // Most states are at the depth limit, where deduplicating them would save no work.
             if depth_left == 1 || self.is_new(&next, crashes, depth_left - 1) {
                 self.visit(&next, crashes, depth_left - 1, &path);
             }
@@ -158,34 +139,37 @@ impl Search {
     }
 
     /// Returns the successors of a state, each with its remaining crashes and its path.
-    fn next(&self, world: &World, crashes: u8, path: &[String]) -> Vec<(World, u8, Vec<String>)> {
-        let longer = |step: String| path.iter().cloned().chain([step]).collect::<Vec<_>>();
-        let mut all = Vec::new();
+    fn successors(
+        &self,
+        world: &World,
+        crashes: u8,
+        path: &[String],
+    ) -> Vec<(World, u8, Vec<String>)> {
+        let extended_path = |step: String| path.iter().cloned().chain([step]).collect::<Vec<_>>();
+        let mut successors = Vec::new();
         let mut world = world.clone();
-        for number in 0..world.choices() {
+        for index in 0..world.choices() {
             let mut next = world.clone();
-            let (step, result) = next.choose(number);
+            let (step, result) = next.choose(index);
             self.steps.fetch_add(1, Ordering::Relaxed);
             match result {
-                Ok(()) => all.push((next, crashes, longer(step))),
-                Err(violation) => self.record(violation, longer(step)),
+                Ok(()) => successors.push((next, crashes, extended_path(step))),
+                Err(violation) => self.record(violation, extended_path(step)),
             }
         }
         if crashes > 0 && world.active_manager().is_some() {
             let mut next = world.clone();
             next.crash_active_manager();
-            all.push((next, crashes - 1, longer("crash".to_owned())));
+            successors.push((next, crashes - 1, extended_path("crash".to_owned())));
         }
-        all
+        successors
     }
 
     fn is_new(&self, world: &World, crashes: u8, depth_left: u8) -> bool {
         let mut hasher = Fingerprint::default();
         hasher.hash(&crashes);
         world.fingerprint(&mut hasher);
-        let Ok(mut visited) = self.visited.lock() else {
-            return false;
-        };
+        let mut visited = self.visited.lock().unwrap();
         let hash = hasher.finish();
         let is_new = visited.get(&hash).is_none_or(|before| *before < depth_left);
         if is_new {
@@ -194,10 +178,10 @@ impl Search {
         is_new
     }
 
-    /// Runs a sample of the leaves to convergence.
+    /// Counts a state at the depth limit, and runs a sample of those to convergence.
     fn visit_leaf(&self, world: &World, path: &[String]) {
         let number = self.leaves.fetch_add(1, Ordering::Relaxed);
-        if !number.is_multiple_of(SAMPLE) {
+        if !number.is_multiple_of(SAMPLE_INTERVAL) {
             return;
         }
         let mut world = world.clone();
@@ -209,8 +193,7 @@ impl Search {
     }
 
     fn record(&self, violation: Violation, path: Vec<String>) {
-        if let Ok(mut found) = self.found.lock() {
-            found.get_or_insert(Counterexample { violation, path });
-        }
+        self.counterexample
+            .get_or_init(|| Counterexample { violation, path });
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A running hash of everything that determines a state's future.
+/// A hasher for everything that affects how a simulation continues.
 #[derive(Default)]
 pub struct Fingerprint(DefaultHasher);
 

@@ -1,11 +1,13 @@
 //! The invariants that are checked for every plan, after every write and on convergence.
 //!
-//! The checks deliberately recompute what the planners compute. Those of single plans share some
-//! arithmetic with `lws-core`, such as the rollout limits; those of availability count pods.
+//! The checks deliberately recompute what the controllers compute. The checks of single plans share
+//! some arithmetic with `lws-core`, such as the rollout limits. The availability checks count pods
+//! instead.
 //!
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
 //! cluster has converged when faults have ended and no more writes occur. The glossary in
-//! `docs/README.md` defines the API's terms.
+//! `docs/README.md` defines the API's terms, and `docs/design/disaggregatedset.md` those of
+//! DisaggregatedSet rollouts: child, target and drain.
 
 mod claims;
 mod commits;
@@ -33,7 +35,7 @@ use crate::apiserver::Kind;
 pub enum Invariant {
     /// The manager changes only objects that it owns or adopts.
     Ownership,
-    /// A write affects only the object instance and version that was planned for.
+    /// A write affects only the UID and resourceVersion that the reconcile read.
     Preconditions,
     /// The manager never changes a user's spec, labels or annotations.
     SpecUnchanged,
@@ -59,7 +61,7 @@ pub enum Invariant {
     PodContract,
     /// Workers follow the startup policy and their leader's topology domain.
     WorkerStartup,
-    /// Workers are not created while their predecessors hold their names.
+    /// Workers are not created while old pods still have their names.
     NoNameConflicts,
     /// A Hash leader is marked ready only if its workers are available.
     GroupReadiness,
@@ -79,7 +81,7 @@ pub enum Invariant {
     RestartBackoff,
     /// A revision identifies one template, and workers have their leader's revision.
     RevisionConsistency,
-    /// The partition only falls during a rollout.
+    /// The partition never increases during a rollout.
     PartitionNeverRises,
     /// A rollout keeps the ready groups that `maxUnavailable` requires.
     MaxUnavailable,
@@ -109,16 +111,19 @@ pub enum Invariant {
     RoleReplicas,
     /// A slice's steps affect only its children, and only removed slices are deleted.
     SliceIsolation,
-    /// The recorded initial size of an old revision never changes.
+    /// The `initial-replicas` annotation of an old revision never changes.
     InitialReplicas,
-    /// In a planned removal, workers outlive their leader.
+    /// When a rollout or scale-down removes a group, the workers outlive their leader.
     LeaderStopsFirst,
 }
 
 impl Invariant {
     /// Returns a violation of this invariant as an error.
     pub(crate) fn fail<T>(self, message: impl Into<String>) -> Result<T, Violation> {
-        Err(violated(self, message))
+        Err(Violation {
+            invariant: self,
+            message: message.into(),
+        })
     }
 }
 
@@ -129,14 +134,6 @@ pub struct Violation {
     pub invariant: Invariant,
     /// A description of the offending state.
     pub message: String,
-}
-
-/// Creates a violation.
-pub fn violated(invariant: Invariant, message: impl Into<String>) -> Violation {
-    Violation {
-        invariant,
-        message: message.into(),
-    }
 }
 
 /// The record of an object, which outlives its deletion.
@@ -150,21 +147,22 @@ pub struct ObjectRecord {
     pub controller: Option<String>,
 }
 
-/// History of a run.
+/// The facts about earlier writes that the LeaderWorkerSet invariants need.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// Every object by UID.
-    pub known: BTreeMap<String, ObjectRecord>,
+    pub objects: BTreeMap<String, ObjectRecord>,
     /// Number of pod deletions and restarts in each group, by leader UID.
     pub failures: BTreeMap<String, u32>,
-    /// Leaders that must be recreated, with the managers that had the failed pod in their cache.
+    /// UIDs of the leaders that must be recreated, each with the indexes of the managers that had
+    /// the failed pod in their cache.
     pub required_recreations: BTreeMap<String, BTreeSet<usize>>,
     /// Leaders that a manager deleted.
     pub deleted_leaders: BTreeSet<String>,
     /// A write may be repeated, because of a lost response, a crash or two active managers.
-    pub may_repeat: bool,
+    pub writes_may_repeat: bool,
     /// The manager's clock has jumped, so backoff durations cannot be checked.
-    pub clock_stepped: bool,
+    pub clock_jumped: bool,
     /// Leaders that were ready at some time.
     pub ready_leaders: BTreeSet<String>,
     /// Recreations by LeaderWorkerSet, revision and group index, since the last recovery.
@@ -175,7 +173,8 @@ pub struct History {
     pub writes: u64,
     /// Number of deletions, by pod name.
     pub pod_deletions: BTreeMap<String, u32>,
-    /// Worker StatefulSets that were planned before a conflicting pod had reached the cache.
+    /// UIDs of the worker StatefulSets that were created before a pod with a conflicting name had
+    /// reached the manager's cache.
     pub planned_from_stale_cache: BTreeSet<String>,
     /// Times of the StatefulSet controller's failed creates in the last minute, by pod name.
     pub failed_creates: BTreeMap<String, Vec<u64>>,
@@ -189,24 +188,25 @@ impl History {
 
     /// Returns the leader that a pod had before it was orphaned.
     fn former_leader_of(&self, pod: &Value) -> Option<String> {
-        let known = self.known.get(uid(pod))?;
-        self.leader_via(known.controller.as_ref()?, pod)
+        let object = self.objects.get(uid(pod))?;
+        self.leader_via(object.controller.as_ref()?, pod)
     }
 
     /// Returns the leader of a pod that the StatefulSet or ReplicaSet `workload_uid` controls.
     fn leader_via(&self, workload_uid: &str, pod: &Value) -> Option<String> {
-        match &self.known.get(workload_uid)?.controller {
+        match &self.objects.get(workload_uid)?.controller {
             Some(owner) if self.is_pod(owner) => Some(owner.clone()),
             _ => is_leader(pod).then(|| uid(pod).to_owned()),
         }
     }
 
     fn is_pod(&self, uid: &str) -> bool {
-        self.known.get(uid).map(|record| record.kind) == Some(Kind::Pod)
+        self.objects.get(uid).map(|record| record.kind) == Some(Kind::Pod)
     }
 
-    /// Moves a recreation count to the Hash group that replaces another.
-    fn inherit(&mut self, from: &str, to: &str) {
+    /// Moves a recreation count to the Hash group that replaces another. The keys have the form
+    /// `revision/group`.
+    fn move_recreation_count(&mut self, from: &str, to: &str) {
         let found = self
             .recreations
             .keys()
@@ -224,18 +224,19 @@ impl History {
         let mut uid = uid.to_owned();
         // The longest chain is worker, StatefulSet, leader, ReplicaSet, Deployment and LWS.
         for _ in 0..6 {
-            match self.known.get(&uid) {
-                Some(known) if known.kind == Kind::LeaderWorkerSet => return true,
+            match self.objects.get(&uid) {
+                Some(object) if object.kind == Kind::LeaderWorkerSet => return true,
                 Some(ObjectRecord {
                     controller: Some(owner),
                     ..
                 }) => uid.clone_from(owner),
-                // A restored leader workload has pods before its set adopts it.
-                Some(known) if matches!(known.kind, Kind::StatefulSet | Kind::Deployment) => {
+                // A leader StatefulSet or Deployment that was restored from a backup has pods
+                // before its LeaderWorkerSet adopts it.
+                Some(object) if matches!(object.kind, Kind::StatefulSet | Kind::Deployment) => {
                     return self
-                        .known
+                        .objects
                         .values()
-                        .any(|lws| lws.kind == Kind::LeaderWorkerSet && lws.name == known.name);
+                        .any(|lws| lws.kind == Kind::LeaderWorkerSet && lws.name == object.name);
                 }
                 Some(_) | None => return false,
             }

@@ -16,7 +16,8 @@
 //! | [`direct`] | runs single reconciles for fuzz targets and benchmarks |
 //! | [`conformance`] | compares the simulator with a real control plane |
 //!
-//! See `docs/design/testing.md` for how to add a scenario and replay a failure.
+//! The *manager* is the `lws-manager` process, and a *plan* is the list of writes that one
+//! reconcile computes. See `docs/design/testing.md` for how to add a scenario and replay a failure.
 
 pub mod actors;
 pub mod apiserver;

@@ -4,7 +4,10 @@
 //! the production code needs no test hooks.
 //!
 //! A snapshot is the cached state that one reconcile reads, and a [`Step`] is one write that it
-//! plans. The glossary in `docs/README.md` defines Hash identity, exhausted groups and slices.
+//! plans. A child is a LeaderWorkerSet that a DisaggregatedSet owns. A DisaggregatedSet rollout
+//! scales up the *target* revision, which is that of the current spec, and *drains* (scales down)
+//! the old ones. The glossary in `docs/README.md` defines Hash identity, exhausted groups and
+//! slices.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +29,7 @@ pub enum Mutant {
     AdoptsForeignObjects,
     /// Deletes without a UID precondition.
     DeletesWithoutUid,
-    /// Patches children without a resourceVersion precondition.
+    /// Scales children without a resourceVersion precondition.
     PatchesWithoutVersion,
     /// Writes the spec instead of the status.
     WritesSpec,
@@ -44,9 +47,9 @@ pub enum Mutant {
     KeepsDrainedRevisions,
     /// Never deletes old ControllerRevisions.
     KeepsControllerRevisions,
-    /// Retains exhausted groups in a terminating namespace.
+    /// Keeps the finalizer of exhausted groups in a terminating namespace.
     IgnoresNamespaceDeletion,
-    /// Deletes claims instead of marking them for deletion on scale-down.
+    /// Deletes PersistentVolumeClaims instead of marking them for deletion on scale-down.
     IgnoresRetentionPolicy,
     /// Creates one worker too many.
     ExtraWorker,
@@ -56,15 +59,15 @@ pub enum Mutant {
     IgnoresLeaderReadiness,
     /// Lets workers run outside their leader's topology domain.
     OmitsNodeSelector,
-    /// Starts a group while pods of its predecessor exist.
+    /// Starts a recreated group while its old pods still exist.
     IgnoresPredecessors,
     /// Marks every Hash group as ready.
     AlwaysGroupReady,
-    /// Ungates Hash leaders while old groups are terminating.
+    /// Removes the scheduling gate of Hash leaders while old groups are terminating.
     IgnoresTerminatingGroups,
     /// Never recreates a failed group.
     NeverRecreates,
-    /// Attributes a predecessor's workers to the new leader.
+    /// Treats the old workers of a recreated group as workers of its new leader.
     BlamesNewLeader,
     /// Deletes a running leader as if it had exited.
     DeletesRunningLeader,
@@ -73,7 +76,7 @@ pub enum Mutant {
     /// Does not count recreations.
     SkipsRestartCount,
     /// Gives each replacement Hash group a fresh restart budget.
-    SkipsCountHandover,
+    SkipsCountInheritance,
     /// Treats the restart backoff as expired.
     SkipsBackoff,
     /// Labels the worker StatefulSet with another revision.
@@ -110,7 +113,7 @@ pub enum Mutant {
     IgnoresScalers,
     /// Deletes a child as if its slice had been removed.
     RemovesLiveSlice,
-    /// Updates the initial size of a child while draining it.
+    /// Updates the `initial-replicas` annotation of a child while draining it.
     RewritesInitialReplicas,
     /// Deletes children with foreground propagation.
     DeletesInForeground,
@@ -291,6 +294,7 @@ fn delete(target: &Target, uid: &Uid) -> Intent {
     }
 }
 
+/// Returns whether a mutant omits a step.
 fn drops(mutant: Mutant, step: &Step) -> bool {
     let is_patch = matches!(step.intent, Intent::Patch { .. });
     match (mutant, step.reason) {
@@ -298,7 +302,7 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (KeepsDrainedRevisions, Reason::RevisionDrained)
         | (KeepsControllerRevisions, Reason::RevisionObsolete)
         | (NeverRecreates, Reason::GroupFailed)
-        | (SkipsCountHandover, Reason::CountInherited)
+        | (SkipsCountInheritance, Reason::CountInherited)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
         (SkipsRestartCount, Reason::GroupFailed) => is_patch,
         _ => false,

@@ -1,6 +1,8 @@
 //! A splitmix64 generator, implemented here so that dependency updates cannot change a seed's run.
 
-/// A seeded generator.
+use std::ops::{RangeInclusive, RangeTo};
+
+/// A seeded random number generator.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
@@ -10,8 +12,8 @@ impl Rng {
         Self(seed ^ 0x5851_f42d_4c95_7f2d)
     }
 
-    /// Returns the next number.
-    pub fn draw(&mut self) -> u64 {
+    /// Returns a number from the whole range of `u64`.
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -19,19 +21,23 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Returns a number below `bound`, or 0 if `bound` is 0.
-    pub fn below(&mut self, bound: u64) -> u64 {
-        if bound == 0 { 0 } else { self.draw() % bound }
+    /// Returns a number in `range`. An empty range yields 0 and does not advance the generator.
+    pub fn u64(&mut self, range: RangeTo<u64>) -> u64 {
+        match range.end {
+            0 => 0,
+            end => self.next_u64() % end,
+        }
     }
 
-    /// Returns true with a probability of `per_mille` / 1000.
-    pub fn chance(&mut self, per_mille: u64) -> bool {
-        self.below(1000) < per_mille
+    /// Returns a number in `range`.
+    pub fn i64(&mut self, range: RangeInclusive<i64>) -> i64 {
+        let (min, max) = range.into_inner();
+        min + self.u64(..max.abs_diff(min) + 1).cast_signed()
     }
 
-    /// Returns a number from `min` to `max`, inclusive.
-    pub fn between(&mut self, min: i64, max: i64) -> i64 {
-        min + self.below(max.abs_diff(min) + 1).cast_signed()
+    /// Returns true with the given probability, which is rounded to a multiple of 0.001.
+    pub fn random_bool(&mut self, probability: f64) -> bool {
+        self.u64(..1000) < (probability * 1000.0).round() as u64
     }
 
     /// Returns a copy of a random element.
@@ -39,12 +45,12 @@ impl Rng {
     /// # Panics
     /// If the list is empty.
     pub fn choose<T: Clone>(&mut self, list: &[T]) -> T {
-        self.pick(list).expect("the list is not empty").clone()
+        self.try_choose(list).expect("the list is empty").clone()
     }
 
     /// Returns a random element, or `None` if the list is empty.
-    pub fn pick<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
-        list.get(usize::try_from(self.below(list.len() as u64)).unwrap_or(0))
+    pub fn try_choose<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
+        list.get(self.u64(..list.len() as u64) as usize)
     }
 }
 
@@ -54,11 +60,11 @@ mod tests {
 
     #[test]
     fn seed_determines_the_sequence() {
-        let draw = |seed| {
+        let sequence = |seed| {
             let mut rng = Rng::new(seed);
-            (0..4).map(|_| rng.below(1000)).collect::<Vec<_>>()
+            (0..4).map(|_| rng.u64(..1000)).collect::<Vec<_>>()
         };
-        assert_eq!(draw(7), draw(7));
-        assert_ne!(draw(7), draw(8));
+        assert_eq!(sequence(7), sequence(7));
+        assert_ne!(sequence(7), sequence(8));
     }
 }

@@ -1,11 +1,11 @@
 //! A simulated manager replica that drives the production [`Runtime`].
 //!
-//! Watches can lag, and each request is sent, committed and answered in separate steps. A crash
-//! discards all of this state.
+//! Watches can lag. Sending a request, processing it in the API server and receiving the response
+//! are separate steps. A crash discards all of this state.
 
 pub mod candidate;
+mod reconcile;
 mod watches;
-mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use jiff::Timestamp;
 use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
 use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
+use reconcile::Phase;
+pub use reconcile::{Decision, RequestState, RunningReconcile};
 pub use watches::apply as apply_event;
 use watches::{Update, apply, is_selected, writable_kind};
-use work::Phase;
-pub use work::{Decision, RequestState, RunningReconcile};
 
 use crate::apiserver;
 use crate::apiserver::{Commit, Kind, Response, Store};
@@ -26,7 +26,7 @@ use crate::fingerprint::Fingerprint;
 use crate::mutants::Mutation;
 use crate::replica::candidate::Candidate;
 
-/// The fixed substitute for the random number from 0 to 1 that spreads out retries.
+/// A constant in place of the random number from 0 to 1 that adds jitter to retries.
 const JITTER: f64 = 0.5;
 
 /// The state of a watch.
@@ -51,7 +51,7 @@ pub struct ManagerState {
     pub candidate: Option<Candidate>,
     /// The production runtime.
     pub runtime: Runtime,
-    /// Watches.
+    /// The watch of each kind.
     pub watches: BTreeMap<Kind, Watch>,
     /// Stalled watches, with the time at which each resumes.
     pub stalled: BTreeMap<Kind, Duration>,
@@ -64,8 +64,9 @@ pub struct ManagerState {
 }
 
 impl ManagerState {
-    /// Creates a replica that has just started, with four workers per controller. `mutation` is
-    /// the injected bug, if any, and `cooldown` the pause between two reconciles of a set.
+    /// Creates a replica that has just started, with four workers per controller. `mutation` is the
+    /// injected bug, if any, and `cooldown` the minimum interval between two reconciles of a
+    /// LeaderWorkerSet.
     pub fn new(
         mutation: Mutation,
         controllers: &[Controller],
@@ -82,7 +83,7 @@ impl ManagerState {
                     .map(|controller| (*controller, 4))
                     .collect(),
                 cooldown,
-                // Resyncs would hide missing triggers.
+                // A periodic resync would hide a watch event that fails to enqueue its key.
                 resync_period: None,
             }),
             watches: unlisted(&watched),
@@ -94,7 +95,7 @@ impl ManagerState {
         }
     }
 
-    /// Returns whether a shutdown has drained the reconciles and can release the Lease.
+    /// Returns whether a shutdown has finished all reconciles and can release the Lease.
     pub fn can_release(&self) -> bool {
         let is_done = self.reconciles.is_empty();
         self.is_shutting_down
@@ -102,26 +103,26 @@ impl ManagerState {
             && self
                 .candidate
                 .as_ref()
-                .is_some_and(|one| !one.is_releasing())
+                .is_some_and(|candidate| !candidate.is_releasing())
     }
 
-    /// Returns whether the Lease allows a write to start.
+    /// Returns whether the Lease was renewed recently enough to start a write.
     pub fn may_write(&self, now: Duration) -> bool {
         let Some(candidate) = &self.candidate else {
             return true;
         };
-        candidate.fence().is_some_and(|fence| now < fence.until)
+        candidate.fence().is_some_and(|fence| now < fence.start_by)
     }
 
-    /// Returns whether writes in flight have passed their deadline.
+    /// Returns whether writes in flight must be cancelled because the Lease is about to expire.
     pub fn is_past_write_deadline(&self, now: Duration) -> bool {
         let Some(candidate) = &self.candidate else {
             return false;
         };
-        candidate.fence().is_none_or(|fence| now >= fence.hard)
+        candidate.fence().is_none_or(|fence| now >= fence.finish_by)
     }
 
-    /// Hashes the state that affects future behavior. A watch counts as its undelivered events.
+    /// Hashes the state that affects future behavior. For a watch, that is its undelivered events.
     pub fn fingerprint(&self, store: &Store, into: &mut Fingerprint) {
         into.hash_debug(&(
             self.is_active,
@@ -228,7 +229,7 @@ impl ManagerState {
 
     /// Returns when the next timer, watch stall or injected latency expires.
     pub fn next_deadline(&self, now: Duration) -> Option<Duration> {
-        let slow = self.reconciles.iter().map(|work| work.slow_until);
+        let slow = self.reconciles.iter().map(|running| running.slow_until);
         let faults = self.stalled.values().copied().chain(slow);
         faults
             .filter(|until| *until > now)
@@ -236,7 +237,8 @@ impl ManagerState {
             .min()
     }
 
-    /// Dequeues a key, plans it, and passes the plan to `check`.
+    /// Dequeues a key, computes its writes and passes them to `check`. `now` is the monotonic time,
+    /// and `at` the wall clock.
     pub fn dequeue(
         &mut self,
         controller: Controller,
@@ -259,18 +261,18 @@ impl ManagerState {
                 .done(controller, &key, &ReconcileOutcome::NotFound, now, JITTER);
         };
         let snapshot = observed.into_snapshot();
-        let mut work = RunningReconcile {
+        let mut running = RunningReconcile {
             controller,
             key,
             request_state: RequestState::Idle,
             request: 0,
             pod_watch_version: self.pod_watch_version(),
             slow_until: Duration::ZERO,
-            reconcile: work::plan(snapshot.clone(), self.mutation, at),
+            reconcile: reconcile::plan(snapshot.clone(), self.mutation, at),
             snapshot,
         };
-        work.mutate_and_check(Phase::Plan, self.mutation, at, check);
-        self.reconciles.push(work);
+        running.mutate_and_check(Phase::Plan, self.mutation, at, check);
+        self.reconciles.push(running);
     }
 
     /// Performs the next action of a reconcile, and returns whether it sent a request.
@@ -281,21 +283,21 @@ impl ManagerState {
         at: Timestamp,
         check: &mut impl FnMut(Decision<'_>),
     ) -> bool {
-        let work = &mut self.reconciles[index];
-        match work.reconcile.next_action() {
+        let running = &mut self.reconciles[index];
+        match running.reconcile.next_action() {
             Action::Send(request) => {
-                work.request_state = RequestState::Sent(request);
+                running.request_state = RequestState::Sent(request);
                 return true;
             }
             Action::PlanStatus => {
-                work.reconcile.plan_status(None);
-                work.mutate_and_check(Phase::Status, self.mutation, at, check);
+                running.reconcile.plan_status(None);
+                running.mutate_and_check(Phase::Status, self.mutation, at, check);
             }
             Action::Finish => {
-                let work = self.reconciles.remove(index);
-                let outcome = ReconcileOutcome::Completed(work.reconcile.finish(at).into());
+                let running = self.reconciles.remove(index);
+                let outcome = ReconcileOutcome::Completed(running.reconcile.finish(at).into());
                 self.runtime
-                    .done(work.controller, &work.key, &outcome, now, JITTER);
+                    .done(running.controller, &running.key, &outcome, now, JITTER);
             }
         }
         false

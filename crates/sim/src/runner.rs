@@ -1,4 +1,4 @@
-//! Runs the scenarios of a suite on all cores, and shrinks and reports failures.
+//! Runs the scenarios of a suite on all cores, and minimizes and reports failures.
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -46,15 +46,16 @@ pub fn run_suite(suite: &str) {
         path => vec![scenarios::find(path)],
     };
     selected.retain(|scenario| scenario.name.split('/').next() == Some(suite));
-    let timeout = level::number("LWS_SIM_MINUTES").map(|minutes| Duration::from_secs(60 * minutes));
-    let first = level::number("LWS_SIM_FIRST").unwrap_or(0);
+    let timeout =
+        level::env_number("LWS_SIM_MINUTES").map(|minutes| Duration::from_secs(60 * minutes));
+    let first = level::env_number("LWS_SIM_FIRST").unwrap_or(0);
     let mut failures = Vec::new();
     for scenario in &selected {
         let seeds = match (seed, timeout) {
             (Some(seed), _) => seed..seed + 1,
             (None, Some(_)) => first..u64::MAX,
             (None, None) => {
-                first..first + level::runs(scenario.standard_seeds, scenario.full_seeds)
+                first..first + level::seed_count(scenario.standard_seeds, scenario.full_seeds)
             }
         };
         failures.extend(run_seeds(scenario, seeds, timeout));
@@ -66,7 +67,7 @@ pub fn run_suite(suite: &str) {
 struct Summary {
     runs: u64,
     steps: u64,
-    /// Combinations of a fault and the reason of the request that it hit.
+    /// The fault coverage: each injected fault, with the reason of the request that it affected.
     faults: BTreeSet<(&'static str, &'static str)>,
     failures: Vec<String>,
 }
@@ -81,7 +82,7 @@ fn run_seeds(scenario: &Scenario, seeds: Range<u64>, timeout: Option<Duration>) 
             || summary.lock().unwrap().failures.len() >= MAX_FAILURES;
         seeds.lock().unwrap().next().filter(|_| !is_done)
     };
-    let work = || {
+    let worker = || {
         while let Some(seed) = next_seed() {
             let (world, result) = run_case(scenario.case(seed));
             let mut summary = summary.lock().unwrap();
@@ -96,7 +97,7 @@ fn run_seeds(scenario: &Scenario, seeds: Range<u64>, timeout: Option<Duration>) 
     };
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(work);
+            scope.spawn(worker);
         }
     });
     let summary = summary.into_inner().unwrap();
@@ -125,32 +126,33 @@ fn run_case(mut case: Case) -> (World, Result<(), String>) {
     (world, result)
 }
 
-/// Disables faults and shortens fault injection as long as the same invariant fails.
+/// Minimizes a failing setup: disables faults and shortens fault injection as long as the same
+/// invariant fails.
 fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
     if setup.fault_steps == 0 {
         return setup;
     }
     let disablers: [fn(&mut Faults); 20] = [
-        |f| f.crash = 0,
-        |f| f.lag = 0,
-        |f| f.stale_lists = 0,
-        |f| f.coalesce = 0,
-        |f| f.disconnect = 0,
-        |f| f.hang = 0,
-        |f| f.conflict = 0,
-        |f| f.error = 0,
-        |f| f.lost_response = 0,
-        |f| f.two_leaders = 0,
+        |f| f.crash = 0.0,
+        |f| f.lag = 0.0,
+        |f| f.stale_lists = 0.0,
+        |f| f.coalesce = 0.0,
+        |f| f.disconnect = 0.0,
+        |f| f.hang = 0.0,
+        |f| f.conflict = 0.0,
+        |f| f.error = 0.0,
+        |f| f.lost_response = 0.0,
+        |f| f.two_leaders = 0.0,
         |f| f.slow = false,
-        |f| f.pod_failure = 0,
-        |f| f.tampering = 0,
-        |f| f.edit = 0,
-        |f| f.server_restart = 0,
-        |f| f.reject_pods = 0,
-        |f| f.clock = 0,
-        |f| f.pause = 0,
-        |f| f.latency = 0,
-        |f| f.node_outage = 0,
+        |f| f.pod_failure = 0.0,
+        |f| f.tampering = 0.0,
+        |f| f.edit = 0.0,
+        |f| f.server_restart = 0.0,
+        |f| f.reject_pods = 0.0,
+        |f| f.clock = 0.0,
+        |f| f.pause = 0.0,
+        |f| f.latency = 0.0,
+        |f| f.node_outage = 0.0,
     ];
     let mut attempt = |simplify: &dyn Fn(&mut Setup)| {
         let mut smaller = setup.clone();
@@ -202,6 +204,6 @@ mod tests {
         case.setup.mutation = Mutation(Some(Mutant::ExtraGroup));
         let (world, result) = run_case(case);
         assert!(result.unwrap_err().contains("MaxSurge: "));
-        assert_eq!(world.setup().faults.crash, 0);
+        assert_eq!(world.setup().faults.crash, 0.0);
     }
 }

@@ -5,20 +5,24 @@
 //!
 //! # Notation
 //!
-//! A script is a list of [`UserAction`](crate::actors::user::UserAction)s. Durations are in seconds
-//! and probabilities in thousandths. The glossary in `docs/README.md` defines the API's terms.
+//! A script is a list of [`UserAction`](crate::actors::user::UserAction)s. Durations are in
+//! seconds. The glossary in `docs/README.md` defines the API's terms.
 //!
 //! | Notation | Meaning |
 //! |---|---|
 //! | `LwsSpec::new(2, 3)` | The LeaderWorkerSet `demo` with 2 groups of 3 pods, the default |
 //! | `.budget(1, 0)` | `maxSurge: 1` and `maxUnavailable: 0` |
+//! | `.hash()` | `groupIdentity: Hash` instead of `Ordinal` |
 //! | `DsSpec::uniform(&[2, 3], (1, 0))` | Roles `a` and `b` with 2 and 3 groups, and that budget |
 //! | `demo-0`, `demo-0-1` | The leader of group 0, and its worker 1 |
-//! | `Group(0, 1, fault)` | A fault of pod 1 in the oldest group. Pod 0 is the leader |
+//! | `DisruptPod(0, 1, fault)` | A fault of pod 1 in the oldest group. Pod 0 is the leader |
 //! | `DsEdit::Image(0, ..)` | An edit of the first role |
 //! | `v1`, `BROKEN` | The initial image, and one that never becomes ready |
 //! | `Settle` | A wait until faults have ended and no more writes occur |
 //! | `Scenario::random(name, [8, 120], ..)` | 8 seeds in standard test runs, 120 in full runs |
+//! | `.faults(faults, 800)` | Random faults during the first 800 simulation steps |
+//! | A commit | A write that the API server has stored |
+//! | A child | A LeaderWorkerSet that a DisaggregatedSet (`ds`) owns |
 //! | A serving pod | A pod that is ready and not terminating |
 
 mod budgets;
@@ -56,7 +60,7 @@ mod prelude {
     pub use crate::actors::user::*;
     pub use crate::actors::{annotation, controller, is_ready, label, number, uid};
     pub use crate::apiserver::{Cascade, Change, Key, Kind, is_terminating, str_at};
-    pub(crate) use crate::invariants::objects::{is_by_manager, is_exhausted, serves};
+    pub(crate) use crate::invariants::objects::{is_by_manager, is_exhausted, is_serving};
     pub use crate::random::Rng;
     pub use crate::world::{ChildMode, Faults, GangConfig, World};
 }

@@ -1,4 +1,8 @@
-//! The simulation loop. Each step performs one enabled action, chosen at random by weight.
+//! The simulation loop. A [`World`] is a simulated cluster. Each step performs one of the actions
+//! that are currently possible, chosen at random by weight.
+//!
+//! A manager is a replica of `lws-manager`, and the script is the scenario's list of user actions.
+//! The cluster has converged when no write has occurred for a long period of virtual time.
 
 mod actions;
 mod checks;
@@ -26,14 +30,14 @@ use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, child_lws, scheduler};
 use crate::apiserver::{Key, Kind, Store};
-use crate::invariants::{History, Invariant, Violation, ds, gang, violated};
+use crate::invariants::{History, Invariant, Violation, ds, gang};
 use crate::random::Rng;
 use crate::replica::{Controller, ManagerState};
 
 const MANAGERS: [&str; 2] = ["lws-a", "lws-b"];
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
 /// Virtual time of a step.
-const STEP: Duration = Duration::from_millis(5);
+const STEP_DURATION: Duration = Duration::from_millis(5);
 
 /// One step of the simulation. A leading `usize` is the index of a manager replica.
 #[derive(Clone, Debug)]
@@ -44,8 +48,9 @@ enum Action {
     List(usize, Kind),
     /// Starts a reconcile.
     Dequeue(usize, Controller),
-    /// Advances the running reconcile at this position.
+    /// Advances the reconcile with this index in [`ManagerState::reconciles`].
     Reconcile(usize, usize),
+    /// Starts a manager that is down.
     Start(usize),
     /// Activates a manager without leader election.
     Lead(usize),
@@ -55,7 +60,7 @@ enum Action {
     /// Sends a request of the named Kubernetes controller.
     Write(&'static str, Write),
     Kubelet(Key, Event),
-    /// Advances the model of a LeaderWorkerSet that a DisaggregatedSet owns.
+    /// Performs a write of the simplified model of a LeaderWorkerSet that a DisaggregatedSet owns.
     Child(Key, child_lws::Operation),
     Schedule(scheduler::Operation),
     /// Marks a pod on an unreachable node as unready, or evicts it.
@@ -64,7 +69,7 @@ enum Action {
     User,
 }
 
-/// A source of actions that faults can pause or slow down as a whole.
+/// A component of the cluster that fault injection can pause or slow down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::VariantArray)]
 enum Actor {
     #[default]
@@ -96,7 +101,7 @@ struct ActiveFaults {
     paused: (Actor, Duration),
     /// An unreachable node.
     outage: Option<nodes::NodeOutage>,
-    /// Frozen managers and the times at which they resume.
+    /// Suspended manager processes, by index, and the times at which they resume.
     frozen: BTreeMap<usize, Duration>,
 }
 
@@ -119,25 +124,27 @@ pub struct World {
     pub steps: u64,
     /// Number of requests that managers have sent.
     pub requests: u64,
-    /// The reason of each write by a manager, by store version.
+    /// The reason that the manager gave for each of its writes, by store version.
     pub reasons: BTreeMap<u64, String>,
-    /// The combinations of a fault and the reason of a request that it hit.
+    /// The fault coverage: each injected fault, with the reason of the request that it affected.
     pub coverage: BTreeSet<(&'static str, &'static str)>,
-    /// True once the crash in the setup has happened.
+    /// True once the crash that [`Setup::crash`] specifies has happened.
     pub reached_crash_point: bool,
     setup: Setup,
     user_actions: VecDeque<UserAction>,
     rng: Rng,
     faults_over: bool,
+    /// Number of entries of the store's log that the invariants have checked.
     checked_commits: usize,
     last_write: Duration,
+    /// The end of the script's current `Wait`.
     wait_until: Duration,
     /// The number of failed creates and the end of the backoff, by StatefulSet or ReplicaSet.
     failed_creates: BTreeMap<Key, (u32, Duration)>,
     /// The actor that is chosen less often while the `slow` fault is active.
-    starved: Actor,
+    slow_actor: Actor,
     /// Number of versions by which the next manager's initial LISTs are stale.
-    first_lists_behind: u64,
+    initial_list_lag: u64,
     active_faults: ActiveFaults,
     /// The node whose Ready condition is Unknown.
     unreachable_node: Option<&'static str>,
@@ -145,11 +152,11 @@ pub struct World {
     started: u64,
     /// True while exhaustive search chooses the steps.
     exploring: bool,
-    /// The autoscaler's load, in groups, or `None` without an autoscaler.
+    /// The number of groups that the current load needs, or `None` without an autoscaler.
     load: Option<i64>,
-    /// The scheduler's reservations.
-    assumed: scheduler::Assumed,
-    /// The actors' possible actions, cached for a store version.
+    /// The nodes that the gang scheduler has reserved for pods that are not bound yet.
+    reservations: scheduler::Reservations,
+    /// The possible actions of Kubernetes, cached for a store version. Version 0 invalidates them.
     cached_actions: (u64, Vec<(Arc<Action>, Actor)>),
     /// The next time at which the possible actions change without a write.
     pod_timer: Option<Duration>,
@@ -158,7 +165,7 @@ pub struct World {
 impl World {
     /// Creates a cluster with three nodes and no running manager.
     pub fn new(setup: Setup) -> Self {
-        let mut store = Store::new(at(Duration::ZERO));
+        let mut store = Store::new(wall_time(Duration::ZERO));
         for name in NODES {
             let body = json!({"kind": "Node", "metadata": {"labels": {"rack": name}}});
             let created = store.create("admin", Key::new(Kind::Node, "", name), body);
@@ -169,7 +176,7 @@ impl World {
             gangs::set_capacity(&mut store, &config.capacity);
         }
         let mut rng = Rng::new(setup.seed);
-        let starved = rng.choose(setup.actors());
+        let slow_actor = rng.choose(setup.actors());
         Self {
             checked_commits: store.log().len(),
             store,
@@ -189,14 +196,14 @@ impl World {
             last_write: Duration::ZERO,
             wait_until: Duration::ZERO,
             failed_creates: BTreeMap::new(),
-            starved,
-            first_lists_behind: 0,
+            slow_actor,
+            initial_list_lag: 0,
             active_faults: ActiveFaults::default(),
             unreachable_node: None,
             started: 0,
             exploring: false,
             load: None,
-            assumed: scheduler::Assumed::default(),
+            reservations: scheduler::Reservations::default(),
             cached_actions: (0, Vec::new()),
             pod_timer: None,
             setup,
@@ -219,27 +226,27 @@ impl World {
                 return Ok(());
             }
         }
-        Err(violated(Invariant::Converges, "the step limit was reached"))
+        Invariant::Converges.fail("the step limit was reached")
     }
 
     /// Takes one step. Returns false if the run has finished.
     pub(crate) fn step(&mut self) -> Result<bool, Violation> {
         self.steps += 1;
-        self.now += STEP;
-        self.store.set_now(at(self.now));
+        self.now += STEP_DURATION;
+        self.store.set_now(wall_time(self.now));
         if self.is_faulty() {
             self.inject_faults()?;
         } else if !self.faults_over {
             self.end_faults();
         }
         self.sync_node_conditions()?;
-        let actions = self.enabled();
+        let actions = self.enabled_actions();
         let total: u64 = actions.iter().map(|(_, weight)| weight).sum();
-        let mut draw = self.rng.below(total);
+        let mut remaining = self.rng.u64(..total);
         let chosen = actions.into_iter().find(|(_, weight)| {
-            let hit = draw < *weight;
-            draw = draw.saturating_sub(*weight);
-            hit
+            let is_chosen = remaining < *weight;
+            remaining = remaining.saturating_sub(*weight);
+            is_chosen
         });
         match chosen {
             Some((action, _)) => {
@@ -254,7 +261,7 @@ impl World {
     }
 
     fn manager_clock(&self) -> Timestamp {
-        at(self.now) + self.active_faults.clock_skew
+        wall_time(self.now) + self.active_faults.clock_skew
     }
 
     fn is_server_down(&self) -> bool {
@@ -272,8 +279,8 @@ impl World {
         self.active_faults = ActiveFaults::default();
         for manager in self.processes.iter_mut().flatten() {
             manager.stalled.clear();
-            for work in &mut manager.reconciles {
-                work.slow_until = Duration::ZERO;
+            for reconcile in &mut manager.reconciles {
+                reconcile.slow_until = Duration::ZERO;
             }
         }
         self.stop_duplicate_manager();
@@ -296,7 +303,8 @@ impl World {
         }
     }
 
-    /// Advances the clock or the script when no action is enabled.
+    /// Advances the clock or the script when no action is possible. Returns false if the run has
+    /// finished.
     fn idle(&mut self) -> Result<bool, Violation> {
         let deadline = self
             .processes
@@ -324,7 +332,8 @@ impl World {
         if is_converged && self.is_faulty() {
             return Ok(true);
         }
-        // A backoff can outlast `convergence_period`. Skip to its end to save steps.
+        // `UntilAvailable` may wait for a backoff that is longer than `convergence_period`. In that
+        // case, the clock advances to the next deadline below.
         if is_converged && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
             match self.user_actions.front() {
                 None => return Ok(false),
@@ -339,7 +348,7 @@ impl World {
         }
         if let Some(due) = deadline {
             self.now = due;
-            self.store.set_now(at(self.now));
+            self.store.set_now(wall_time(self.now));
         }
         Ok(true)
     }
@@ -360,7 +369,7 @@ impl World {
 }
 
 /// Converts virtual time to the API server's wall clock, which starts on 2026-01-01.
-fn at(now: Duration) -> Timestamp {
+fn wall_time(now: Duration) -> Timestamp {
     let start = Timestamp::from_second(1_767_225_600).unwrap_or_default();
     start + SignedDuration::try_from(now).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Guards the memory target of the `scale` benchmark. It needs a process of its own.
+//! Checks the memory target of the `scale` benchmark on a smaller cluster. The test measures the
+//! whole process, so it has its own binary.
 
 #[path = "../benches/support/fixture.rs"]
 mod fixture;

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::files;
 
+/// The prefix of the user agent of `lws-manager`.
 const MANAGER_AGENT: &str = "lws/";
 
 /// A completed API request. Fields that do not apply to it are empty.
@@ -56,7 +57,8 @@ impl Request {
         self.is_write() && self.code < 300
     }
 
-    /// Returns the required permission. A watch counts as a list, as open watches are not logged.
+    /// Returns the verb, resource and namespace that RBAC checks. A watch counts as a list, because
+    /// an allowed watch is not logged until it ends.
     fn permission(&self) -> [&str; 3] {
         let verb = if self.verb == "watch" {
             "list"

@@ -43,7 +43,7 @@ impl Cache {
         self.root.join("clusters")
     }
 
-    /// Returns the directory for the files of a demo on an external cluster.
+    /// Returns the directory for the files of `cargo xtask demo` on a user-provided cluster.
     pub(crate) fn external_cluster(&self) -> PathBuf {
         self.root.join("external")
     }

@@ -28,7 +28,7 @@ use crate::state::State;
 use crate::target::Target;
 use crate::tools::Tools;
 
-/// The retention of a stopped cluster's logs.
+/// How long the logs of a stopped cluster are kept.
 const LOG_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 const MAX_NAME_LEN: usize = 40;
 
@@ -100,7 +100,7 @@ impl Cluster {
     ///
     /// Fails if the running cluster has different options. A failed start leaves no processes.
     pub fn up(options: &Options) -> Result<Self> {
-        Self::up_for(options, None)
+        Self::up_with_owner(options, None)
     }
 
     /// Starts a cluster that is stopped when the returned value is dropped. If this process is
@@ -108,7 +108,7 @@ impl Cluster {
     ///
     /// Fails if a cluster with the same name is running.
     pub fn temporary(options: &Options) -> Result<TemporaryCluster> {
-        Self::up_for(options, ProcessId::current()).map(TemporaryCluster)
+        Self::up_with_owner(options, ProcessId::current()).map(TemporaryCluster)
     }
 
     /// Returns the cluster with this name. Fails if it does not exist.
@@ -136,7 +136,7 @@ impl Cluster {
         Ok(clusters)
     }
 
-    /// Stops the temporary clusters whose owner has exited.
+    /// Stops the temporary clusters whose owner, the process that started them, has exited.
     pub fn stop_orphans() -> Result<()> {
         for cluster in Self::list()?.into_iter().filter(Self::is_orphaned) {
             let _lock = cluster.lock()?;
@@ -166,7 +166,7 @@ impl Cluster {
         })
     }
 
-    fn up_for(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
+    fn up_with_owner(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
         let cache = Cache::from_env()?;
         let tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
         Self::stop_orphans()?;
@@ -241,13 +241,13 @@ impl Cluster {
     fn tear_down(&self) -> Result<()> {
         Manager::stop_all(self)?;
         let state = match self.state() {
-            // A corrupt record identifies no process that would be safe to stop.
+            // Without a readable state file, no process is known to be safe to stop.
             Err(error) if error.is::<serde_json::Error>() => None,
             state => state?,
         };
         for process in state.iter().flat_map(|state| state.processes.iter().rev()) {
             // The control plane's data is discarded, so it needs no graceful shutdown.
-            if Component::ALL.contains(&process.component) {
+            if Component::CONTROL_PLANE.contains(&process.component) {
                 process.kill()?;
             } else {
                 process.stop()?;

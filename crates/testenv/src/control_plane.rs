@@ -1,4 +1,6 @@
 //! The command lines and configuration files of the cluster components.
+//!
+//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 use std::path::{Path, PathBuf};
 
@@ -42,14 +44,14 @@ pub enum Component {
     /// KWOK, which simulates the kubelets of the fake nodes.
     Kwok,
     /// The proxy through which the real node reaches the API server.
-    NodeLink,
+    ApiServerProxy,
     /// The node with a real kubelet, and everything that runs on it.
     Node,
 }
 
 impl Component {
-    /// The components of every cluster, in start order.
-    pub const ALL: [Self; 5] = [
+    /// The components of every cluster, including KWOK, in start order.
+    pub const CONTROL_PLANE: [Self; 5] = [
         Self::Etcd,
         Self::ApiServer,
         Self::ControllerManager,
@@ -58,7 +60,7 @@ impl Component {
     ];
 
     /// The additional components of a cluster with a real node.
-    pub(crate) const NODE: [Self; 2] = [Self::NodeLink, Self::Node];
+    pub(crate) const NODE: [Self; 2] = [Self::ApiServerProxy, Self::Node];
 
     pub(crate) fn binary(self, tools: &Tools) -> Result<PathBuf> {
         match self {
@@ -67,7 +69,7 @@ impl Component {
             Self::ControllerManager => tools.path(Tool::ControllerManager),
             Self::Scheduler => tools.path(Tool::Scheduler),
             Self::Kwok => tools.path(Tool::Kwok),
-            Self::NodeLink => tools.path(Tool::NodeNetwork),
+            Self::ApiServerProxy => tools.path(Tool::NodeNetwork),
             Self::Node => Ok(node::UNSHARE.into()),
         }
     }
@@ -80,7 +82,7 @@ impl Component {
             Self::ControllerManager => Tool::ControllerManager.name(),
             Self::Scheduler => Tool::Scheduler.name(),
             Self::Kwok => Tool::Kwok.name(),
-            Self::NodeLink => "node-link",
+            Self::ApiServerProxy => "api-server-proxy",
             Self::Node => "node",
         }
     }
@@ -99,7 +101,7 @@ pub(crate) fn arguments(
         Component::ControllerManager => controller_manager(layout, ports),
         Component::Scheduler => scheduler(layout, ports),
         Component::Kwok => kwok(layout),
-        Component::NodeLink => node::link_arguments(layout, ports),
+        Component::ApiServerProxy => node::api_server_proxy_arguments(layout, ports),
         Component::Node => node::arguments(layout),
     };
     if gang_scheduling {
@@ -118,7 +120,9 @@ fn gang_scheduling_flags(component: Component) -> Vec<String> {
             ]
         }
         Component::ControllerManager | Component::Scheduler => vec![gate],
-        Component::Etcd | Component::Kwok | Component::NodeLink | Component::Node => Vec::new(),
+        Component::Etcd | Component::Kwok | Component::ApiServerProxy | Component::Node => {
+            Vec::new()
+        }
     }
 }
 
@@ -127,7 +131,7 @@ fn etcd(layout: &Layout, ports: &Ports) -> Vec<String> {
     let peer = format!("http://127.0.0.1:{}", ports.etcd_peer);
     vec![
         flag("name", "local"),
-        file("data-dir", &layout.etcd_data()),
+        path_flag("data-dir", &layout.etcd_data()),
         flag("listen-client-urls", &client),
         flag("advertise-client-urls", &client),
         flag("listen-peer-urls", &peer),
@@ -147,22 +151,22 @@ fn api_server(layout: &Layout, ports: &Ports) -> Vec<String> {
         flag("bind-address", "127.0.0.1"),
         flag("advertise-address", "127.0.0.1"),
         flag("secure-port", ports.api_server),
-        file("cert-dir", &pki),
-        file("tls-cert-file", &pki.join("server.crt")),
-        file("tls-private-key-file", &pki.join("server.key")),
-        file("client-ca-file", &pki.join("ca.crt")),
+        path_flag("cert-dir", &pki),
+        path_flag("tls-cert-file", &pki.join("server.crt")),
+        path_flag("tls-private-key-file", &pki.join("server.key")),
+        path_flag("client-ca-file", &pki.join("ca.crt")),
         flag("authorization-mode", "RBAC"),
         flag("service-account-issuer", "https://kubernetes.default.svc"),
-        file("service-account-key-file", &pki.join("sa.pub")),
-        file("service-account-signing-key-file", &pki.join("sa.key")),
+        path_flag("service-account-key-file", &pki.join("sa.pub")),
+        path_flag("service-account-signing-key-file", &pki.join("sa.key")),
         flag("service-cluster-ip-range", SERVICE_RANGE),
         flag("allow-privileged", "true"),
         flag("endpoint-reconciler-type", "none"),
         flag("max-requests-inflight", REQUESTS_PER_SECOND),
         flag("max-mutating-requests-inflight", REQUESTS_PER_SECOND),
-        file("audit-policy-file", &layout.config("audit-policy.json")),
-        file("audit-log-path", &layout.audit_log()),
-        // Requests are counted in this file, so it must not be rotated away.
+        path_flag("audit-policy-file", &layout.config("audit-policy.json")),
+        path_flag("audit-log-path", &layout.audit_log()),
+        // Tests count requests in the audit log, so it must not be rotated.
         flag("audit-log-maxsize", 100_000),
     ]
 }
@@ -170,7 +174,7 @@ fn api_server(layout: &Layout, ports: &Ports) -> Vec<String> {
 fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
     let pki = layout.pki();
     vec![
-        file(
+        path_flag(
             "kubeconfig",
             &layout.kubeconfig(Component::ControllerManager.name()),
         ),
@@ -178,11 +182,11 @@ fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
         flag("secure-port", ports.controller_manager),
         flag("authorization-always-allow-paths", PUBLIC_PATHS),
         flag("leader-elect", "false"),
-        // The default is created in /usr/libexec.
-        file("flex-volume-plugin-dir", &layout.config("volume-plugins")),
+        // The default directory would be created in the host's /usr/libexec.
+        path_flag("flex-volume-plugin-dir", &layout.config("volume-plugins")),
         flag("use-service-account-credentials", "true"),
-        file("service-account-private-key-file", &pki.join("sa.key")),
-        file("root-ca-file", &pki.join("ca.crt")),
+        path_flag("service-account-private-key-file", &pki.join("sa.key")),
+        path_flag("root-ca-file", &pki.join("ca.crt")),
         flag("kube-api-qps", REQUESTS_PER_SECOND),
         flag("kube-api-burst", REQUEST_BURST),
         flag("concurrent-statefulset-syncs", 20),
@@ -196,7 +200,7 @@ fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
 
 fn scheduler(layout: &Layout, ports: &Ports) -> Vec<String> {
     vec![
-        file("config", &layout.config("scheduler.json")),
+        path_flag("config", &layout.config("scheduler.json")),
         flag("bind-address", "127.0.0.1"),
         flag("secure-port", ports.scheduler),
         flag("authorization-always-allow-paths", PUBLIC_PATHS),
@@ -205,8 +209,8 @@ fn scheduler(layout: &Layout, ports: &Ports) -> Vec<String> {
 
 fn kwok(layout: &Layout) -> Vec<String> {
     vec![
-        file("kubeconfig", &layout.kubeconfig(Component::Kwok.name())),
-        file("config", &layout.config("kwok.yaml")),
+        path_flag("kubeconfig", &layout.kubeconfig(Component::Kwok.name())),
+        path_flag("config", &layout.config("kwok.yaml")),
         // The selector keeps KWOK from managing the real node.
         flag("manage-nodes-with-label-selector", "type=kwok"),
         flag("cidr", POD_RANGE),
@@ -218,9 +222,9 @@ fn kwok(layout: &Layout) -> Vec<String> {
 /// Returns the additional environment variables of a component.
 pub(crate) fn environment(component: Component, layout: &Layout) -> Vec<(String, String)> {
     match component {
-        // KWOK adds the lifecycle rules of `~/.kwok/kwok.yaml` to the given ones.
+        // KWOK would load the user's `~/.kwok/kwok.yaml` in addition to `--config`.
         Component::Kwok => vec![("HOME".to_owned(), layout.dir.display().to_string())],
-        // Trades memory for CPU time, most of which the API server uses during tests.
+        // The API server uses most of the CPU during tests, so let it collect garbage less often.
         Component::ApiServer => vec![("GOGC".to_owned(), "250".to_owned())],
         _ => Vec::new(),
     }
@@ -253,7 +257,7 @@ fn flag(name: &str, value: impl std::fmt::Display) -> String {
     format!("--{name}={value}")
 }
 
-fn file(name: &str, path: &Path) -> String {
+fn path_flag(name: &str, path: &Path) -> String {
     flag(name, path.display())
 }
 
@@ -284,7 +288,7 @@ mod tests {
     #[test]
     fn gang_scheduling_gate_is_set_on_kubernetes_components() {
         let gate = "--feature-gates=GenericWorkload=true".to_owned();
-        for component in Component::ALL {
+        for component in Component::CONTROL_PLANE {
             let expected = !matches!(component, Component::Etcd | Component::Kwok);
             assert_eq!(
                 flags(component, true).contains(&gate),

@@ -19,7 +19,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A local cluster with lws installed.
 ///
-/// It owns at most one manager process, the *main manager*. Methods that return a [`Manager`]
+/// It owns at most one `lws-manager` process, the *main manager*. Methods that return a [`Manager`]
 /// start an additional process, which the caller owns.
 pub struct TestEnv {
     /// The default options of every manager that this environment starts.
@@ -27,6 +27,7 @@ pub struct TestEnv {
     manager: Mutex<Option<Manager>>,
     installation: Installation,
     cluster: Cluster,
+    /// Stops a temporary cluster on drop.
     _temporary: Option<TemporaryCluster>,
 }
 

@@ -84,7 +84,8 @@ pub(crate) fn lock(path: &Path) -> Result<File> {
     Ok(file)
 }
 
-/// Creates `dir` with `populate` unless it exists. An interrupted attempt is never used.
+/// Creates `dir` unless it exists. `populate` fills a temporary directory, which is renamed only
+/// on success.
 pub(crate) fn create_once(dir: &Path, populate: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
     let _lock = lock(&dir.with_extension("lock"))?;
     if dir.is_dir() {

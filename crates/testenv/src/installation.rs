@@ -89,9 +89,9 @@ impl Installation {
         }
         let kinds = format!("{CLUSTER_KINDS},{WEBHOOK_KINDS}");
         let format = r#"-ojsonpath={range .items[*]}{.kind}/{.metadata.name}{"\n"}{end}"#;
-        let foreign = target.kubectl(&["get", &kinds, "-l", &format!("!{LABEL}"), format])?;
-        check_conflicts(&foreign, &objects)?;
-        check_conflicts(&foreign, &webhook_configurations)?;
+        let existing = target.kubectl(&["get", &kinds, "-l", &format!("!{LABEL}"), format])?;
+        check_conflicts(&existing, &objects)?;
+        check_conflicts(&existing, &webhook_configurations)?;
 
         let installation = Self {
             target: target.clone(),
@@ -166,7 +166,8 @@ impl Installation {
     /// Returns the path of a kubeconfig for the named manager.
     ///
     /// In a local cluster, each call issues a new ServiceAccount token, which identifies that
-    /// manager in the audit log. In an external cluster, the manager uses the user's credentials.
+    /// manager in the audit log. In a cluster that the user provides, the manager uses the user's
+    /// credentials.
     pub fn manager_kubeconfig(&self, name: &str) -> Result<PathBuf> {
         let target = &self.target;
         if !target.is_local() {
@@ -225,11 +226,12 @@ fn field<'a>(object: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Fails if one of `objects` is in `foreign`: what others installed, as one `Kind/name` per line.
-fn check_conflicts(foreign: &str, objects: &[Value]) -> Result<()> {
+/// Fails if one of `objects` already exists. `existing` lists the objects that this crate did not
+/// install, as one `Kind/name` per line.
+fn check_conflicts(existing: &str, objects: &[Value]) -> Result<()> {
     for object in objects {
         let key = [field(object, "/kind"), field(object, "/metadata/name")].join("/");
-        if foreign.lines().any(|line| line == key) {
+        if existing.lines().any(|line| line == key) {
             bail!("{key} already exists and belongs to another installation; nothing was changed");
         }
     }
@@ -288,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_foreign_objects_with_the_same_kind_and_name_conflict() {
+    fn only_existing_objects_with_the_same_kind_and_name_conflict() {
         let objects = [json!({"kind": "Namespace", "metadata": {"name": "a"}})];
         assert!(check_conflicts("ClusterRole/a\nNamespace/ab\n", &objects).is_ok());
         assert!(check_conflicts("Namespace/b\nNamespace/a\n", &objects).is_err());

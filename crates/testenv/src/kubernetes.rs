@@ -44,7 +44,8 @@ impl Kubernetes {
         self == Self::V1_37
     }
 
-    /// Returns the Go module in `xtask/tools` that builds its control plane, if there is one.
+    /// Returns the Go module in `xtask/tools` that builds its control plane. 1.34 has none, because
+    /// its binaries are downloaded from conda-forge.
     pub(crate) fn module_dir(self) -> Option<&'static str> {
         match self {
             Self::V1_34 => None,

@@ -10,7 +10,7 @@ pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
 /// A pod annotation that delays termination by a duration (`"3s"`) or by the grace period
 /// (`"grace"`). The delay restarts whenever the terminating pod changes.
 pub const DELETE_AFTER: &str = "e2e.lws/delete-after";
-/// A pod annotation (any value) that keeps a deleted pod terminating until it is removed.
+/// A pod annotation (any value) that keeps a deleted pod terminating as long as it is set.
 pub const HOLD_DELETION: &str = "e2e.lws/hold-deletion";
 
 /// KWOK's stages.
@@ -18,7 +18,7 @@ pub(crate) const STAGES: &str = include_str!("kwok.yaml");
 
 const RACKS_PER_ZONE: usize = 2;
 
-/// Returns `count` nodes with enough capacity for every test, and KWOK's deletion policy.
+/// Returns `count` nodes with enough capacity for every test, and the [`deletion_policy`].
 pub(crate) fn objects(count: usize) -> Vec<Value> {
     (0..count).map(node).chain(deletion_policy()).collect()
 }
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn pod_patches_carry_the_uid() {
-        for name in ["pod-run", "pod-gates-open", "pod-gates-closed"] {
+        for name in ["pod-run", "pod-ready", "pod-not-ready"] {
             let patch = &stage(name)["spec"]["steps"][0]["patch"];
             let template = patch["template"].as_str().unwrap();
             assert!(template.contains("uid: {{ .metadata.uid | Quote }}"));
@@ -148,12 +148,7 @@ mod tests {
 
     #[test]
     fn stages_use_the_annotations() {
-        for name in [
-            "node-ready",
-            "pod-run",
-            "pod-gates-open",
-            "pod-gates-closed",
-        ] {
+        for name in ["node-ready", "pod-run", "pod-ready", "pod-not-ready"] {
             let selector = stage(name)["spec"]["selector"].to_string();
             assert!(selector.contains(MANUAL_STATUS), "{name}");
         }

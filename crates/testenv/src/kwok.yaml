@@ -1,6 +1,7 @@
-# The lifecycle of fake nodes and pods. KWOK's default stages are unsuitable: they set every
-# readiness gate to True, which would hide a controller that never sets its gate, and they cannot
-# delay a deletion. kwok.rs describes the e2e.lws/* annotations.
+# The lifecycle of the nodes and pods that KWOK (Kubernetes WithOut Kubelet) simulates. Each Stage
+# patches or deletes the objects that it selects. KWOK's default stages are unsuitable: they set
+# every readiness gate to True, which would hide a controller that never sets its gate, and they
+# cannot delay a deletion. kwok.rs describes the e2e.lws/* annotations.
 #
 # Every status patch includes the UID, so it cannot apply to a replacement pod with the same name.
 apiVersion: config.kwok.x-k8s.io/v1alpha1
@@ -137,7 +138,7 @@ spec:
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
-  name: pod-gates-open
+  name: pod-ready
 spec:
   resourceRef: {apiGroup: v1, kind: Pod}
   selector:
@@ -168,7 +169,7 @@ spec:
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
-  name: pod-gates-closed
+  name: pod-not-ready
 spec:
   resourceRef: {apiGroup: v1, kind: Pod}
   selector:

@@ -33,7 +33,7 @@ pub use wheels::Wheels;
 
 /// The name of the Node object.
 pub(crate) const REAL_NODE: &str = "real-0";
-/// The value of the node's `type` label and taint. Fake nodes have `type=kwok`.
+/// The value of the node's `type` label and taint. Nodes that KWOK simulates have `type=kwok`.
 const NODE_TYPE: &str = "real";
 
 const INIT: &str = include_str!("node/init.sh");
@@ -99,6 +99,7 @@ pub(crate) fn api_server_flags(layout: &Layout) -> Vec<String> {
 pub(crate) struct Node<'a> {
     layout: &'a Layout,
     tools: &'a Tools,
+    /// The directory with the unpacked containerd, runc, CNI plugins and BusyBox.
     runtime: PathBuf,
 }
 
@@ -185,7 +186,7 @@ impl<'a> Node<'a> {
 }
 
 /// Returns the arguments of the proxy through which the node reaches the API server.
-pub(crate) fn link_arguments(layout: &Layout, ports: &Ports) -> Vec<String> {
+pub(crate) fn api_server_proxy_arguments(layout: &Layout, ports: &Ports) -> Vec<String> {
     vec![
         format!("-serve-api={}", layout.node_socket("api").display()),
         format!("-api=127.0.0.1:{}", ports.api_server),
@@ -200,7 +201,8 @@ pub(crate) fn arguments(layout: &Layout) -> Vec<String> {
     arguments
 }
 
-/// Returns the node's PID 1. Unlike `unshare`, it exits only after all of the node's processes.
+/// Returns the node's PID 1, the child of `unshare`. It is tracked instead of `unshare` because it
+/// exits only after all of the node's other processes.
 pub(crate) fn init_process(unshare: ProcessId, interrupt: &Interrupt) -> Result<ProcessId> {
     let children = format!("/proc/{0}/task/{0}/children", unshare.pid);
     let mut init = None;

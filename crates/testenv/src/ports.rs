@@ -20,7 +20,8 @@ pub fn free_port() -> Result<u16> {
 
 /// Picks `N` distinct ports that are currently free and not in `reserved`.
 ///
-/// A process never gets the same port twice, because its first user may be starting or restarting.
+/// Never returns the same port twice in one process, because the component that got it first may
+/// not have bound it yet, or may be restarting.
 pub(crate) fn pick<const N: usize>(reserved: &BTreeSet<u16>) -> Result<[u16; N]> {
     static PICKED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let start = fastrand::u16(RANGE);

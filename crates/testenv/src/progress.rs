@@ -45,7 +45,7 @@ impl Progress {
             progress: self,
             message,
             start: Instant::now(),
-            last: None,
+            last_printed: None,
         }
     }
 }
@@ -55,7 +55,7 @@ pub(crate) struct Task {
     progress: Progress,
     message: String,
     start: Instant,
-    last: Option<Instant>,
+    last_printed: Option<Instant>,
 }
 
 impl Task {
@@ -66,10 +66,10 @@ impl Task {
             Progress::Lines => LINE_INTERVAL,
             Progress::Live => LIVE_INTERVAL,
         };
-        if self.last.unwrap_or(self.start).elapsed() < interval {
+        if self.last_printed.unwrap_or(self.start).elapsed() < interval {
             return;
         }
-        self.last = Some(Instant::now());
+        self.last_printed = Some(Instant::now());
         let seconds = self.start.elapsed().as_secs();
         match self.progress {
             Progress::Quiet => {}

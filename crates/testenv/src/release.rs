@@ -1,4 +1,5 @@
-//! The optimized build that releases, benchmarks and the real-node tests share.
+//! The optimized build that is used for releases, benchmarks and tests that run the manager in
+//! a container.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -37,7 +37,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Stops the process gracefully, except for the node that runs containers, which is killed.
+    /// Stops the process with SIGTERM. The node that runs containers gets SIGKILL instead.
     pub(crate) fn stop(&self) -> Result<()> {
         match self.component {
             Component::Node => self.kill(),

@@ -28,7 +28,7 @@ pub struct Target {
 #[derive(Debug)]
 struct External {
     kubeconfig: PathBuf,
-    /// The lock on the directory that all external clusters share.
+    /// A lock that lets only one process at a time use the directory for external clusters.
     _lock: File,
 }
 

@@ -5,6 +5,8 @@
 //! 1. the directory `$KUBEBUILDER_ASSETS`, unless it holds another version of Kubernetes;
 //! 2. a conda-forge package that is pinned for this platform;
 //! 3. a Go module in `xtask/tools`.
+//!
+//! The *real* node is the optional one that runs a kubelet instead of being simulated by KWOK.
 
 mod conda;
 mod go;
@@ -103,6 +105,7 @@ impl Tool {
         }
     }
 
+    /// Returns the conda-forge package that contains the tool, if one is pinned.
     fn package(self, version: Kubernetes) -> Option<Package> {
         Package::pinned(match (self, version) {
             (Self::Helm, _) => "kubernetes-helm",
@@ -116,6 +119,7 @@ impl Tool {
         })
     }
 
+    /// Returns the Go module from which the tool is built.
     fn module(self, version: Kubernetes) -> Result<Module> {
         let command = |dir, dependency| {
             Module::new(
@@ -154,7 +158,7 @@ impl Tool {
     }
 }
 
-/// A directory of binaries that the user provides.
+/// The directory `$KUBEBUILDER_ASSETS`, in which the user provides binaries.
 #[derive(Clone, Debug)]
 struct Assets {
     dir: PathBuf,

@@ -24,11 +24,11 @@ use crate::workspace::workspace_root;
 
 pub use stream::Stream;
 
-/// A group starts in under a minute on two idle cores, but takes several on a busy machine.
+/// The timeout of a wait. A group starts in under a minute, but needs several on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(900);
 /// The length of a response that nearly fills the context window of 2,048 tokens.
 const LONG_RESPONSE_TOKENS: u32 = 1900;
-/// Sends the signal named by the argument to the process that runs the pod's part of the model.
+/// A Python script that sends the signal named by its argument to the pod's rank.
 const SIGNAL_RANK: &str = "import psutil, signal, sys
 [rank] = [p for p in psutil.process_iter() if p.name().startswith('VLLM::Worker')]
 rank.send_signal(signal.Signals[sys.argv[1]])";
@@ -42,9 +42,9 @@ pub struct Vllm {
 /// The times from the failure of a rank to the stages of its group's recovery.
 #[derive(Clone, Copy, Debug)]
 pub struct Recovery {
-    /// The containers of all replacement pods are running.
+    /// The time until the containers of all replacement pods are running.
     pub running: Duration,
-    /// The new group has answered a request.
+    /// The time until the new group has answered a request.
     pub serving: Duration,
 }
 
@@ -62,7 +62,7 @@ impl Vllm {
         install::ensure(&Cache::from_env()?, progress)
     }
 
-    /// Starts the cluster and the manager. The real node replaces the fake nodes of `options`.
+    /// Starts the cluster and the manager. The real node is the only node, regardless of `options`.
     pub fn start(mut options: Options, manager: ManagerOptions) -> Result<Self> {
         let installation = Self::prepare(options.progress)?;
         let system = Packages::VLLM.ensure(&Cache::from_env()?, options.progress)?;

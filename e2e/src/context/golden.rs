@@ -79,9 +79,10 @@ impl TestContext {
     }
 }
 
+/// Formats objects as JSON lines, each after all of its owners.
 fn owners_first(mut objects: Vec<Value>) -> String {
     let uid = |object: &Value| object["metadata"]["uid"].to_string();
-    let mut waiting: BTreeSet<String> = objects.iter().map(uid).collect();
+    let mut unwritten: BTreeSet<String> = objects.iter().map(uid).collect();
     let mut lines = String::new();
     while !objects.is_empty() {
         let owners = |object: &Value| {
@@ -91,11 +92,11 @@ fn owners_first(mut objects: Vec<Value>) -> String {
         let (ready, rest) = objects.into_iter().partition::<Vec<_>, _>(|object| {
             !owners(object)
                 .iter()
-                .any(|owner| waiting.contains(&owner["uid"].to_string()))
+                .any(|owner| unwritten.contains(&owner["uid"].to_string()))
         });
         assert!(!ready.is_empty(), "the owner references form a cycle");
         for object in ready {
-            waiting.remove(&uid(&object));
+            unwritten.remove(&uid(&object));
             lines.push_str(&format!("{object}\n"));
         }
         objects = rest;

@@ -13,7 +13,7 @@ const CHECKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/argo-cd/hea
 
 impl TestContext {
     /// Returns the Argo CD health of an object: `Healthy`, `Progressing` or `Degraded`.
-    pub async fn health(&self, kind: Kind, name: &str) -> Result<String> {
+    pub async fn argo_cd_health(&self, kind: Kind, name: &str) -> Result<String> {
         let object = self.state().get(kind, name).clone();
         let target = self.env().target().clone();
         tokio::task::spawn_blocking(move || health(&target, kind, &object)).await?

@@ -28,17 +28,18 @@ impl TestContext {
         self.wait_for_steady_state().await
     }
 
-    /// Drives a rollout deterministically: each time the namespace reaches steady state, makes the
-    /// unready group with the highest index ready.
+    /// Advances a rollout deterministically: whenever no object has changed for 2 seconds, marks
+    /// the unready group with the highest index as ready. Returns once the LeaderWorkerSet is
+    /// Available.
     pub async fn drive_rollout(&self, lws: &str) -> Result<()> {
         for _ in 0..MAX_STEPS {
             self.wait_for_steady_state().await?;
             let unready = self.state().unready_groups(lws).max();
-            let set = self.state().lws(lws).clone();
+            let current = self.state().lws(lws).clone();
             match unready {
                 Some(group) => self.make_group_ready(lws, group).await?,
-                None if is_observed(&set) && set.is("Available") => return Ok(()),
-                // On a busy machine, the pause between two steps can look like steady state.
+                None if is_observed(&current) && current.is("Available") => return Ok(()),
+                // On a busy machine, the controller can take more than 2 seconds for its next step.
                 None => {}
             }
         }
@@ -130,7 +131,7 @@ impl TestContext {
         Ok(())
     }
 
-    /// Lets held pods finish terminating.
+    /// Lets the pods that were passed to [`Self::hold_termination`] finish terminating.
     pub async fn finish_termination(&self, names: &[&str]) -> Result<()> {
         for name in names {
             self.annotate(Kind::Pod, name, json!({HOLD_DELETION: null}))

@@ -65,7 +65,7 @@ impl TestContext {
         Ok(String::from_utf8(kubectl.output().await?.stdout)?)
     }
 
-    /// Runs the plugin with a manifest on its stdin, and reads the JSON that it prints.
+    /// Runs the plugin with a manifest on its stdin, and parses the JSON that it prints.
     pub async fn plugin_json(&self, arguments: &[&str], manifest: &Value) -> Result<Value> {
         let output = self.plugin_with(arguments, &manifest.to_string()).await?;
         ensure!(output.success, "{}{}", output.stdout, output.stderr);

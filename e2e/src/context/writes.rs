@@ -8,7 +8,7 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::{TestContext, wait_for};
-use crate::builders::{DsBuilder, LwsBuilder};
+use crate::builders::{DsBuilder, LwsBuilder, standalone_pod};
 use crate::object::{Kind, Object};
 
 const FIELD_MANAGER: &str = "e2e";
@@ -30,6 +30,7 @@ impl TestContext {
         kind.api(self.client(), self.namespace())
     }
 
+    /// Returns the [`Kind`] of an object, if that kind is watched, and a client for it.
     pub(crate) fn api_for(&self, object: &Value) -> Result<(Option<Kind>, Api<DynamicObject>)> {
         let text = |key: &str| object[key].as_str().context("missing apiVersion or kind");
         let (version, name) = (text("apiVersion")?, text("kind")?);
@@ -263,13 +264,9 @@ impl TestContext {
     /// Deletes the webhook configurations and waits until the API server has picked that up.
     pub async fn remove_webhooks(&self) -> Result<()> {
         self.env().installation().remove_webhooks()?;
-        // A running manager denies this pod. A stopped one fails both requests.
-        let pod = json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": "probe", "labels": {label::NAME: "probe"}},
-            "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-        });
+        // While the webhooks are still called, a running manager denies this pod, and both dry runs
+        // fail if the manager is stopped.
+        let pod = standalone_pod(json!({"name": "probe", "labels": {label::NAME: "probe"}}));
         for probe in [pod, LwsBuilder::new("probe", 0, 1).json()] {
             wait_for("the webhooks are no longer called", async || {
                 Ok(self.dry_run_create(probe.clone()).await.is_ok())

@@ -1,4 +1,6 @@
 //! Queries on DisaggregatedSets and their rollouts.
+//!
+//! A *child* is a LeaderWorkerSet that runs one revision of one role.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -103,7 +105,7 @@ pub type RoleCounts = BTreeMap<String, (i64, i64)>;
 
 /// Queries on the rollout of a DisaggregatedSet with one slice.
 impl NamespaceState {
-    /// Returns the desired replicas at `since` and after each later change.
+    /// Returns the desired replicas at the history index `since` and after each later change.
     pub fn role_counts(&self, ds: &str, since: usize) -> Vec<RoleCounts> {
         let target = self.new_revision(ds, since);
         let mut desired = BTreeMap::new();
@@ -191,6 +193,8 @@ fn split_old_and_new(
     counts
 }
 
+/// Sums each role's ready pods over the revisions in which every role has one. `ready` has the pod
+/// names by revision and role.
 fn serving(ready: &BTreeMap<(String, String), BTreeSet<&str>>) -> BTreeMap<String, i64> {
     let roles: BTreeSet<&String> = ready.keys().map(|(_, role)| role).collect();
     let revisions: BTreeSet<&String> = ready.keys().map(|(revision, _)| revision).collect();

@@ -1,4 +1,6 @@
-//! Reconstructs the rollout of a LeaderWorkerSet from the history.
+//! Reconstructs the rollout of a LeaderWorkerSet from the history of observed changes.
+//!
+//! A `since` argument is an index into that history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +24,7 @@ impl NamespaceState {
             if change.kind != Kind::StatefulSet || change.object.name() != lws {
                 continue;
             }
+            // With OnDelete, the StatefulSet has no partition.
             if change.object.at("/spec/updateStrategy/type") == "OnDelete" {
                 continue;
             }
@@ -45,9 +48,9 @@ impl NamespaceState {
     /// into the history, form one step.
     pub fn group_steps(&self, lws: &str, since: usize, checkpoints: &[usize]) -> Vec<GroupStep> {
         let writes = self.writes(lws, since);
-        let point = |index: &usize| checkpoints.partition_point(|checkpoints| checkpoints <= index);
+        let step_of = |index: &usize| checkpoints.partition_point(|checkpoint| checkpoint <= index);
         let steps: Vec<&[(usize, (i64, i64))]> = writes
-            .chunk_by(|(one, _), (other, _)| point(one) == point(other))
+            .chunk_by(|(one, _), (other, _)| step_of(one) == step_of(other))
             .collect();
         let starts = steps.iter().map(|step| step[0].0);
         let ends = starts.clone().skip(1).chain([self.history().len()]);
@@ -128,13 +131,13 @@ impl NamespaceState {
         }
     }
 
-    /// Asserts that no surge group, old revision or unrelated StatefulSet exists.
+    /// Asserts that exactly `replicas` groups exist, and no old revision or other StatefulSet.
     pub fn assert_converged(&self, lws: &str, replicas: i64) {
         assert_eq!(self.groups(lws), (0..replicas).collect());
         assert_eq!(self.revisions_of(lws).len(), 1);
         let desired = replicas.to_string();
-        let leaders = self.stateful_set(lws);
-        assert_eq!(leaders.annotation(annotation::REPLICAS), Some(&*desired));
+        let leader_sts = self.stateful_set(lws);
+        assert_eq!(leader_sts.annotation(annotation::REPLICAS), Some(&*desired));
         let stateful_sets = usize::try_from(replicas).unwrap_or_default() + 1;
         assert_eq!(self.names(Kind::StatefulSet).len(), stateful_sets);
     }
@@ -163,26 +166,15 @@ pub struct GroupStep {
 }
 
 impl GroupStep {
+    /// Compares the leaders' UIDs by group index.
     fn between(before: &BTreeMap<i64, &str>, after: &BTreeMap<i64, &str>) -> Self {
-        let known = |group: &&i64| before.contains_key(group);
-        let has_new_uid = |group: &&i64| before.get(group) != after.get(group);
+        let [old, new] = [before, after].map(|uids| BTreeSet::from_iter(uids.keys().copied()));
+        let mut replaced = &old & &new;
+        replaced.retain(|group| before[group] != after[group]);
         Self {
-            replaced: after
-                .keys()
-                .filter(known)
-                .filter(has_new_uid)
-                .copied()
-                .collect(),
-            created: after
-                .keys()
-                .filter(|group| !known(group))
-                .copied()
-                .collect(),
-            removed: before
-                .keys()
-                .filter(|group| !after.contains_key(group))
-                .copied()
-                .collect(),
+            replaced,
+            created: &new - &old,
+            removed: &old - &new,
             ..Self::default()
         }
     }

@@ -1,4 +1,4 @@
-//! Runs the operations of a trace against a real API server.
+//! Runs the operations of a trace, a seeded sequence of random requests, against a real API server.
 
 use std::time::Duration;
 
@@ -21,40 +21,28 @@ const FIELD_MANAGER: &str = "lws";
 /// The namespace in which a trace runs.
 pub struct RealCluster<'a> {
     ctx: &'a TestContext,
-    names: Aliases,
+    /// Stable replacements for the UIDs and generated names, which differ between clusters.
+    aliases: Aliases,
 }
 
-/// The kinds that traces use, as (simulator kind, harness kind, API version).
-const KINDS: [(apiserver::Kind, Kind, &str); 5] = [
-    (
-        apiserver::Kind::LeaderWorkerSet,
-        Kind::Lws,
-        "leaderworkerset.x-k8s.io/v1",
-    ),
-    (apiserver::Kind::StatefulSet, Kind::StatefulSet, "apps/v1"),
-    (
-        apiserver::Kind::ControllerRevision,
-        Kind::Revision,
-        "apps/v1",
-    ),
-    (apiserver::Kind::Service, Kind::Service, "v1"),
-    (apiserver::Kind::Pod, Kind::Pod, "v1"),
+/// The kinds that traces use, as (simulator kind, harness kind).
+const KINDS: [(apiserver::Kind, Kind); 5] = [
+    (apiserver::Kind::LeaderWorkerSet, Kind::Lws),
+    (apiserver::Kind::StatefulSet, Kind::StatefulSet),
+    (apiserver::Kind::ControllerRevision, Kind::Revision),
+    (apiserver::Kind::Service, Kind::Service),
+    (apiserver::Kind::Pod, Kind::Pod),
 ];
 
-fn kind(sim_kind: apiserver::Kind) -> (Kind, &'static str) {
-    let known = KINDS
-        .into_iter()
-        .find(|(simulated, ..)| *simulated == sim_kind);
-    known.map_or_else(
-        || panic!("traces do not use kind {sim_kind:?}"),
-        |(_, kind, version)| (kind, version),
-    )
+fn kind(sim_kind: apiserver::Kind) -> Kind {
+    let entry = KINDS.iter().find(|(other, _)| *other == sim_kind);
+    entry.expect("traces use only these kinds").1
 }
 
 impl<'a> RealCluster<'a> {
     pub fn new(ctx: &'a TestContext) -> Self {
-        let names = Aliases::default();
-        Self { ctx, names }
+        let aliases = Aliases::default();
+        Self { ctx, aliases }
     }
 
     /// Sends a request and returns the response in the simulator's format, e.g. `409 Conflict`.
@@ -63,7 +51,7 @@ impl<'a> RealCluster<'a> {
         let live = self.get(target).await?;
         let owner = |named: &ObjectName| {
             let state = self.ctx.state();
-            let owner = state.find(kind(named.kind).0, &named.name)?;
+            let owner = state.find(kind(named.kind), &named.name)?;
             Some(owner.uid().to_owned())
         };
         let body = operation.body(live.as_ref(), owner);
@@ -86,11 +74,7 @@ impl<'a> RealCluster<'a> {
     }
 
     async fn get(&self, named: &ObjectName) -> Result<Option<Value>> {
-        let object = self
-            .ctx
-            .api(kind(named.kind).0)
-            .get_opt(&named.name)
-            .await?;
+        let object = self.ctx.api(kind(named.kind)).get_opt(&named.name).await?;
         Ok(object.map(serde_json::to_value).transpose()?)
     }
 
@@ -102,7 +86,7 @@ impl<'a> RealCluster<'a> {
     ) -> Result<(), Error> {
         let target = operation.target();
         let name = target.name.as_str();
-        let api = self.ctx.api(kind(target.kind).0);
+        let api = self.ctx.api(kind(target.kind));
         let (patch_params, apply_params) = (
             PatchParams::default(),
             PatchParams::apply(FIELD_MANAGER).force(),
@@ -137,7 +121,7 @@ impl<'a> RealCluster<'a> {
                 api.patch_scale(name, &patch_params, &patch).await.map(drop)
             }
             Operation::Delete(_, by_uid, by_version, cascade, grace) => {
-                let text = |pointer| live.and_then(|o| apiserver::str_at(o, pointer));
+                let text = |pointer| live.and_then(|object| apiserver::str_at(object, pointer));
                 let parameters = DeleteParams {
                     grace_period_seconds: grace.and_then(|seconds| u32::try_from(seconds).ok()),
                     propagation_policy: cascade.map(policy),
@@ -160,7 +144,7 @@ impl<'a> RealCluster<'a> {
         mut body: Value,
     ) -> Result<DynamicObject, Error> {
         body["metadata"][name_field] = name.into();
-        body["apiVersion"] = kind(sim_kind).1.into();
+        body["apiVersion"] = kind(sim_kind).resource().api_version.into();
         body["kind"] = sim_kind.name().into();
         serde_json::from_value(body).map_err(Error::SerdeError)
     }
@@ -171,9 +155,9 @@ impl<'a> RealCluster<'a> {
         let deadline = tokio::time::Instant::now() + CONVERGENCE_TIMEOUT;
         loop {
             let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
-            let names = &self.names;
+            let aliases = &self.aliases;
             let is_equal =
-                |state: &lws_e2e::NamespaceState| observe(state, &mut names.clone()) == *expected;
+                |state: &lws_e2e::NamespaceState| observe(state, &mut aliases.clone()) == *expected;
             let reached = self
                 .ctx
                 .wait_for_within(remaining, "objects are equal", is_equal)
@@ -181,7 +165,7 @@ impl<'a> RealCluster<'a> {
             if reached.is_ok() {
                 self.ctx.wait_for_idle(IDLE_PERIOD).await?;
             }
-            let view = observe(&self.ctx.state(), &mut self.names);
+            let view = observe(&self.ctx.state(), &mut self.aliases);
             if view == *expected || reached.is_err() {
                 return Ok(view);
             }
@@ -189,9 +173,10 @@ impl<'a> RealCluster<'a> {
     }
 }
 
-fn observe(state: &lws_e2e::NamespaceState, names: &mut Aliases) -> View {
+/// Returns the objects without the fields that may differ from those in the simulator.
+fn observe(state: &lws_e2e::NamespaceState, aliases: &mut Aliases) -> View {
     let mut objects = Vec::new();
-    for (sim_kind, watched, _) in KINDS {
+    for (sim_kind, watched) in KINDS {
         for object in state.all(watched) {
             let name = object.name().to_owned();
             objects.push((
@@ -203,7 +188,7 @@ fn observe(state: &lws_e2e::NamespaceState, names: &mut Aliases) -> View {
             ));
         }
     }
-    View::new(&objects, names)
+    View::new(&objects, aliases)
 }
 
 fn policy(cascade: Cascade) -> PropagationPolicy {

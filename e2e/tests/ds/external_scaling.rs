@@ -1,9 +1,10 @@
-//! Externally scaled roles, driven by `kubectl scale` and by a real HorizontalPodAutoscaler.
+//! Roles with `scaling.mode: External`, whose replicas come from a DisaggregatedSetRoleScaler (a
+//! *scaler*). The tests scale it with `kubectl scale` and with a real HorizontalPodAutoscaler.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
-use lws_e2e::{DsBuilder, Kind, Object, TestContext, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, Object, on_shared_cluster};
 use serde_json::json;
 
 use crate::lws::autoscaling::{cpu_autoscaler, report_usage, serve_metrics};
@@ -12,18 +13,12 @@ fn two_roles() -> DsBuilder {
     DsBuilder::new("llm", &[("prefill", 3), ("decode", 2)])
 }
 
-fn external(set: DsBuilder) -> DsBuilder {
-    set.role(
+/// Switches the role `prefill` to external scaling.
+fn external(ds: DsBuilder) -> DsBuilder {
+    ds.role(
         "prefill",
         json!({"scaling": {"mode": "External"}, "spec": {"replicas": null}}),
     )
-}
-
-async fn wait_for_size(ctx: &TestContext, role: &str, groups: i64) -> Result<()> {
-    ctx.wait_for(&format!("{role} has {groups} groups"), |state| {
-        state.is_ds_available("llm") && state.is_role_ready("llm", role, groups)
-    })
-    .await
 }
 
 #[tokio::test]
@@ -32,7 +27,7 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
         ctx.create_ds_and_wait(two_roles()).await?;
         let since = ctx.history_position();
         ctx.replace_ds_spec(external(two_roles())).await?;
-        ctx.wait_for("the scaler is bound", |state| {
+        ctx.wait_for("the scaler is Ready", |state| {
             state
                 .find(Kind::Scaler, "llm-prefill")
                 .is_some_and(|scaler| scaler.is("Ready"))
@@ -52,7 +47,7 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
         }
         ctx.kubectl_line("scale disaggregatedsetrolescaler llm-prefill --replicas=5")
             .await?;
-        wait_for_size(ctx, "prefill", 5).await?;
+        ctx.wait_for_role("llm", "prefill", 5).await?;
         {
             let state = ctx.state();
             let sizes = state.history()[since..]
@@ -74,7 +69,7 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
         assert!(ctx.state().is_role_ready("llm", "prefill", 5));
         ctx.replace_ds_spec(two_roles().image("nginx:1.28")).await?;
         ctx.wait_for_removal(Kind::Scaler, "llm-prefill").await?;
-        wait_for_size(ctx, "prefill", 3).await?;
+        ctx.wait_for_role("llm", "prefill", 3).await?;
         ctx.wait_for("both scaler events are emitted", |state| {
             ["ScalerCreated", "ScalerDeleted"]
                 .iter()
@@ -89,13 +84,13 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
 async fn renamed_external_role_keeps_its_size() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let scaling = json!({"scaling": {"mode": "External"}});
-        let set = |name| DsBuilder::new("llm", &[("prefill", 1)]).role(name, scaling.clone());
-        ctx.create_ds_and_wait(set("decode")).await?;
+        let ds = |name| DsBuilder::new("llm", &[("prefill", 1)]).role(name, scaling.clone());
+        ctx.create_ds_and_wait(ds("decode")).await?;
         ctx.kubectl_line("scale disaggregatedsetrolescaler llm-decode --replicas=3")
             .await?;
-        wait_for_size(ctx, "decode", 3).await?;
-        ctx.replace_ds_spec(set("generate")).await?;
-        wait_for_size(ctx, "generate", 3).await
+        ctx.wait_for_role("llm", "decode", 3).await?;
+        ctx.replace_ds_spec(ds("generate")).await?;
+        ctx.wait_for_role("llm", "generate", 3).await
     })
     .await
 }
@@ -112,8 +107,8 @@ async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
         let foreign: Object = ctx.create(foreign).await?;
         ctx.create(external(two_roles())).await?;
         ctx.wait_for("the conflict is reported", |state| {
-            let set = state.find(Kind::DisaggregatedSet, "llm");
-            let progressing = set.and_then(|set| set.condition_entry("Progressing"));
+            let ds = state.find(Kind::DisaggregatedSet, "llm");
+            let progressing = ds.and_then(|ds| ds.condition_entry("Progressing"));
             state.has_event("Warning", "ScalerConflict", "llm-prefill")
                 && progressing
                     .is_some_and(|condition| condition["reason"] == "ReplicaTargetsUnresolved")
@@ -130,11 +125,11 @@ async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
             );
             assert!(
                 state.names(Kind::Lws).is_empty(),
-                "nothing is created before all targets are known"
+                "no child may be created until the replicas of all roles are known"
             );
         }
         ctx.delete(Kind::Scaler, "llm-prefill").await?;
-        wait_for_size(ctx, "prefill", 1).await
+        ctx.wait_for_role("llm", "prefill", 1).await
     })
     .await
 }
@@ -160,9 +155,9 @@ async fn autoscaler_scales_a_role() -> Result<()> {
         let containers = json!([
             {"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": "100m"}}},
         ]);
-        let set = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)])
+        let ds = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)])
             .pods(json!({"spec": {"containers": containers}}));
-        ctx.create_ds_and_wait(external(set)).await?;
+        ctx.create_ds_and_wait(external(ds)).await?;
         let autoscaler = cpu_autoscaler(
             "disaggregatedset.x-k8s.io/v1",
             "DisaggregatedSetRoleScaler",
@@ -173,7 +168,7 @@ async fn autoscaler_scales_a_role() -> Result<()> {
             .to_owned();
         report_usage(ctx, &child, 150).await?;
         ctx.create(autoscaler).await?;
-        wait_for_size(ctx, "prefill", 3).await?;
+        ctx.wait_for_role("llm", "prefill", 3).await?;
         assert!(ctx.state().is_role_ready("llm", "decode", 1));
         Ok(())
     })

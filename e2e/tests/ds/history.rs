@@ -1,4 +1,4 @@
-//! The revision history and `kubectl lws rollout undo`.
+//! The revision history of a DisaggregatedSet, and `kubectl lws rollout undo`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use lws_e2e::{DsBuilder, Kind, NamespaceState, Object, TestContext, on_shared_cluster};
 use serde_json::json;
 
-fn version(image: &str) -> DsBuilder {
+fn with_image(image: &str) -> DsBuilder {
     // The API server's JSON encoder escapes `&` and `>`. That must not count as a change of a
     // revision's immutable data.
     let container = json!({"name": "c", "image": image, "args": ["load && serve > log"]});
@@ -21,7 +21,7 @@ fn revisions(state: &NamespaceState) -> impl Iterator<Item = &Object> {
         .filter(move |revision| owner.is_some_and(|ds| revision.is_controlled_by(ds)))
 }
 
-/// Waits until the rollout is complete and the history has these numbers and images.
+/// Waits until the rollout is complete and the ControllerRevisions have these numbers and images.
 async fn wait_for_history(ctx: &TestContext, expected: &[(i64, &str)]) -> Result<()> {
     let image =
         "/data/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
@@ -44,7 +44,7 @@ async fn undo(ctx: &TestContext) -> Result<()> {
 #[tokio::test]
 async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let limited = |image| version(image).spec(json!({"revisionHistoryLimit": 1}));
+        let limited = |image| with_image(image).spec(json!({"revisionHistoryLimit": 1}));
         ctx.create(limited("v1")).await?;
         wait_for_history(ctx, &[(1, "v1")]).await?;
         ctx.replace_ds_spec(limited("v2")).await?;
@@ -64,7 +64,7 @@ async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
 #[tokio::test]
 async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let surging = |image| version(image).surge_one_at_a_time();
+        let surging = |image| with_image(image).surge_one_at_a_time();
         ctx.create(surging("v1")).await?;
         wait_for_history(ctx, &[(1, "v1")]).await?;
         let pods = ctx.state().ds_pod_uids("llm");
@@ -77,10 +77,11 @@ async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Resu
         let deadline = json!({"spec": {"progressDeadlineSeconds": 2}});
         ctx.replace_ds_spec(surging("v2").manual_readiness().role("decode", deadline))
             .await?;
-        ctx.wait_for("the role's deadline passes", |state| {
+        ctx.wait_for("the role exceeds its progress deadline", |state| {
             state.get(Kind::DisaggregatedSet, "llm").is("Stalled")
         })
         .await?;
+        // Without the ControllerRevision, the old spec must be rebuilt from the old children.
         ctx.delete(Kind::Revision, &first).await?;
         undo(ctx).await?;
         ctx.wait_for("only the original pods remain", |state| {

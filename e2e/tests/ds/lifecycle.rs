@@ -142,10 +142,7 @@ async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
             .collect();
         ctx.replace_ds_spec(two_roles().role("prefill", json!({"spec": {"replicas": 4}})))
             .await?;
-        ctx.wait_for("prefill has four groups", |state| {
-            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 4)
-        })
-        .await?;
+        ctx.wait_for_role("llm", "prefill", 4).await?;
         let reordered = DsBuilder::new("llm", &[("decode", 1), ("prefill", 4)]);
         ctx.replace_ds_spec(reordered).await?;
         ctx.wait_for("the status is in the new order", |state| {
@@ -174,10 +171,7 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
         let first = ctx.state().ds_pod_uids("llm");
         let slices = |n: i64| json!({"spec": {"slices": n}});
         ctx.patch(Kind::DisaggregatedSet, "llm", slices(3)).await?;
-        ctx.wait_for("three slices run", |state| {
-            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 6)
-        })
-        .await?;
+        ctx.wait_for_role("llm", "prefill", 6).await?;
         assert_eq!(ctx.state().children("llm").len(), 6);
         ctx.patch(Kind::DisaggregatedSet, "llm", slices(2)).await?;
         ctx.wait_for("two slices are left", |state| {
@@ -196,7 +190,7 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
             let pods = state.ds_pod_uids("llm");
             assert!(
                 first.iter().all(|(name, uid)| pods.get(name) == Some(uid)),
-                "slice 0 was not touched"
+                "the pods of slice 0 must not change"
             );
         }
         ctx.wait_for_event("Normal", "LWSDeleted", "of removed slice 2")
@@ -209,14 +203,15 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
 async fn adds_removes_and_renames_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_ds_and_wait(two_roles()).await?;
-        let three = two_roles().role("encode", json!({}));
-        ctx.replace_ds_spec(three.clone()).await?;
+        let three_roles = two_roles().role("encode", json!({}));
+        ctx.replace_ds_spec(three_roles.clone()).await?;
         ctx.wait_for_ds_available("llm").await?;
         assert_eq!(
             roles(&ctx.state().children("llm")),
             ["decode", "encode", "prefill"]
         );
-        ctx.replace_ds_spec(three.clone().without("decode")).await?;
+        ctx.replace_ds_spec(three_roles.clone().without("decode"))
+            .await?;
         ctx.wait_for_ds_available("llm").await?;
         assert_eq!(roles(&ctx.state().children("llm")), ["encode", "prefill"]);
         ctx.replace_ds_spec(DsBuilder::new("llm", &[("a", 2), ("b", 1)]))
@@ -265,7 +260,7 @@ async fn foreground_deletion_removes_children_without_recreating_them() -> Resul
         ctx.wait_for_steady_state().await?;
         let since = ctx.history_position();
         ctx.delete_foreground(Kind::DisaggregatedSet, "llm").await?;
-        ctx.wait_for("nothing is left", |state| {
+        ctx.wait_for("all objects are deleted", |state| {
             [
                 Kind::DisaggregatedSet,
                 Kind::Lws,
@@ -325,7 +320,7 @@ async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
         let child = ctx.state().children_of_role("llm", "prefill")[0].clone();
         let name = child.name();
         ctx.delete(Kind::DisaggregatedSet, "llm").await?;
-        ctx.wait_for("nothing is left", |state| {
+        ctx.wait_for("all objects are deleted", |state| {
             state.names(Kind::Lws).is_empty() && state.names(Kind::Pod).is_empty()
         })
         .await?;
@@ -376,7 +371,7 @@ async fn foreign_lws_survives_deletion_of_the_disaggregated_set() -> Result<()> 
         ctx.create_ds_and_wait(set()).await?;
         let name = ctx.state().child_names("llm")[0].to_owned();
         ctx.delete(Kind::DisaggregatedSet, "llm").await?;
-        ctx.wait_for("nothing is left", |state| {
+        ctx.wait_for("all objects are deleted", |state| {
             state.names(Kind::Lws).is_empty() && state.names(Kind::Pod).is_empty()
         })
         .await?;
@@ -395,17 +390,19 @@ async fn foreign_lws_survives_deletion_of_the_disaggregated_set() -> Result<()> 
 #[tokio::test]
 async fn rejects_names_that_make_child_names_too_long() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let named = |role_length: usize, slices: i64, replicas: i64| {
+        // The name of the DisaggregatedSet has 20 characters.
+        let with_lengths = |role_length: usize, slices: i64, replicas: i64| {
             let role = "r".repeat(role_length);
             DsBuilder::new(&"s".repeat(20), &[(&role, replicas)]).spec(json!({"slices": slices}))
         };
-        ctx.dry_run_create(named(18, 1, 1)).await?;
-        ctx.dry_run_create(named(17, 11, 1)).await?;
-        // With 11 slices or replicas, the last index takes a second digit.
+        ctx.dry_run_create(with_lengths(18, 1, 1)).await?;
+        ctx.dry_run_create(with_lengths(17, 11, 1)).await?;
+        // `combined` is the limit for both names together. It is lower with 11 slices or replicas,
+        // whose last index has two digits.
         for (ds, combined) in [
-            (named(19, 1, 1), 38),
-            (named(18, 11, 1), 37),
-            (named(18, 1, 11), 37),
+            (with_lengths(19, 1, 1), 38),
+            (with_lengths(18, 11, 1), 37),
+            (with_lengths(18, 1, 11), 37),
         ] {
             let denial = ctx.expect_create_denied(ds).await?;
             denial.assert_mentions(

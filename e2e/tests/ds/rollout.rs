@@ -1,4 +1,4 @@
-//! Coordinated rollouts of several roles.
+//! Rollouts of a DisaggregatedSet, which update all of its roles together.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -48,17 +48,18 @@ fn assert_within_limits(
     unavailable: i64,
 ) {
     let states = replica_history(state, since);
-    for state in &states {
+    for replicas in &states {
         for (role, desired) in roles {
-            let groups: i64 = state
+            let groups: i64 = replicas
                 .iter()
                 .filter(|((_, key), _)| key == role)
                 .map(|(_, groups)| groups)
                 .sum();
-            assert!(groups <= desired + surge, "{role}: {state:?}");
+            assert!(groups <= desired + surge, "{role}: {replicas:?}");
         }
     }
-    let is_uneven = |state: &BTreeMap<(String, String), i64>| {
+    // Returns whether a revision has replicas in one role and none in the other.
+    let lacks_a_role = |state: &BTreeMap<(String, String), i64>| {
         let revisions: BTreeSet<&String> = state.keys().map(|(revision, _)| revision).collect();
         revisions.into_iter().any(|revision| {
             let groups = state
@@ -71,8 +72,8 @@ fn assert_within_limits(
     // Children are patched one at a time, so a revision may lack a role for a single state.
     for pair in states.windows(2) {
         assert!(
-            !(is_uneven(&pair[0]) && is_uneven(&pair[1])),
-            "one role is left behind: {pair:?}"
+            !(lacks_a_role(&pair[0]) && lacks_a_role(&pair[1])),
+            "a revision runs without one of its roles: {pair:?}"
         );
     }
     for (role, desired) in roles {
@@ -85,6 +86,7 @@ fn assert_within_limits(
     }
 }
 
+/// Creates `set` and updates its image. Returns the history position before the update.
 async fn start_rollout(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
     ctx.create_ds_and_wait(set.clone()).await?;
     ctx.wait_for_steady_state().await?;
@@ -107,16 +109,16 @@ async fn wait_for_rollout(ctx: &TestContext, set: &str, timeout_seconds: u64) ->
 
 #[tokio::test]
 async fn rollout_of_20_groups_respects_the_limits_of_both_roles() -> Result<()> {
-    rollout_keeps_bounds([("prefill", 6), ("decode", 14)]).await
+    check_rollout_limits([("prefill", 6), ("decode", 14)]).await
 }
 
 #[tokio::test]
 #[ignore = "suite scale: 100 groups"]
 async fn rollout_of_100_groups_respects_the_limits_of_both_roles() -> Result<()> {
-    rollout_keeps_bounds([("prefill", 30), ("decode", 70)]).await
+    check_rollout_limits([("prefill", 30), ("decode", 70)]).await
 }
 
-async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
+async fn check_rollout_limits(sizes: [(&str, i64); 2]) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let since = start_rollout(ctx, DsBuilder::new("llm", &sizes)).await?;
         wait_for_rollout(ctx, "llm", 900).await?;
@@ -178,7 +180,7 @@ async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
                 .map(str::to_owned)
                 .collect();
             ctx.replace_ds_spec(set).await?;
-            ctx.wait_for("both roles are new", |state| {
+            ctx.wait_for("the children of both roles are replaced", |state| {
                 let names = state.child_names("llm");
                 let is_new = |name: &&str| !old.iter().any(|old| old == name);
                 names.iter().all(is_new) && is_hash(state) && state.is_ds_available("llm")
@@ -191,10 +193,7 @@ async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
             .role("prefill", fewer)
             .image(IMAGE);
         ctx.replace_ds_spec(smaller).await?;
-        ctx.wait_for("one group is left", |state| {
-            state.is_ds_available("llm") && state.is_role_ready("llm", "prefill", 1)
-        })
-        .await
+        ctx.wait_for_role("llm", "prefill", 1).await
     })
     .await
 }
@@ -207,14 +206,14 @@ async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
         let old = ctx.state().children("llm")[0]
             .label(ds_label::REVISION)
             .map(str::to_owned);
-        let stuck = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {
+        let never_ready = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {
             "metadata": {"annotations": {lws_testenv::MANUAL_STATUS: "true"}},
         }}}});
-        ctx.replace_ds_spec(set().image(IMAGE).role("decode", stuck))
+        ctx.replace_ds_spec(set().image(IMAGE).role("decode", never_ready))
             .await?;
         ctx.wait_for_event("Normal", "RevisionDrainBlocked", "decode")
             .await?;
-        let serving = |role: &str| {
+        let old_replicas = |role: &str| {
             let state = ctx.state();
             let child = state.children_of_role("llm", role);
             let child = child
@@ -223,8 +222,8 @@ async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
             child.map_or(0, |child| child.int_at("/spec/replicas"))
         };
         assert!(
-            serving("prefill") > 0 && serving("decode") > 0,
-            "both old roles serve"
+            old_replicas("prefill") > 0 && old_replicas("decode") > 0,
+            "both roles of the old revision must keep replicas"
         );
         ctx.replace_ds_spec(set().image("nginx:1.29")).await?;
         ctx.wait_for_ds_available("llm").await?;

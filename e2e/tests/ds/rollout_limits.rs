@@ -1,4 +1,6 @@
-//! DisaggregatedSet rollouts stay within their budgets, with the real scheduler.
+//! DisaggregatedSet rollouts stay within `maxSurge` and `maxUnavailable`, with the real scheduler.
+//!
+//! A ready group is *serving* if every other role of its revision also has a ready group.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -12,11 +14,15 @@ use serde_json::{Value, json};
 const ROLES: [&str; 2] = ["prefill", "decode"];
 const IMAGE: &str = "nginx:1.28";
 
-/// Rolls out a new image with default budgets on a node that fits exactly the set's pods.
+/// Rolls out a new image with the default limits, on a node without capacity for another pod.
 ///
-/// `sizes` has the replicas of each of [`ROLES`], and `lowest` its minimum of serving groups.
-/// A minimum of 0 is a gap in serving, which `kubectl lws preview` must predict.
-async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2]) -> Result<()> {
+/// `sizes` has the replicas of each of [`ROLES`], and `min_serving` the expected minimum of its
+/// serving groups. A minimum of 0 is downtime, which `kubectl lws preview` must warn about.
+async fn roll_on_full_node(
+    ctx: &TestContext,
+    sizes: [i64; 2],
+    min_serving: [i64; 2],
+) -> Result<()> {
     let gpu = format!("e2e.lws/gpu-{}-{}", sizes[0], sizes[1]);
     let capacity = json!({&gpu: (sizes[0] + sizes[1]).to_string()});
     let node = format!("{}-node", ctx.namespace());
@@ -44,9 +50,9 @@ async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2])
     let state = ctx.state();
     let slice = &report[0]["slices"][0];
     let serving = state.min_serving("llm", since);
-    assert_eq!(ROLES.map(|role| serving[role]), lowest);
-    assert_eq!(slice["lowestServing"], json!(lowest));
-    assert_eq!(warns, lowest == [0, 0], "{report}");
+    assert_eq!(ROLES.map(|role| serving[role]), min_serving);
+    assert_eq!(slice["lowestServing"], json!(min_serving));
+    assert_eq!(warns, min_serving == [0, 0], "{report}");
     // Children are patched one at a time, so compare the steps of each role separately.
     let observed = state.role_counts("llm", since);
     for (index, role) in ROLES.into_iter().enumerate() {
@@ -68,12 +74,12 @@ async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2])
 }
 
 #[tokio::test]
-async fn single_prefill_group_on_a_full_node_has_a_predicted_gap() -> Result<()> {
+async fn single_prefill_group_on_a_full_node_has_predicted_downtime() -> Result<()> {
     on_shared_cluster(async |ctx| roll_on_full_node(ctx, [1, 2], [0, 0]).await).await
 }
 
 #[tokio::test]
-async fn single_decode_group_on_a_full_node_has_a_predicted_gap() -> Result<()> {
+async fn single_decode_group_on_a_full_node_has_predicted_downtime() -> Result<()> {
     on_shared_cluster(async |ctx| roll_on_full_node(ctx, [4, 1], [0, 0]).await).await
 }
 
@@ -126,7 +132,7 @@ async fn renamed_role_keeps_its_groups_until_a_new_one_is_ready() -> Result<()> 
 async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || surging(ROLES.map(|role| (role, 4)));
-        let pods = |state: &NamespaceState, image: &str| -> Vec<String> {
+        let unready_pods = |state: &NamespaceState, image: &str| -> Vec<String> {
             let pods = state
                 .all(Kind::Pod)
                 .filter(|pod| pod.image() == image && !pod.is_ready());
@@ -136,13 +142,15 @@ async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
         let since = ctx.history_position();
         ctx.replace_ds_spec(set().image(IMAGE).manual_readiness())
             .await?;
+        // Advance the rollout until two new groups of each role are ready and the third is
+        // starting.
         for ordinal in ["-0", "-1", "-2"] {
-            let starting = pods(&ctx.state(), IMAGE);
+            let starting = unready_pods(&ctx.state(), IMAGE);
             for pod in starting.iter().filter(|name| !name.ends_with(ordinal)) {
                 ctx.make_ready(pod).await?;
             }
             ctx.wait_for("both roles start the next group", |state| {
-                pods(state, IMAGE)
+                unready_pods(state, IMAGE)
                     .iter()
                     .filter(|name| name.ends_with(ordinal))
                     .count()
@@ -153,7 +161,7 @@ async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
         ctx.replace_ds_spec(set().image("nginx:1.29").manual_readiness())
             .await?;
         ctx.wait_for("the third revision starts", |state| {
-            pods(state, "nginx:1.29").len() == 2
+            unready_pods(state, "nginx:1.29").len() == 2
         })
         .await?;
         ctx.wait_for_steady_state().await?;

@@ -1,4 +1,4 @@
-//! Assignment of a role's groups to sub-roles.
+//! Assignment of a role's groups to sub-roles: labeled pools of groups with their own replicas.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -47,12 +47,9 @@ fn has_converged(state: &NamespaceState, pods: &[(&str, usize)]) -> bool {
         && pods_by_sub_role(state) == pods.iter().copied().collect()
 }
 
-async fn wait_for_assignment(
-    ctx: &TestContext,
-    description: &str,
-    pods: &[(&str, usize)],
-) -> Result<()> {
-    ctx.wait_for(description, |state| has_converged(state, pods))
+async fn wait_for_pod_counts(ctx: &TestContext, pods: &[(&str, usize)]) -> Result<()> {
+    let description = format!("the pod counts by sub-role are {pods:?}");
+    ctx.wait_for(&description, |state| has_converged(state, pods))
         .await
 }
 
@@ -60,7 +57,7 @@ async fn wait_for_assignment(
 async fn assigns_every_group_to_one_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(with_sub_role_replicas(1, 2)).await?;
-        wait_for_assignment(ctx, "all groups are assigned", &[("long", 2), ("short", 4)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 2), ("short", 4)]).await?;
         let child = {
             let state = ctx.state();
             for (entry, groups) in [("decode", 3), ("decode/long", 1), ("decode/short", 2)] {
@@ -81,7 +78,7 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
         let before = ctx.state().pod_uids(&child);
 
         ctx.replace_ds_spec(with_sub_role_replicas(2, 1)).await?;
-        wait_for_assignment(ctx, "a group is reassigned", &[("long", 4), ("short", 2)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 4), ("short", 2)]).await?;
         assert_eq!(
             ctx.state().pod_uids(&child),
             before,
@@ -97,7 +94,7 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
         assert!(after.iter().all(|pod| before.get(pod.0) == Some(pod.1)));
 
         ctx.delete(Kind::Pod, &format!("{child}-0")).await?;
-        ctx.wait_for("the group is back with its label", |state| {
+        ctx.wait_for("the recreated group has its sub-role label", |state| {
             let now = state.pod_uids(&child);
             let is_new = now.get(&format!("{child}-0-1")) != after.get(&format!("{child}-0-1"));
             is_new && has_converged(state, &[("long", 2), ("short", 2)])
@@ -111,7 +108,7 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
 async fn rollout_replaces_the_groups_of_each_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(with_sub_role_replicas(2, 2)).await?;
-        wait_for_assignment(ctx, "all groups are assigned", &[("long", 4), ("short", 4)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 4), ("short", 4)]).await?;
         let old = ctx.state().ds_pod_uids("llm");
         ctx.replace_ds_spec(with_sub_role_replicas(2, 2).image("nginx:1.28"))
             .await?;
@@ -135,10 +132,10 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
             {"name": "short", "replicas": 1},
         ]);
         ctx.create(with_sub_roles(external)).await?;
-        wait_for_assignment(ctx, "all groups are assigned", &[("long", 2), ("short", 2)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 2), ("short", 2)]).await?;
         ctx.kubectl_line("scale disaggregatedsetrolescaler llm-decode-long --replicas=2")
             .await?;
-        wait_for_assignment(ctx, "the sub-role has grown", &[("long", 4), ("short", 2)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 4), ("short", 2)]).await?;
         ctx.wait_for("the scaler counts the groups of its sub-role", |state| {
             state
                 .get(Kind::Scaler, "llm-decode-long")
@@ -150,7 +147,7 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
         let without_sub_roles =
             with_sub_roles(Value::Null).role("decode", json!({"spec": {"replicas": 3}}));
         ctx.replace_ds_spec(without_sub_roles).await?;
-        ctx.wait_for("no group has a label", |state| {
+        ctx.wait_for("no pod has a sub-role label", |state| {
             let set = state.get(Kind::DisaggregatedSet, "llm");
             let children = state.children_of_role("llm", "decode");
             state.is_ds_available("llm")
@@ -187,12 +184,12 @@ async fn hash_scale_down_removes_from_the_shrinking_sub_role() -> Result<()> {
         };
         // The groups of `long` are the oldest, so the ReplicaSet would keep them by default.
         ctx.create(hash(2, 0)).await?;
-        wait_for_assignment(ctx, "long runs", &[("long", 4)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 4)]).await?;
         ctx.replace_ds_spec(hash(2, 2)).await?;
-        wait_for_assignment(ctx, "short runs", &[("long", 4), ("short", 4)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 4), ("short", 4)]).await?;
         let before = labels(&ctx.state());
         ctx.replace_ds_spec(hash(1, 2)).await?;
-        wait_for_assignment(ctx, "long has shrunk", &[("long", 2), ("short", 4)]).await?;
+        wait_for_pod_counts(ctx, &[("long", 2), ("short", 4)]).await?;
         let after = labels(&ctx.state());
         assert!(
             after

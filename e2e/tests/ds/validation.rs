@@ -22,46 +22,27 @@ fn with_sub_roles(list: Value) -> DsBuilder {
 
 #[tokio::test]
 async fn schema_errors_include_field_path_and_message() -> Result<()> {
-    const ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
+    const MIXED_ZERO_REPLICAS: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
     const EXTERNAL: &str = "replicas must be omitted when scaling.mode is External";
     on_shared_cluster(async |ctx| {
-        for (set, path, message) in [
+        let roles = |roles: &[(&str, i64)]| DsBuilder::new("llm", roles);
+        let slices = |count: i64| two_roles().spec(json!({"slices": count}));
+        let external = json!([{"name": "x", "replicas": 1, "scaling": {"mode": "External"}}]);
+        for (ds, path, message) in [
             (with_role_count(0), "spec.roles", "at least 1"),
             (with_role_count(11), "spec.roles", "at most 10"),
-            (
-                DsBuilder::new("llm", &[("Prefill", 1)]),
-                "spec.roles[0].name",
-                "should match",
-            ),
-            (
-                DsBuilder::new("llm", &[("a", 1), ("a", 1)]),
-                "spec.roles[1]",
-                "Duplicate value",
-            ),
-            (
-                DsBuilder::new("llm", &[("a", 0), ("b", 3)]),
-                "spec",
-                ZERO_OR_NOT,
-            ),
-            (
-                two_roles().spec(json!({"slices": 0})),
-                "spec.slices",
-                "greater than or equal to 1",
-            ),
-            (
-                two_roles().spec(json!({"slices": 101})),
-                "spec.slices",
-                "less than or equal to 100",
-            ),
+            (roles(&[("A", 1)]), "spec.roles[0].name", "should match"),
+            (roles(&[("a", 1); 2]), "spec.roles[1]", "Duplicate value"),
+            (roles(&[("a", 0), ("b", 3)]), "spec", MIXED_ZERO_REPLICAS),
+            (slices(0), "spec.slices", "greater than or equal to 1"),
+            (slices(101), "spec.slices", "less than or equal to 100"),
             (
                 two_roles().role("decode", json!({"scaling": {"mode": "Auto"}})),
                 "spec.roles[1].scaling.mode",
                 "Unsupported value",
             ),
             (
-                with_sub_roles(
-                    json!([{"name": "x", "replicas": 1, "scaling": {"mode": "External"}}]),
-                ),
+                with_sub_roles(external),
                 "spec.roles[0].subRoles[0]",
                 EXTERNAL,
             ),
@@ -76,16 +57,16 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
                 "greater than or equal to 0",
             ),
         ] {
-            ctx.expect_create_denied(set)
+            ctx.expect_create_denied(ds)
                 .await?
                 .assert_mentions(path, message);
         }
-        for set in [
-            DsBuilder::new("llm", &[("a", 0), ("b", 0)]),
+        for ds in [
+            roles(&[("a", 0), ("b", 0)]),
             with_sub_roles(json!([{"name": "x", "replicas": 0}])),
             with_role_count(10),
         ] {
-            ctx.dry_run_create(set).await?;
+            ctx.dry_run_create(ds).await?;
         }
         Ok(())
     })
@@ -95,17 +76,17 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
 #[tokio::test]
 async fn webhook_reports_all_errors_on_create_and_update() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let broken = |set: DsBuilder| {
+        let invalid = |ds: DsBuilder| {
             let limits = json!({"partition": 1, "maxSurge": 0, "maxUnavailable": 1});
-            set.rolling_update("prefill", &limits)
+            ds.rolling_update("prefill", &limits)
                 .spec(json!({"placementPolicy": {"type": "ExclusiveSlice"}}))
         };
         ctx.create(two_roles()).await?;
-        let spec = Value::from(broken(two_roles()))["spec"].take();
+        let spec = Value::from(invalid(two_roles()))["spec"].take();
         let update = ctx
             .expect_patch_denied(Kind::DisaggregatedSet, "llm", json!({"spec": spec}))
             .await?;
-        let other = broken(DsBuilder::new("other", &[("prefill", 2), ("decode", 1)]));
+        let other = invalid(DsBuilder::new("other", &[("prefill", 2), ("decode", 1)]));
         for denial in [ctx.expect_create_denied(other).await?, update] {
             assert_eq!((denial.code, denial.reason.as_str()), (403, "Forbidden"));
             denial.assert_mentions(

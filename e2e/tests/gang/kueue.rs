@@ -15,6 +15,7 @@ use lws_e2e::{
 use serde_json::{Value, json};
 
 const IMAGE: &str = "nginx:1.27";
+/// The scheduling gate, labels and annotations that Kueue puts on pods.
 const GATE: &str = "kueue.x-k8s.io/admission";
 const MANAGED: &str = "kueue.x-k8s.io/managed";
 const GROUP_NAME: &str = "kueue.x-k8s.io/pod-group-name";
@@ -38,13 +39,15 @@ fn template(cpus: i64, image: &str) -> Value {
     })
 }
 
+/// Builds a LeaderWorkerSet in the LocalQueue [`QUEUE`] whose pods each request 1 CPU.
 fn queued(name: &str, replicas: i64, size: i64) -> LwsBuilder {
     LwsBuilder::new(name, replicas, size)
         .metadata(json!({"labels": {"kueue.x-k8s.io/queue-name": QUEUE}}))
         .pod(template(1, IMAGE))
 }
 
-fn with_leader(name: &str, replicas: i64) -> LwsBuilder {
+/// Builds a LeaderWorkerSet like [`queued`], with groups of 3 pods whose leader requests 2 CPUs.
+fn queued_with_leader(name: &str, replicas: i64) -> LwsBuilder {
     queued(name, replicas, 3).group(json!({"leaderTemplate": template(2, IMAGE)}))
 }
 
@@ -53,7 +56,7 @@ fn is_gated(pod: &Object) -> bool {
 }
 
 /// Returns the (total, gated, ready) pod counts by group index.
-fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, usize)> {
+fn pod_counts(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, usize)> {
     let mut groups: BTreeMap<_, (usize, usize, usize)> = BTreeMap::new();
     for pod in state.pods_of(set) {
         let index = pod.label(label::GROUP_INDEX).unwrap_or_default();
@@ -65,27 +68,24 @@ fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, 
     groups
 }
 
-/// Waits until `run` groups are fully ready and `wait` groups are fully gated. Returns the indexes
-/// of the gated groups.
-async fn wait_for_split(
+/// Waits until `running` groups are fully ready and in `waiting` groups every pod has Kueue's
+/// scheduling gate. Returns the indexes of the waiting groups.
+async fn wait_for_groups(
     ctx: &TestContext,
     set: &str,
-    run: usize,
-    wait: usize,
+    running: usize,
+    waiting: usize,
 ) -> Result<Vec<String>> {
-    let description = format!("{run} groups of {set} run and {wait} wait");
+    let description = format!("{set} has {running} running and {waiting} waiting groups");
     ctx.wait_for(&description, |state| {
-        let count = |expected| {
-            groups(state, set)
-                .values()
-                .filter(|item| **item == expected)
-                .count()
-        };
-        (count((3, 0, 3)), count((3, 3, 0))) == (run, wait)
-            && groups(state, set).len() == run + wait
+        let groups = pod_counts(state, set);
+        let count = |expected| groups.values().filter(|item| **item == expected).count();
+        let (all_ready, all_gated) = ((3, 0, 3), (3, 3, 0));
+        (count(all_ready), count(all_gated)) == (running, waiting)
+            && groups.len() == running + waiting
     })
     .await?;
-    let groups = groups(&ctx.state(), set).into_iter();
+    let groups = pod_counts(&ctx.state(), set).into_iter();
     Ok(groups
         .filter(|(_, (_, gated, _))| *gated > 0)
         .map(|(index, _)| index)
@@ -126,7 +126,7 @@ fn check_templates(state: &NamespaceState, set: &str) {
 
 /// Asserts that each group's pods reference one Workload, which has a pod set per template.
 fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
-    let mut named = BTreeSet::new();
+    let mut referenced = BTreeSet::new();
     for pod in state.pods_of(set) {
         let is_leader = pod.annotation(annotation::LEADER_NAME).is_none();
         assert_eq!(is_leader, pod.is_leader(), "{pod:?}");
@@ -139,12 +139,12 @@ fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
             workload.starts_with(&format!("leaderworkerset-{set}-{index}-")),
             "{pod:?}"
         );
-        named.insert(workload.to_owned());
+        referenced.insert(workload.to_owned());
     }
     let names = workloads
         .iter()
         .map(|item| item["metadata"]["name"].clone());
-    assert_eq!(json!(named), Value::from_iter(names));
+    assert_eq!(json!(referenced), Value::from_iter(names));
     for workload in workloads {
         assert_eq!(pod_sets(workload), json!([["leader", 1], ["worker", 2]]));
     }
@@ -164,7 +164,7 @@ fn check_nothing_is_reverted(state: &NamespaceState) {
         let (managed, gated) = (pod.label(MANAGED).is_some(), is_gated(pod));
         let (was_managed, was_gated) = pods.entry(pod.uid()).or_insert((managed, gated));
         assert!(managed || !*was_managed, "{pod:?} lost a label");
-        assert!(!gated || *was_gated, "{pod:?} got its gate back");
+        assert!(!gated || *was_gated, "{pod:?} regained its scheduling gate");
         (*was_managed, *was_gated) = (managed, gated);
     }
 }
@@ -205,9 +205,9 @@ async fn kueue_admits_whole_groups() -> Result<()> {
 }
 
 async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
-    ctx.create(with_leader("demo", 3)).await?;
+    ctx.create(queued_with_leader("demo", 3)).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
-    let waiting = wait_for_split(ctx, "demo", 2, 1).await?;
+    let waiting = wait_for_groups(ctx, "demo", 2, 1).await?;
     ctx.wait_for_steady_state().await?;
     let [waiting] = &waiting[..] else {
         panic!("{waiting:?}");
@@ -230,9 +230,9 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
 
 /// Checks that scaling down releases quota and that a group beyond the quota stays fully gated.
 async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
-    ctx.create(with_leader("other", 1)).await?;
+    ctx.create(queued_with_leader("other", 1)).await?;
     kueue.wait_for_admitted("other", 1, 0).await?;
-    wait_for_split(ctx, "other", 0, 1).await?;
+    wait_for_groups(ctx, "other", 0, 1).await?;
     ctx.scale("demo", 2).await?;
     kueue.wait_for_admitted("demo", 2, 2).await?;
     ctx.wait_for_available("other").await?;
@@ -241,7 +241,7 @@ async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<
     let since = ctx.history_position();
     ctx.scale("demo", 3).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
-    assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
+    assert_eq!(wait_for_groups(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
     assert!(!was_ungated(&ctx.state(), "demo", "2", since));
     ctx.delete(Kind::Lws, "other").await?;
@@ -253,7 +253,7 @@ async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<
 }
 
 fn with_image(image: &str, max_surge: i64, max_unavailable: i64) -> LwsBuilder {
-    with_leader("demo", 2)
+    queued_with_leader("demo", 2)
         .pod(template(1, image))
         .max_surge(max_surge)
         .max_unavailable(max_unavailable)
@@ -300,7 +300,7 @@ async fn surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result
     let since = ctx.history_position();
     ctx.replace_spec(with_image("nginx:1.29", 1, 0)).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
-    assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
+    assert_eq!(wait_for_groups(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
     assert!(!was_ungated(&ctx.state(), "demo", "2", since));
     let mut now = ctx.state().pod_uids("demo");
@@ -334,7 +334,7 @@ async fn recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
 
 async fn deletion_releases_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     kueue.set_quota(8)?;
-    ctx.create(with_leader("next", 1)).await?;
+    ctx.create(queued_with_leader("next", 1)).await?;
     kueue.wait_for_admitted("next", 1, 0).await?;
     ctx.delete(Kind::Lws, "demo").await?;
     ctx.wait_for_deletion("demo").await?;
@@ -371,7 +371,7 @@ async fn example_runs(ctx: &TestContext) -> Result<()> {
 /// Checks topology-aware scheduling, in which Kueue assigns hosts by the worker index label.
 async fn workers_on_one_host(ctx: &TestContext) -> Result<()> {
     let topology = json!({"kueue.x-k8s.io/podset-required-topology": "kubernetes.io/hostname"});
-    let set = with_leader("placed", 2)
+    let set = queued_with_leader("placed", 2)
         .metadata(json!({"labels": {"kueue.x-k8s.io/queue-name": TOPOLOGY_QUEUE}}))
         .pod(json!({"metadata": {"annotations": topology}}));
     ctx.create_and_wait(set).await?;

@@ -1,4 +1,7 @@
-//! Native gang scheduling with the real kube-scheduler.
+//! Gang scheduling with the Workload and PodGroup APIs of Kubernetes and the real kube-scheduler.
+//!
+//! With `scheduling: {}`, each group is a gang. With `scheduling.schedulingPolicy.gang`, all pods
+//! of the LeaderWorkerSet form one gang.
 //!
 //! Tests limit capacity by adding a node with an extended resource that no other test requests.
 //!
@@ -26,10 +29,6 @@ fn lws_requesting(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
     }}))
 }
 
-fn gang(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
-    lws_requesting(resource, replicas, size).spec(json!({"scheduling": {}}))
-}
-
 /// Adds a node with the given capacity of `resource` and returns its name.
 async fn add_node_with_capacity(
     ctx: &TestContext,
@@ -44,7 +43,7 @@ async fn add_node_with_capacity(
 }
 
 /// Counts the bound pods by group index.
-fn bound(state: &NamespaceState) -> BTreeMap<String, usize> {
+fn bound_pods_by_group(state: &NamespaceState) -> BTreeMap<String, usize> {
     let mut bound = BTreeMap::new();
     for pod in state.pods_of("demo") {
         let group = pod.label(label::GROUP_INDEX).unwrap_or_default().to_owned();
@@ -58,8 +57,8 @@ fn is_bound(pod: &Object) -> bool {
 }
 
 /// Returns the number of bound pods in each group, in ascending order.
-fn sizes(state: &NamespaceState) -> Vec<usize> {
-    let mut sizes: Vec<_> = bound(state).into_values().collect();
+fn bound_pod_counts(state: &NamespaceState) -> Vec<usize> {
+    let mut sizes: Vec<_> = bound_pods_by_group(state).into_values().collect();
     sizes.sort_unstable();
     sizes
 }
@@ -78,26 +77,30 @@ async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const RESOURCE: &str = "e2e.lws/gang";
         let node = add_node_with_capacity(ctx, RESOURCE, "5").await?;
-        ctx.create(gang(RESOURCE, 2, 3)).await?;
+        ctx.create(lws_requesting(RESOURCE, 2, 3).spec(json!({"scheduling": {}})))
+            .await?;
         ctx.wait_for("one group runs and the other is unschedulable", |state| {
-            sizes(state) == [0, 3] && state.all(Kind::PodGroup).any(is_unschedulable)
+            bound_pod_counts(state) == [0, 3] && state.all(Kind::PodGroup).any(is_unschedulable)
         })
         .await?;
         ctx.wait_for_steady_state().await?;
         let waiting: BTreeSet<String> = {
             let state = ctx.state();
-            assert_eq!(sizes(&state), [0, 3]);
-            let groups = bound(&state).into_iter();
-            groups.filter(|(_, n)| *n == 0).map(|(i, _)| i).collect()
+            assert_eq!(bound_pod_counts(&state), [0, 3]);
+            let groups = bound_pods_by_group(&state).into_iter();
+            groups
+                .filter(|(_, pods)| *pods == 0)
+                .map(|(index, _)| index)
+                .collect()
         };
         let ever_bound = ctx.state().history().iter().any(|change| {
             let group = change.object.label(label::GROUP_INDEX).unwrap_or_default();
             change.kind == Kind::Pod && waiting.contains(group) && is_bound(&change.object)
         });
-        assert!(!ever_bound, "no pod of the waiting group was ever bound");
+        assert!(!ever_bound, "a pod of the waiting group was bound");
         ctx.resize_node(&node, RESOURCE, "6").await?;
         ctx.wait_for_available("demo").await?;
-        assert_eq!(sizes(&ctx.state()), [3, 3]);
+        assert_eq!(bound_pod_counts(&ctx.state()), [3, 3]);
         Ok(())
     })
     .await
@@ -109,11 +112,13 @@ async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
         const RESOURCE: &str = "e2e.lws/single";
         add_node_with_capacity(ctx, RESOURCE, "5").await?;
         ctx.create(lws_requesting(RESOURCE, 2, 3)).await?;
-        ctx.wait_for("five pods are bound", |state| sizes(state) == [2, 3])
-            .await?;
+        ctx.wait_for("five pods are bound", |state| {
+            bound_pod_counts(state) == [2, 3]
+        })
+        .await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(sizes(&state), [2, 3]);
+        assert_eq!(bound_pod_counts(&state), [2, 3]);
         assert_eq!(state.all(Kind::PodGroup).count(), 0);
         assert!(state.pods_of("demo").all(|pod| pod_group(pod).is_empty()));
         Ok(())
@@ -122,19 +127,19 @@ async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
 }
 
 #[tokio::test]
-async fn whole_set_gang_binds_all_pods_or_none() -> Result<()> {
+async fn gang_of_all_groups_binds_all_pods_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const RESOURCE: &str = "e2e.lws/whole";
         let node = add_node_with_capacity(ctx, RESOURCE, "5").await?;
-        let whole = json!({"scheduling": {"schedulingPolicy": {"gang": {}}}});
-        ctx.create(lws_requesting(RESOURCE, 2, 3).spec(whole))
+        let single_gang = json!({"scheduling": {"schedulingPolicy": {"gang": {}}}});
+        ctx.create(lws_requesting(RESOURCE, 2, 3).spec(single_gang))
             .await?;
         ctx.wait_for("the set is unschedulable", |state| {
             state.pods_of("demo").count() == 6 && state.all(Kind::PodGroup).any(is_unschedulable)
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(sizes(&ctx.state()), [0, 0]);
+        assert_eq!(bound_pod_counts(&ctx.state()), [0, 0]);
         ctx.resize_node(&node, RESOURCE, "6").await?;
         ctx.wait_for_available("demo").await
     })
@@ -142,14 +147,14 @@ async fn whole_set_gang_binds_all_pods_or_none() -> Result<()> {
 }
 
 #[tokio::test]
-async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Result<()> {
+async fn gang_of_all_groups_reschedules_a_group_while_another_has_no_restarts_left() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2)
             .spec(json!({"scheduling": {"schedulingPolicy": {"gang": {}}}}))
             .group(json!({"maxGroupRestarts": 0}));
         ctx.create_and_wait(set).await?;
         ctx.force_delete(Kind::Pod, "demo-1-1").await?;
-        ctx.wait_for("group 1 is stopped", |state| {
+        ctx.wait_for("group 1 exceeds maxGroupRestarts and is stopped", |state| {
             state.pod("demo-1").is_terminating()
         })
         .await?;
@@ -170,16 +175,18 @@ async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Resu
 
 /// Returns (`minCount`, number of pods) for each PodGroup that the pods of `demo` reference.
 fn referenced_pod_groups(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
-    let mut named: BTreeMap<String, (i64, usize)> = BTreeMap::new();
+    let mut pod_groups: BTreeMap<String, (i64, usize)> = BTreeMap::new();
     for pod in state.pods_of("demo").filter(|pod| !pod.is_terminating()) {
         let group = state.find(Kind::PodGroup, pod_group(pod));
         let count = group.map_or(0, |group| {
             group.int_at("/spec/schedulingPolicy/gang/minCount")
         });
-        let entry = named.entry(pod_group(pod).to_owned()).or_insert((count, 0));
+        let entry = pod_groups
+            .entry(pod_group(pod).to_owned())
+            .or_insert((count, 0));
         entry.1 += 1;
     }
-    named
+    pod_groups
 }
 
 #[tokio::test]
@@ -216,8 +223,8 @@ async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
 #[tokio::test]
 async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let both = json!({"groupIdentity": "Hash", "scheduling": {}});
-        let set = LwsBuilder::new("demo", 2, 3).spec(both);
+        let spec = json!({"groupIdentity": "Hash", "scheduling": {}});
+        let set = LwsBuilder::new("demo", 2, 3).spec(spec);
         ctx.create_and_wait(set.surge_one_at_a_time()).await?;
         let before = referenced_pod_groups(&ctx.state());
         assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
@@ -237,31 +244,29 @@ async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
 async fn disaggregated_set_roles_are_gang_scheduled() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let role = |scheduling: Value| {
-json!({"spec": {"scheduling": scheduling, "leaderWorkerTemplate": {"size": 2}}})
-};
-let ds = DsBuilder::new("llm", &[]).role("decode", role(json!({})));
-let two_levels = json!({"schedulingPolicy": {"gang": {}}, "replica": {}});
-let invalid = ds.clone().role("prefill", role(two_levels));
-let denial = ctx.expect_create_denied(invalid).await?;
-denial.assert_mentions("spec.roles[1].spec.scheduling", "");
-        ctx.create(ds.role("prefill", role(json!({}))))
-        .await?;
-        ctx.wait_for(
-            "each role has a Workload, and its pods run as a gang",
-            |state| {
-                let pods = || state.all(Kind::Pod);
-                state.all(Kind::Workload).count() == 2
-                    && pods().count() == 4
-                    && pods().all(|pod| !pod_group(pod).is_empty() && pod.is_ready())
-            },
-        )
+            let spec = json!({"scheduling": scheduling, "leaderWorkerTemplate": {"size": 2}});
+            json!({"spec": spec})
+        };
+        let ds = DsBuilder::new("llm", &[]).role("decode", role(json!({})));
+        // A policy for the whole LeaderWorkerSet cannot be combined with one for each group.
+        let conflicting = json!({"schedulingPolicy": {"gang": {}}, "replica": {}});
+        let invalid = ds.clone().role("prefill", role(conflicting));
+        let denial = ctx.expect_create_denied(invalid).await?;
+        denial.assert_mentions("spec.roles[1].spec.scheduling", "");
+        ctx.create(ds.role("prefill", role(json!({})))).await?;
+        ctx.wait_for("each role has a Workload and runs as a gang", |state| {
+            let pods = || state.all(Kind::Pod);
+            state.all(Kind::Workload).count() == 2
+                && pods().count() == 4
+                && pods().all(|pod| !pod_group(pod).is_empty() && pod.is_ready())
+        })
         .await
     })
     .await
 }
 
 /// Returns the reason of the `WorkloadSchedulingCreated` condition.
-fn reason(state: &NamespaceState) -> Option<Value> {
+fn scheduling_reason(state: &NamespaceState) -> Option<Value> {
     let set = state.find(Kind::Lws, "demo")?;
     let condition = set.condition_entry("WorkloadSchedulingCreated")?;
     Some(condition["reason"].clone())
@@ -284,13 +289,13 @@ async fn deleted_pod_group_is_reported_and_replaced() -> Result<()> {
         assert!(name.starts_with(&workload), "{name} {workload}");
         ctx.delete(Kind::PodGroup, &name).await?;
         ctx.wait_for("the terminating PodGroup is reported", |state| {
-            reason(state) == Some(json!("PodGroupCleanupBlocked"))
+            scheduling_reason(state) == Some(json!("PodGroupCleanupBlocked"))
                 && state.has_event("Warning", "PodGroupCleanupBlocked", &name)
         })
         .await?;
         ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for("the recreated group has a PodGroup", |state| {
-            reason(state) == Some(json!("SchedulingPrerequisitesCreated"))
+            scheduling_reason(state) == Some(json!("SchedulingPrerequisitesCreated"))
         })
         .await?;
         ctx.wait_for_available("demo").await?;
@@ -308,13 +313,13 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
             "apiVersion": "v1", "kind": "ConfigMap", "name": "train", "uid": uid,
             "controller": true,
         }]);
-        let uses = json!({
+        let metadata = json!({
             "ownerReferences": owners, "annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"},
         });
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
-        ctx.create(set.metadata(uses)).await?;
+        ctx.create(set.metadata(metadata)).await?;
         ctx.wait_for("the missing Workload is reported", |state| {
-            reason(state) == Some(json!("ParentWorkloadNotReady"))
+            scheduling_reason(state) == Some(json!("ParentWorkloadNotReady"))
         })
         .await?;
         assert!(!ctx.state().has(Kind::StatefulSet, "demo"));
@@ -338,8 +343,8 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
             [(2, 2), (2, 2)]
         );
         for group in state.all(Kind::PodGroup) {
-            let from = json!({"workloadName": "train", "templateName": "decode"});
-            assert_eq!(*group.at("/spec/workloadRef"), from);
+            let reference = json!({"workloadName": "train", "templateName": "decode"});
+            assert_eq!(*group.at("/spec/workloadRef"), reference);
         }
         Ok(())
     })

@@ -27,7 +27,7 @@ fn api(ctx: &TestContext) -> Api<DynamicObject> {
 }
 
 /// Returns the non-terminating PodGroups of an LWS by name.
-async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>> {
+async fn pod_groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>> {
     let list = api(ctx).list(&Default::default()).await?;
     let mut groups = BTreeMap::new();
     for group in list {
@@ -43,8 +43,8 @@ async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>>
 }
 
 /// Returns the only PodGroup of an LWS.
-async fn group(ctx: &TestContext, set: &str) -> Result<Value> {
-    let groups = groups(ctx, set).await?;
+async fn only_pod_group(ctx: &TestContext, set: &str) -> Result<Value> {
+    let groups = pod_groups(ctx, set).await?;
     assert_eq!(groups.len(), 1, "{groups:?}");
     groups.into_values().next().context("a PodGroup")
 }
@@ -54,7 +54,7 @@ fn pod_group_name(pod: &Object) -> &str {
     name.unwrap_or_default()
 }
 
-fn version(object: &Value) -> u64 {
+fn resource_version(object: &Value) -> u64 {
     let version = object.pointer("/metadata/resourceVersion");
     let version = version.and_then(Value::as_str).unwrap_or_default();
     version.parse().unwrap_or_default()
@@ -67,7 +67,7 @@ fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
     let mut history = state.history().iter();
     let first = history
         .find(|change| change.kind == Kind::StatefulSet && change.object.name() == stateful_set);
-    first.map_or(0, |change| version(change.object.json()))
+    first.map_or(0, |change| resource_version(change.object.json()))
 }
 
 /// Grants the manager the permissions that `config/components/volcano` adds.
@@ -115,13 +115,13 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
         rollout_and_recreation_replace_pod_groups(ctx).await?;
         foreign_pod_group_is_reported(ctx).await?;
         wait_for("unused PodGroups are deleted", async || {
-            let now = groups(ctx, "gang").await?;
+            let now = pod_groups(ctx, "gang").await?;
             Ok(now.len() == 2 && old.keys().all(|name| !now.contains_key(name)))
         })
         .await?;
         ctx.delete(Kind::Lws, "gang").await?;
         wait_for("PodGroups are deleted with their LWS", async || {
-            Ok(groups(ctx, "gang").await?.is_empty())
+            Ok(pod_groups(ctx, "gang").await?.is_empty())
         })
         .await
     })
@@ -138,7 +138,7 @@ async fn missing_crd_blocks_workers(ctx: &TestContext) -> Result<()> {
 }
 
 async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
-    let group = group(ctx, "demo").await?;
+    let group = only_pod_group(ctx, "demo").await?;
     let state = ctx.state();
     let leader = state.pod("demo-0");
     let revision = leader.label(label::REVISION).unwrap_or_default();
@@ -163,27 +163,27 @@ async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
             .all(|pod| group["metadata"]["name"] == pod_group_name(pod))
     );
     drop(state);
-    assert!(version(&group) < creation_version(ctx, "demo-0"));
+    assert!(resource_version(&group) < creation_version(ctx, "demo-0"));
     Ok(())
 }
 
 /// Checks that `spec.scheduling` creates PodGroups before the leaders, then rolls out an update.
 /// Returns the PodGroups of the old revision.
 async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String, Value>> {
-    let roles = json!({"scheduling": {"replica": {"leader": {}}}});
-    let denial = ctx.expect_create_denied(LwsBuilder::new("gang", 2, 2).spec(roles));
+    let leader_policy = json!({"scheduling": {"replica": {"leader": {}}}});
+    let denial = ctx.expect_create_denied(LwsBuilder::new("gang", 2, 2).spec(leader_policy));
     denial
         .await?
         .assert_mentions("spec.scheduling", "replica level");
     let set = LwsBuilder::new("gang", 2, 2).spec(json!({"scheduling": {}}));
     ctx.create_and_wait(set).await?;
-    let old = groups(ctx, "gang").await?;
+    let old = pod_groups(ctx, "gang").await?;
     assert_eq!(old.len(), 2);
     for group in old.values() {
         let owner = &group["metadata"]["ownerReferences"][0];
         assert_eq!(owner["kind"], "LeaderWorkerSet");
         assert_eq!(group["spec"]["minMember"], 2);
-        assert!(version(group) < creation_version(ctx, "gang"));
+        assert!(resource_version(group) < creation_version(ctx, "gang"));
     }
     assert!(ctx.state().lws("gang").is("WorkloadSchedulingCreated"));
     ctx.update_image("gang", "nginx:1.28").await?;
@@ -192,10 +192,10 @@ async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String
 }
 
 async fn hash_groups_have_pod_groups(ctx: &TestContext) -> Result<()> {
-    let both = json!({"groupIdentity": "Hash", "scheduling": {}});
-    ctx.create_and_wait(LwsBuilder::new("hash", 1, 2).spec(both))
+    let spec = json!({"groupIdentity": "Hash", "scheduling": {}});
+    ctx.create_and_wait(LwsBuilder::new("hash", 1, 2).spec(spec))
         .await?;
-    let group = group(ctx, "hash").await?;
+    let group = only_pod_group(ctx, "hash").await?;
     let state = ctx.state();
     assert!(
         state
@@ -208,19 +208,19 @@ async fn hash_groups_have_pod_groups(ctx: &TestContext) -> Result<()> {
 }
 
 async fn rollout_and_recreation_replace_pod_groups(ctx: &TestContext) -> Result<()> {
-    let first = group(ctx, "demo").await?;
+    let first = only_pod_group(ctx, "demo").await?;
     ctx.update_image("demo", "nginx:1.28").await?;
     wait_for("the new revision has a PodGroup of its own", async || {
-        let groups = groups(ctx, "demo").await?;
+        let groups = pod_groups(ctx, "demo").await?;
         let mut names = groups.keys();
         Ok(groups.len() == 1 && names.all(|name| first["metadata"]["name"] != **name))
     })
     .await?;
     ctx.wait_for_available("demo").await?;
-    let second = group(ctx, "demo").await?;
+    let second = only_pod_group(ctx, "demo").await?;
     ctx.restart_container("demo-0-1", "c").await?;
     wait_for("the same revision has a new PodGroup", async || {
-        let groups = groups(ctx, "demo").await?;
+        let groups = pod_groups(ctx, "demo").await?;
         Ok(groups.values().any(|third| {
             third["metadata"]["name"] == second["metadata"]["name"]
                 && third["metadata"]["uid"] != second["metadata"]["uid"]
@@ -231,7 +231,7 @@ async fn rollout_and_recreation_replace_pod_groups(ctx: &TestContext) -> Result<
 }
 
 async fn foreign_pod_group_is_reported(ctx: &TestContext) -> Result<()> {
-    let own = group(ctx, "demo").await?;
+    let own = only_pod_group(ctx, "demo").await?;
     let own = own["metadata"]["name"].as_str().context("a name")?;
     let name = own.replacen("demo-0-", "demo-1-", 1);
     ctx.create(json!({
@@ -248,7 +248,7 @@ async fn foreign_pod_group_is_reported(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("demo").await?;
     ctx.scale("demo", 1).await?;
     wait_for("the PodGroup is deleted with its leader", async || {
-        Ok(groups(ctx, "demo").await?.len() == 1)
+        Ok(pod_groups(ctx, "demo").await?.len() == 1)
     })
     .await
 }

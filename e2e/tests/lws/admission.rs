@@ -41,21 +41,12 @@ async fn rejects_replicas_and_size_out_of_range() -> Result<()> {
 
 #[tokio::test]
 async fn validates_max_unavailable_and_max_surge() -> Result<()> {
+    let both_zero = Some((MAX_UNAVAILABLE, "maxSurge"));
     // Replicas, maxUnavailable, maxSurge, and the field and text of the expected denial.
     let table = [
-        (2, json!(0), json!(0), Some((MAX_UNAVAILABLE, "maxSurge"))),
-        (
-            2,
-            json!("0%"),
-            json!("0%"),
-            Some((MAX_UNAVAILABLE, "maxSurge")),
-        ),
-        (
-            2,
-            json!("10%"),
-            json!(0),
-            Some((MAX_UNAVAILABLE, "maxSurge")),
-        ),
+        (2, json!(0), json!(0), both_zero),
+        (2, json!("0%"), json!("0%"), both_zero),
+        (2, json!("10%"), json!(0), both_zero),
         (2, json!(0), json!("10%"), None),
         (0, json!(0), json!(0), None),
         (2, json!("150%"), json!(0), Some((MAX_UNAVAILABLE, "100%"))),

@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, Object, on_shared_cluster, stored_max_unavailable};
-use serde_json::json;
+use lws_e2e::{
+    Kind, LwsBuilder, Object, on_shared_cluster, standalone_pod, stored_max_unavailable,
+};
+use serde_json::{Value, json};
 
 const SAMPLE: &str = "leaderworkerset-sample";
 
@@ -41,8 +43,8 @@ async fn sample_creates_the_documented_objects() -> Result<()> {
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
         let header = lines.next().unwrap_or_default();
         assert_eq!(header, ["NAME", "READY", "DESIRED", "UP-TO-DATE", "AGE"]);
-        let case = lines.next().unwrap_or_default();
-        assert_eq!(case[..4], [SAMPLE, "2", "2", "2"]);
+        let row = lines.next().unwrap_or_default();
+        assert_eq!(row[..4], [SAMPLE, "2", "2", "2"]);
         Ok(())
     })
     .await
@@ -81,7 +83,7 @@ async fn zero_replicas_are_available() -> Result<()> {
 }
 
 #[tokio::test]
-async fn leader_ready_waits_for_each_leader() -> Result<()> {
+async fn leader_ready_policy_creates_workers_once_their_leader_is_ready() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).manual_readiness();
         ctx.create(set.spec(json!({"startupPolicy": "LeaderReady"})))
@@ -188,8 +190,8 @@ async fn injected_env_vars_precede_user_env_vars() -> Result<()> {
             state.pod("demo-0-1").annotation(annotation::LEADER_NAME),
             Some("demo-0")
         );
-        for set in ["demo", "demo-0"] {
-            let variables = &state.stateful_set(set).template_container("c")["env"];
+        for sts in ["demo", "demo-0"] {
+            let variables = &state.stateful_set(sts).template_container("c")["env"];
             let names: BTreeSet<&str> = variables
                 .as_array()
                 .into_iter()
@@ -204,16 +206,9 @@ async fn injected_env_vars_precede_user_env_vars() -> Result<()> {
 }
 
 #[tokio::test]
-async fn webhook_ignores_pods_without_the_name_label() -> Result<()> {
+async fn webhook_ignores_pods_without_the_lws_name_label() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let pod = |labels| {
-            json!({
-                "apiVersion": "v1",
-                "kind": "Pod",
-                "metadata": {"name": "hand-made-0", "labels": labels},
-                "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-            })
-        };
+        let pod = |labels: Value| standalone_pod(json!({"name": "plain-0", "labels": labels}));
         let plain = ctx.dry_run_create(pod(json!({"app": "x"}))).await?;
         assert_eq!(plain.env_vars("c"), Vec::<String>::new());
         assert_eq!(plain.at("/metadata/labels"), &json!({"app": "x"}));

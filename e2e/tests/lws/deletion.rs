@@ -37,7 +37,7 @@ async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> 
         ctx.hold_termination(&pods).await?;
         let since = ctx.history_position();
         ctx.delete_foreground(Kind::Lws, "demo").await?;
-        ctx.sleep(Duration::from_secs(10)).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
         {
             let state = ctx.state();
             for change in &state.history()[since..] {
@@ -120,7 +120,7 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
         ctx.hold_termination(&pods).await?;
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.sleep(Duration::from_secs(3)).await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
         for pod in pods {
             if ctx
                 .state()
@@ -131,7 +131,7 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
             }
         }
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("nothing old is left", |state| {
+        ctx.wait_for("all old objects are deleted", |state| {
             [Kind::StatefulSet, Kind::Pod, Kind::Service, Kind::Revision]
                 .into_iter()
                 .flat_map(|kind| state.all(kind))

@@ -1,5 +1,7 @@
-//! `disruptionPolicy` with the Eviction API and `kubectl drain`. A group *moves* when it is evicted
-//! and recreated.
+//! `disruptionPolicy` with the Eviction API and `kubectl drain`.
+//!
+//! The controller creates a PodDisruptionBudget `<name>-groups` for the leaders, and a webhook
+//! turns the eviction of a worker into that of its leader. See `docs/design/evictions.md`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -22,7 +24,7 @@ fn policy() -> Value {
     json!({"disruptionPolicy": {"maxUnavailable": 1}})
 }
 
-/// Returns a pod template for the nodes of a pool.
+/// Returns a pod template that selects the nodes with the label `pool=<pool>`.
 fn pod_in(pool: &str) -> Value {
     json!({"spec": {
         "containers": [{"name": "c", "image": "nginx:1.27"}],
@@ -39,6 +41,7 @@ fn group(size: i64, leader_pool: &str, worker_pool: &str) -> Value {
     })
 }
 
+/// Adds the node `<pool>-<suffix>` to each pool.
 async fn add_nodes(ctx: &TestContext, pools: &[&str], suffix: &str) -> Result<()> {
     for pool in pools {
         ctx.add_node(
@@ -88,8 +91,8 @@ async fn wait_for_pdbs(ctx: &TestContext, names: &[&str], allowed: i32) -> Resul
 }
 
 /// Replays the history of 4 groups. After the history position `since`, 3 must have been fully
-/// ready at all times, and each must have moved once, leader first.
-fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, since: usize) {
+/// ready at all times, and each must have been replaced once, leader first.
+fn assert_replaced_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, since: usize) {
     let mut serving: BTreeMap<_, BTreeMap<&str, &Object>> = BTreeMap::new();
     let mut uids = BTreeSet::new();
     for (index, change) in state.history().iter().enumerate() {
@@ -108,10 +111,10 @@ fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, si
                 pod.name()
             );
         }
-        let whole = serving.values().filter(|pods| pods.len() == size).count();
+        let ready = serving.values().filter(|pods| pods.len() == size).count();
         assert!(
-            index < since || whole >= 3,
-            "{lws} had {whole} whole groups"
+            index < since || ready >= 3,
+            "{lws} had {ready} fully ready groups"
         );
     }
     assert_eq!(uids.len(), 2 * 4 * size, "pods of {lws}");
@@ -122,19 +125,21 @@ fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, si
 }
 
 #[tokio::test]
-async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()> {
+async fn concurrent_drains_replace_each_group_once() -> Result<()> {
     on_new_installation("drains", async |ctx| {
+        // The first manager holds the Lease. The API server calls the webhooks of the second one.
         let port = free_port()?;
         let _leader = ctx.env().start_manager_with(|options| {
             options.name = "leader".to_owned();
             options.webhook_port = Some(port);
         })?;
         ctx.env().start_manager()?;
-        add_nodes(ctx, &["a", "b", "kept"], "old").await?;
+        add_nodes(ctx, &["a", "b", "undrained"], "old").await?;
 
         // The drain of a-old finds only workers, and that of b-old also finds leaders.
         let lws = |name, group| LwsBuilder::new(name, 4, 2).spec(policy()).group(group);
-        ctx.create(lws("workers", group(2, "kept", "a"))).await?;
+        ctx.create(lws("workers", group(2, "undrained", "a")))
+            .await?;
         ctx.create(lws("split", group(3, "b", "a"))).await?;
         ctx.create(lws("hash", group(2, "b", "b")).identity("Hash"))
             .await?;
@@ -142,7 +147,7 @@ async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()
             .role("decode", json!({"spec": policy()}))
             .role(
                 "decode",
-                json!({"spec": {"leaderWorkerTemplate": group(2, "kept", "b")}}),
+                json!({"spec": {"leaderWorkerTemplate": group(2, "undrained", "b")}}),
             );
         ctx.create(ds).await?;
         let budgets = [
@@ -164,7 +169,7 @@ async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()
         let state = ctx.state();
         let decode = state.children_of_role("ds", "decode")[0].name();
         for (lws, size) in [("workers", 2), ("split", 3), ("hash", 2), (decode, 2)] {
-            assert_moved_one_at_a_time(&state, lws, size, since);
+            assert_replaced_one_at_a_time(&state, lws, size, since);
         }
         Ok(())
     })
@@ -172,7 +177,7 @@ async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()
 }
 
 #[tokio::test]
-async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
+async fn only_real_evictions_within_the_budget_replace_a_group() -> Result<()> {
     on_own_cluster("evictions", async |ctx| {
         add_nodes(ctx, &["a"], "old").await?;
         let lws = LwsBuilder::new("llm", 1, 2)
@@ -208,17 +213,21 @@ async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().group_uids("llm", 0), first);
 
+        // The webhook evicts the leader instead and responds with 429. The client's retry gets a
+        // 404, so that it does not evict the new worker.
         assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
         ctx.wait_for_replacement("llm", 0, &first).await?;
         wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
         assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 404);
 
-        // A drain that starts right after a move must not mistake the group for already moved.
+        // The eviction of a new drain must not be mistaken for such a retry.
         let second = ctx.state().group_uids("llm", 0);
         add_nodes(ctx, &["a"], "new").await?;
         drain(ctx, "a-old").await?;
         ctx.wait_for_replacement("llm", 0, &second).await?;
 
+        // Unrelated pods can be evicted whether the manager is up or down, even if their name looks
+        // like that of a leader.
         for name in ["up", "llm-7", "down"] {
             ctx.kubectl(&["run", name, "--image=nginx:1.27"]).await?;
         }
@@ -231,7 +240,8 @@ async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
     .await
 }
 
-/// Sends an AdmissionReview with a guessed token, and returns the start of the response.
+/// Calls the eviction webhook with a wrong secret token in its path, and returns the start of the
+/// response.
 async fn forge_review(ctx: &TestContext, pod: &str) -> Result<String> {
     let body =
         json!({"request": {"uid": "u", "namespace": ctx.namespace(), "name": pod, "object": {}}})

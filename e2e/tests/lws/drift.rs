@@ -7,7 +7,8 @@ use lws_api::names::label;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
 use serde_json::json;
 
-async fn start(ctx: &TestContext) -> Result<()> {
+/// Creates one group with the restart policy `None`, so that losing a worker does not recreate it.
+async fn create_demo(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", 1, 2);
     ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
         .await?;
@@ -17,7 +18,7 @@ async fn start(ctx: &TestContext) -> Result<()> {
 #[tokio::test]
 async fn recreates_a_deleted_service() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx).await?;
+        create_demo(ctx).await?;
         let uid = ctx.state().get(Kind::Service, "demo").uid().to_owned();
         ctx.delete(Kind::Service, "demo").await?;
         ctx.wait_for("the Service is recreated", |state| {
@@ -39,15 +40,13 @@ async fn recreates_a_deleted_service() -> Result<()> {
 #[tokio::test]
 async fn recreates_the_worker_stateful_set_and_keeps_the_leader() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx).await?;
+        create_demo(ctx).await?;
         let before = ctx.state().group_uids("demo", 0);
         let uid = ctx.state().stateful_set("demo-0").uid().to_owned();
         ctx.delete(Kind::StatefulSet, "demo-0").await?;
         ctx.wait_for("the StatefulSet and worker are recreated", |state| {
-            let set = state.find(Kind::StatefulSet, "demo-0");
-            let worker = state.find(Kind::Pod, "demo-0-1");
-            set.is_some_and(|set| set.uid() != uid)
-                && worker.is_some_and(|worker| worker.uid() != before["demo-0-1"])
+            state.has_new_uid(Kind::StatefulSet, "demo-0", &uid)
+                && state.has_new_uid(Kind::Pod, "demo-0-1", &before["demo-0-1"])
         })
         .await?;
         ctx.wait_for_available("demo").await?;
@@ -60,7 +59,7 @@ async fn recreates_the_worker_stateful_set_and_keeps_the_leader() -> Result<()> 
 #[tokio::test]
 async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx).await?;
+        create_demo(ctx).await?;
         let before = ctx.state().group_uids("demo", 0);
         ctx.patch(Kind::StatefulSet, "demo", json!({"spec": {"replicas": 5}}))
             .await?;
@@ -80,7 +79,7 @@ async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
 #[tokio::test]
 async fn adopts_an_orphaned_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx).await?;
+        create_demo(ctx).await?;
         let before = ctx.state().group_uids("demo", 0);
         let uid = ctx.state().stateful_set("demo").uid().to_owned();
         ctx.patch(
@@ -111,7 +110,7 @@ async fn adopts_an_orphaned_leader_stateful_set() -> Result<()> {
 #[tokio::test]
 async fn service_is_repaired_and_keeps_other_edits() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx).await?;
+        create_demo(ctx).await?;
         let edit = json!({
             "metadata": {"labels": {"mine": "x"}},
             "spec": {

@@ -1,4 +1,4 @@
-//! Exclusive placement of groups.
+//! Exclusive placement, which gives each group a topology domain, such as a rack, to itself.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -10,7 +10,7 @@ use lws_e2e::{Kind, LwsBuilder, RESERVED_TAINT, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// A nonexistent scheduler, which lets the test bind the pods itself.
-const MANUAL_SCHEDULER: &str = "by-hand";
+const MANUAL_SCHEDULER: &str = "manual";
 
 fn template(scheduler: &str) -> Value {
     json!({"spec": {

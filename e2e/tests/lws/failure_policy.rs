@@ -19,6 +19,7 @@ fn worker(ctx: &TestContext, lws: &str) -> String {
     worker.expect("a worker").name().to_owned()
 }
 
+/// Returns the reasons in `status.recentFailures`, newest first.
 fn reasons<'a>(state: &'a NamespaceState, lws: &str) -> Vec<&'a str> {
     let failures = state.lws(lws).at("/status/recentFailures");
     let entries = failures.as_array().into_iter().flatten();
@@ -54,7 +55,7 @@ async fn recreate(
 }
 
 #[tokio::test]
-async fn crash_shortens_the_grace_period_and_eviction_uses_no_budget() -> Result<()> {
+async fn crash_shortens_the_grace_period_and_eviction_is_not_counted_as_a_restart() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
             let policy = json!({"terminationGracePeriodSeconds": 2, "rules": [{
@@ -125,24 +126,26 @@ async fn ignored_sidecar_replaces_no_pod_even_after_its_rule_is_removed() -> Res
 }
 
 #[tokio::test]
-async fn hung_start_is_recreated_once_per_deadline_and_a_queued_group_never() -> Result<()> {
+async fn startup_deadline_recreates_an_unready_group_but_not_an_unschedulable_one() -> Result<()> {
     on_shared_cluster(async |ctx| {
+        // The pods of `hung` are scheduled but never become ready. The workers of `pending` match
+        // no node.
         let lws = |name| with_policy(name, json!({"startupDeadlineSeconds": 2})).manual_readiness();
-        let leader = lws("queued").json()["spec"]["leaderWorkerTemplate"]["workerTemplate"].take();
-        let queued = lws("queued")
+        let leader = lws("pending").json()["spec"]["leaderWorkerTemplate"]["workerTemplate"].take();
+        let pending = lws("pending")
             .group(json!({"leaderTemplate": leader}))
             .pod(json!({"spec": {"nodeSelector": {"pool": "none"}}}));
-        ctx.create(queued).await?;
+        ctx.create(pending).await?;
         ctx.create(lws("hung").group(json!({"maxGroupRestarts": 1})))
             .await?;
-        ctx.wait_for("the second deadline exhausts the budget", |state| {
+        ctx.wait_for("a second timeout exceeds maxGroupRestarts", |state| {
             state.has(Kind::Lws, "hung")
                 && state.lws("hung").is("Degraded")
                 && reasons(state, "hung") == ["StartupDeadlineExceeded"; 2]
         })
         .await?;
         let leaders =
-            ["hung-0", "queued-0"].map(|pod| ctx.state().observed_uids(Kind::Pod, pod).len());
+            ["hung-0", "pending-0"].map(|pod| ctx.state().observed_uids(Kind::Pod, pod).len());
         assert_eq!(leaders, [2, 1]);
 
         let table = ctx

@@ -6,26 +6,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster, unrelated_workload};
 use serde_json::{Value, json};
 
 /// Builds a StatefulSet without LWS labels or owner references.
 fn stateful_set(name: &str) -> Value {
-    json!({
-        "apiVersion": "apps/v1",
-        "kind": "StatefulSet",
-        "metadata": {"name": name},
-        "spec": {
-            "replicas": 0,
-            "serviceName": "other",
-            "updateStrategy": {"type": "OnDelete"},
-            "selector": {"matchLabels": {"app": name}},
-            "template": {
-                "metadata": {"labels": {"app": name}},
-                "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-            },
-        },
-    })
+    let mut sts = unrelated_workload("StatefulSet", name);
+    sts["spec"]["serviceName"] = json!("other");
+    sts["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+    sts
 }
 
 /// Returns the fields of a foreign object that must not change.
@@ -68,7 +57,7 @@ async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
         )
         .await?;
         ctx.delete(Kind::Lws, "demo").await?;
-        ctx.wait_for("the rest is deleted", |state| {
+        ctx.wait_for("the pods and StatefulSets are deleted", |state| {
             state.names(Kind::Pod).is_empty() && state.names(Kind::StatefulSet).is_empty()
         })
         .await?;
@@ -159,7 +148,7 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
             "is not controlled by LeaderWorkerSet a-0",
         )
         .await?;
-        ctx.sleep(Duration::from_secs(5)).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(objects(ctx), before);
         assert!(ctx.state().is_available("a"));
         assert!(!ctx.state().lws("a-0").is("Available"));
@@ -190,7 +179,7 @@ async fn colliding_sets_created_together_keep_stable_ownership() -> Result<()> {
         ctx.wait_for_event("Warning", "FailedCreate", "statefulset")
             .await?;
         let uid = ctx.state().stateful_set("a-0").uid().to_owned();
-        ctx.sleep(Duration::from_secs(5)).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
         {
             let state = ctx.state();
             assert_eq!(state.stateful_set("a-0").uid(), uid);
@@ -208,7 +197,7 @@ async fn colliding_sets_created_together_keep_stable_ownership() -> Result<()> {
 }
 
 #[tokio::test]
-async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
+async fn leader_name_annotation_in_the_leader_template_is_denied() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let template = json!({
             "metadata": {"annotations": {annotation::LEADER_NAME: "demo-0"}},
@@ -224,24 +213,22 @@ async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
 }
 
 #[tokio::test]
-async fn pod_with_copied_leader_labels_creates_no_nested_groups() -> Result<()> {
+async fn pod_with_copied_leader_labels_causes_no_nested_stateful_sets() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-        let mut impostor = stateful_set("other");
-        impostor["spec"]["replicas"] = 1.into();
-        let template = &mut impostor["spec"]["template"]["metadata"];
+        let mut unrelated_sts = stateful_set("other");
+        unrelated_sts["spec"]["replicas"] = 1.into();
+        let template = &mut unrelated_sts["spec"]["template"]["metadata"];
         template["labels"][label::NAME] = "demo".into();
         template["labels"][label::WORKER_INDEX] = "0".into();
         template["annotations"] = json!({annotation::SIZE: "2"});
-        ctx.create(impostor).await?;
+        ctx.create(unrelated_sts).await?;
         ctx.wait_for_object(Kind::Pod, "other-0").await?;
-        ctx.sleep(Duration::from_secs(10)).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
         let state = ctx.state();
         let names = state.names(Kind::StatefulSet);
-        assert!(
-            names.iter().all(|name| !name.ends_with("-0-0")),
-            "{names:?}"
-        );
+        let is_nested = |name: &str| name.starts_with("other-") || name.ends_with("-0-0");
+        assert!(!names.iter().any(|name| is_nested(name)), "{names:?}");
         assert_eq!(
             state
                 .group_uids("demo", 0)

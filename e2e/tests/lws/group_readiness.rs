@@ -1,4 +1,4 @@
-//! The `group-ready` readiness gate in user templates.
+//! The `group-ready` readiness gate, which keeps a pod unready until its whole group is ready.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -12,7 +12,7 @@ fn gate() -> Value {
 }
 
 #[tokio::test]
-async fn gated_groups_start_roll_out_and_follow_their_workers() -> Result<()> {
+async fn groups_with_the_gate_roll_out_and_become_unready_with_one_worker() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let lws = LwsBuilder::new("demo", 2, 3).pod(gate());
         ctx.create_and_wait(lws.spec(json!({"startupPolicy": "LeaderReady"})))
@@ -21,7 +21,7 @@ async fn gated_groups_start_roll_out_and_follow_their_workers() -> Result<()> {
         ctx.wait_for_available("demo").await?;
 
         ctx.make_unready("demo-0-2").await?;
-        ctx.wait_for("only the whole group is ready", |state| {
+        ctx.wait_for("only group 0 is entirely unready", |state| {
             state.group("demo", 0).iter().all(|pod| !pod.is_ready())
                 && state.group("demo", 1).iter().all(|pod| pod.is_ready())
         })
@@ -36,7 +36,7 @@ async fn gated_groups_start_roll_out_and_follow_their_workers() -> Result<()> {
 }
 
 #[tokio::test]
-async fn gated_roles_roll_out() -> Result<()> {
+async fn roles_with_the_gate_roll_out() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let role = |identity: &str| {
             json!({"spec": {

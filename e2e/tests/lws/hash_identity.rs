@@ -1,4 +1,5 @@
-//! Hash identity, in which a Deployment creates the leaders and a key identifies each group.
+//! `groupIdentity: Hash`, in which a Deployment creates the leaders and a generated key identifies
+//! each group.
 //!
 //! The fake nodes do not set readiness gate conditions, so a leader becomes Ready only after the
 //! manager marks its group as ready.
@@ -34,6 +35,7 @@ fn workers_of<'a>(
     })
 }
 
+/// Returns whether a leader has the scheduling gate that makes it wait for an old group's pods.
 fn is_gated(pod: &Object) -> bool {
     pod.has_scheduling_gate(REPLACEMENT_GATE)
 }
@@ -90,17 +92,17 @@ async fn creates_leader_deployment_and_names_workers_by_group_key() -> Result<()
 async fn scale_down_removes_the_unready_group_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(hash(3, 2)).await?;
-        let (worker, broken) = first_worker_and_leader(ctx)?;
+        let (worker, unready) = first_worker_and_leader(ctx)?;
         let mut kept = leaders(&ctx.state());
-        kept.remove(&broken);
+        kept.remove(&unready);
         ctx.make_unready(&worker).await?;
-        ctx.wait_for("the leader of the broken group is not ready", |state| {
-            !state.pod(&broken).is_ready()
+        ctx.wait_for("the worker's leader is unready too", |state| {
+            !state.pod(&unready).is_ready()
         })
         .await?;
         ctx.scale("demo", 2).await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("the broken group is deleted", |state| {
+        ctx.wait_for("the unready group is deleted", |state| {
             state.pods_of("demo").count() == 4 && state.all(Kind::StatefulSet).count() == 2
         })
         .await?;
@@ -129,7 +131,7 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
         let after = leaders(&state);
         assert!(
             after.keys().all(|name| !before.contains_key(name)),
-            "all are new"
+            "every leader must be replaced"
         );
         Ok(())
     })
@@ -137,7 +139,7 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
 }
 
 #[tokio::test]
-async fn changed_placement_rolls_by_surge() -> Result<()> {
+async fn changing_exclusive_placement_replaces_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // Use one group so that the old and new groups each get a rack on the three nodes.
         ctx.create_and_wait(hash(1, 2).surge_one_at_a_time())
@@ -210,6 +212,8 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     .await
 }
 
+/// A group that exceeds `maxGroupRestarts` is stopped, and its pods are kept until a user annotates
+/// the leader to recover it.
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -217,16 +221,13 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
             .await?;
         let (worker, failed) = first_worker_and_leader(ctx)?;
         ctx.restart_container(&worker, "c").await?;
-        ctx.wait_for(
-            "the set is degraded and the replacement is gated",
-            |state| {
-                state.lws("demo").is("Degraded")
-                    && state.has(Kind::Pod, &failed)
-                    && state
-                        .pods_of("demo")
-                        .any(|pod| pod.is_leader() && is_gated(pod))
-            },
-        )
+        ctx.wait_for("Degraded is True and the new leader waits", |state| {
+            state.lws("demo").is("Degraded")
+                && state.has(Kind::Pod, &failed)
+                && state
+                    .pods_of("demo")
+                    .any(|pod| pod.is_leader() && is_gated(pod))
+        })
         .await?;
         ctx.annotate(Kind::Pod, &failed, json!({annotation::RECOVER: "true"}))
             .await?;

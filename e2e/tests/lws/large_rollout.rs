@@ -22,13 +22,13 @@ async fn wait_for_available(ctx: &TestContext) -> Result<()> {
 /// Returns whether `pod` is the name of a leader of `demo`.
 fn is_leader(pod: &str) -> bool {
     pod.strip_prefix("demo-")
-        .is_some_and(|index| index.chars().all(|letter| letter.is_ascii_digit()))
+        .is_some_and(|index| index.chars().all(|digit| digit.is_ascii_digit()))
 }
 
 /// Each leader is deleted exactly once, and `maxUnavailable` is never exceeded.
 #[tokio::test]
 #[ignore = "suite scale: 200 groups"]
-async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
+async fn rollout_of_200_groups_respects_max_unavailable() -> Result<()> {
     on_own_cluster("large", async |ctx| {
         let set = LwsBuilder::new("demo", 200, 4)
             .max_surge(0)

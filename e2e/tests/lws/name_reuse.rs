@@ -41,10 +41,10 @@ async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
             assert_eq!(pod.image(), "nginx:1.28", "{}", pod.name());
         }
         let log = ctx.env().log_of(Component::ControllerManager);
-        let taken = log.lines().find(|line| {
+        let conflict = log.lines().find(|line| {
             line.contains("object is being deleted") && line.contains(ctx.namespace())
         });
-        assert_eq!(taken, None);
+        assert_eq!(conflict, None);
         Ok(())
     })
     .await

@@ -1,4 +1,7 @@
-//! Namespace deletion. On the shared cluster it would queue behind the cleanup of other tests.
+//! Deletion of a namespace in which a finalizer keeps the pods of an *exhausted* group: one that
+//! has exceeded `maxGroupRestarts`.
+//!
+//! On the shared cluster, the deletion would queue behind the cleanup of other tests.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

@@ -1,4 +1,5 @@
-//! Nodes that stop sending heartbeats, as the real node lifecycle controller detects it.
+//! `failurePolicy.nodeLost` with nodes that stop sending heartbeats, as detected by the real node
+//! lifecycle controller.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -25,6 +26,7 @@ const FAST_DETECTION: &[(Component, &str)] = &[
 /// The node that fails, and the other node of `zone-0`.
 const LOST: &str = "fake-0";
 const SPARE: &str = "fake-1";
+/// LeaderWorkerSets named after their `groupIdentity` and the pod that runs on the lost node.
 const SETS: [&str; 4] = [
     "ordinal-leader",
     "ordinal-worker",
@@ -33,7 +35,7 @@ const SETS: [&str; 4] = [
 ];
 
 /// Builds one group of two pods. The name selects the identity and the pod that runs in `zone-0`.
-fn set(name: &str, after_seconds: i64) -> LwsBuilder {
+fn lws(name: &str, after_seconds: i64) -> LwsBuilder {
     let template = |is_on_lost_node: bool| {
         let zone = if is_on_lost_node { "zone-0" } else { "zone-1" };
         json!({"spec": {
@@ -54,8 +56,8 @@ fn set(name: &str, after_seconds: i64) -> LwsBuilder {
         }))
 }
 
-/// Starts or stops the kubelets of nodes. KWOK neither renews the Lease of a node without its
-/// label, nor updates or removes its pods.
+/// Starts or stops the simulated kubelets of nodes. KWOK renews a node's Lease and updates its pods
+/// only while the node has the label `type=kwok`.
 async fn set_heartbeats(ctx: &TestContext, nodes: &str, enabled: bool) -> Result<()> {
     let label = if enabled { "type=kwok" } else { "type=stopped" };
     ctx.kubectl(&["label", "--overwrite", "node", nodes, label])
@@ -67,7 +69,7 @@ async fn set_heartbeats(ctx: &TestContext, nodes: &str, enabled: bool) -> Result
 async fn create_sets(ctx: &TestContext, after_seconds: i64) -> Result<()> {
     ctx.kubectl(&["cordon", SPARE]).await?;
     for name in SETS {
-        ctx.create(set(name, after_seconds)).await?;
+        ctx.create(lws(name, after_seconds)).await?;
     }
     ctx.create(json!({
         "apiVersion": "v1", "kind": "Service", "metadata": {"name": "leaders"},
@@ -126,7 +128,7 @@ async fn create_set_with_claim(ctx: &TestContext, name: &str, mode: &str) -> Res
     }))
     .await?;
     let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]);
-    ctx.create(set(name, 2).pod(json!({"spec": {"volumes": volumes}})))
+    ctx.create(lws(name, 2).pod(json!({"spec": {"volumes": volumes}})))
         .await
         .map(drop)
 }
@@ -137,9 +139,11 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         create_sets(ctx, 2).await?;
         create_set_with_claim(ctx, "shared", "ReadWriteMany").await?;
         create_set_with_claim(ctx, "exclusive", "ReadWriteOnce").await?;
+        // Without force deletion, the old pod stays on the lost node, but a Hash group is still
+        // replaced.
         let no_force = json!({"failurePolicy": {"nodeLost": {"forceDeleteAfterSeconds": null}}});
-        ctx.create(set("hash-unforced", 2).spec(no_force)).await?;
-        let role = |name| json!({"spec": set(name, 2).json()["spec"]});
+        ctx.create(lws("hash-unforced", 2).spec(no_force)).await?;
+        let role = |name| json!({"spec": lws(name, 2).json()["spec"]});
         let ds = DsBuilder::new("llm", &[]).role("prefill", role("ordinal-worker"));
         ctx.create(ds.role("decode", role("hash-leader"))).await?;
         wait_for_endpoints(ctx, "leaders", 9).await?;
@@ -147,7 +151,7 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         let old = live_pods(ctx);
 
         set_heartbeats(ctx, LOST, false).await?;
-        ctx.wait_for("all groups but `exclusive` are replaced", |state| {
+        ctx.wait_for("all groups except `exclusive` are replaced", |state| {
             let pods = || state.all(Kind::Pod);
             let stuck = pods().filter(|pod| pod.str_at("/spec/nodeName") == LOST);
             let new = pods().filter(|pod| pod.is_ready() && !old.contains(pod.uid()));
@@ -190,7 +194,7 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
 
         set_heartbeats(ctx, LOST, false).await?;
         wait_for_endpoints(ctx, "leaders", 0).await?;
-        // The headless Service keeps unready addresses, through which the ranks find each other.
+        // The headless Service keeps unready addresses, through which the pods find each other.
         wait_for_endpoints(ctx, "ordinal-worker", 2).await?;
         wait_for_reason(ctx, Some("NodeLost")).await?;
         ctx.wait_for_event("Warning", "NodeLost", "out-of-service")

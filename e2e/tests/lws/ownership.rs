@@ -1,4 +1,5 @@
-//! Claim retention, pruning by kubectl, restores from a backup, and orphaning deletions.
+//! PersistentVolumeClaim retention, pruning by kubectl, restores from a backup, and deletions with
+//! `--cascade=orphan`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -7,7 +8,8 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use kube::error::Error;
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster, wait_for,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster,
+    unrelated_workload, wait_for,
 };
 use serde_json::{Value, json};
 
@@ -16,7 +18,7 @@ async fn list(ctx: &TestContext, kinds: &str) -> Result<Vec<Value>> {
     Ok(serde_json::from_value(list["items"].take())?)
 }
 
-/// Waits until there are `count` claims, all owned by the set, and returns their UIDs by name.
+/// Waits until the LeaderWorkerSet owns all claims, `count` in total. Returns their UIDs by name.
 async fn owned_claims(ctx: &TestContext, count: usize) -> Result<BTreeMap<String, Value>> {
     let mut claims = Vec::new();
     wait_for(&format!("the set owns {count} claims"), async || {
@@ -35,7 +37,7 @@ async fn owned_claims(ctx: &TestContext, count: usize) -> Result<BTreeMap<String
 #[tokio::test]
 async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        // Pods that name their node run without bound volumes.
+        // Setting `nodeName` bypasses the scheduler, which would wait for the claims to be bound.
         let node = format!("{}-node", ctx.namespace());
         ctx.add_node(&node, json!({"type": "kwok"})).await?;
         let manifest = |storage: &str, when_scaled: &str| {
@@ -65,7 +67,7 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
                 "edit the existing",
             );
 
-        // Put group 0 into the state that upstream leaves behind.
+        // Make the worker StatefulSet own its claim, as under the upstream controller.
         let pods = ctx.state().group_uids("demo", 0);
         let policy = json!({"spec": {
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
@@ -128,23 +130,11 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
 async fn apply_set_does_not_prune_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // kubectl prunes only the kinds that occur in the ApplySet.
-        let workload = |kind| {
-            let pod = json!({
-                "metadata": {"labels": {"app": "db"}},
-                "spec": {"containers": [{"name": "c", "image": "db"}]},
-            });
-            json!({
-                "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "db"},
-                "spec": {
-                    "replicas": 0, "selector": {"matchLabels": {"app": "db"}}, "template": pod,
-                },
-            })
-        };
         let items = [
             LwsBuilder::new("ordinal", 1, 2).json(),
             LwsBuilder::new("hash", 1, 2).identity("Hash").json(),
-            workload("StatefulSet"),
-            workload("Deployment"),
+            unrelated_workload("StatefulSet", "db"),
+            unrelated_workload("Deployment", "db"),
         ];
         let target = ctx.env().target();
         let file = target.dir().join(format!("{}.json", ctx.namespace()));
@@ -178,7 +168,8 @@ async fn apply_set_does_not_prune_children() -> Result<()> {
 
 const SETS: [&str; 2] = ["ordinal", "hash"];
 
-/// Creates sets with all kinds of children, and ten pods in total.
+/// Creates two LeaderWorkerSets and a DisaggregatedSet, which together have every kind of child
+/// object and ten pods.
 async fn create_sets(ctx: &TestContext) -> Result<()> {
     let unique = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     ctx.create(LwsBuilder::new("ordinal", 2, 2).spec(unique))

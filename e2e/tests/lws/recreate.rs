@@ -12,6 +12,7 @@ use serde_json::json;
 /// UIDs by pod name.
 type Uids = BTreeMap<String, String>;
 
+/// Returns the pod UIDs of groups 0 and 1.
 fn uids(ctx: &TestContext) -> [Uids; 2] {
     let state = ctx.state();
     [state.group_uids("demo", 0), state.group_uids("demo", 1)]
@@ -50,15 +51,15 @@ fn uid_counts(state: &NamespaceState) -> Vec<usize> {
 
 #[tokio::test]
 async fn deleted_worker_recreates_the_group() -> Result<()> {
-    kubectl_recreates("delete pod demo-0-1").await
+    check_recreation_after_kubectl("delete pod demo-0-1").await
 }
 
 #[tokio::test]
 async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
-    kubectl_recreates("delete pod demo-0-1 --force --grace-period=0").await
+    check_recreation_after_kubectl("delete pod demo-0-1 --force --grace-period=0").await
 }
 
-async fn kubectl_recreates(line: &str) -> Result<()> {
+async fn check_recreation_after_kubectl(line: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
@@ -72,15 +73,15 @@ async fn kubectl_recreates(line: &str) -> Result<()> {
 
 #[tokio::test]
 async fn worker_container_restart_recreates_the_group() -> Result<()> {
-    restart_recreates("demo-0-2").await
+    check_recreation_after_restart("demo-0-2").await
 }
 
 #[tokio::test]
 async fn leader_container_restart_recreates_the_group() -> Result<()> {
-    restart_recreates("demo-0").await
+    check_recreation_after_restart("demo-0").await
 }
 
-async fn restart_recreates(pod: &str) -> Result<()> {
+async fn check_recreation_after_restart(pod: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3).init_container())
             .await?;
@@ -157,17 +158,10 @@ async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
         ctx.delete(Kind::Pod, "demo-0").await?;
         ctx.wait_for_steady_state().await?;
         ctx.finish_termination(&["demo-0"]).await?;
-        ctx.wait_for(
-            "the new leader exists and the old worker is terminating",
-            |state| {
-                let is_new = |pod: &str| {
-                    state
-                        .find(Kind::Pod, pod)
-                        .is_some_and(|now| before[pod] != now.uid())
-                };
-                is_new("demo-0") && state.pod("demo-0-1").is_terminating()
-            },
-        )
+        ctx.wait_for("only the leader is replaced", |state| {
+            state.has_new_uid(Kind::Pod, "demo-0", &before["demo-0"])
+                && state.pod("demo-0-1").is_terminating()
+        })
         .await?;
         ctx.wait_for("the new leader waits", |state| {
             !state.events("GroupReplacementDeferred").is_empty()
@@ -227,8 +221,7 @@ async fn evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
         let before = uids(ctx);
         ctx.fail_pod("demo-0-1").await?;
         ctx.wait_for("the worker is replaced", |state| {
-            let worker = state.find(Kind::Pod, "demo-0-1");
-            worker.is_some_and(|worker| worker.uid() != before[0]["demo-0-1"])
+            state.has_new_uid(Kind::Pod, "demo-0-1", &before[0]["demo-0-1"])
         })
         .await?;
         ctx.wait_for_available("demo").await?;
@@ -291,6 +284,8 @@ async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     .await
 }
 
+/// A group that exceeds `maxGroupRestarts`, its restart budget, is *exhausted*: it is stopped, and
+/// its pods are kept until a user annotates the leader to recover it.
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -390,7 +385,7 @@ async fn restart_backoff_delays_the_recreation() -> Result<()> {
             !state.events("GroupRestartBackoff").is_empty()
         })
         .await?;
-        assert_eq!(uids(ctx), before, "nothing is deleted while it waits");
+        assert_eq!(uids(ctx), before, "pods changed during the backoff");
         wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         assert_eq!(state.events("GroupRestartBackoff").len(), 1);

@@ -5,101 +5,62 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use k8s_openapi::api::admissionregistration::v1::{
-    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
-};
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster, wait_for};
-use serde_json::json;
+use lws_testenv::MANAGER_USER;
+use serde_json::{Value, json};
 
-const BLOCKED: Duration = Duration::from_secs(10);
+/// The time for which the creates are denied.
+const DENIAL_PERIOD: Duration = Duration::from_secs(10);
 
-/// An admission policy that denies the manager's creates of one resource in the test namespace.
-struct DenyPolicy<'a> {
-    ctx: &'a TestContext,
-    policies: Api<ValidatingAdmissionPolicy>,
-    bindings: Api<ValidatingAdmissionPolicyBinding>,
-}
-
-impl<'a> DenyPolicy<'a> {
-    async fn install(ctx: &'a TestContext, group: &str, resource: &str) -> Result<Self> {
-        let block = Self {
-            ctx,
-            policies: Api::all(ctx.client()),
-            bindings: Api::all(ctx.client()),
-        };
-        let name = ctx.namespace();
-        let force = PatchParams::apply("e2e").force();
-        let policy = json!({
-            "apiVersion": "admissionregistration.k8s.io/v1",
-            "kind": "ValidatingAdmissionPolicy",
-            "metadata": {"name": name},
-            "spec": {
-                "failurePolicy": "Fail",
-                "matchConstraints": {"resourceRules": [{
-                    "apiGroups": [group],
-                    "apiVersions": ["*"],
-                    "operations": ["CREATE"],
-                    "resources": [resource],
-                }, {
-                    "apiGroups": [""],
-                    "apiVersions": ["v1"],
-                    "operations": ["CREATE"],
-                    "resources": ["configmaps"],
-                }]},
-                "validations": [{
-                    "expression": "request.userInfo.username != 'system:serviceaccount:lws-system:lws-controller-manager'",
-                    "message": "blocked by the test",
-                }, {
-                    "expression": "object.metadata.name != 'probe'",
-                }],
-            },
-        });
-        block
-            .policies
-            .patch(name, &force, &Patch::Apply(policy))
-            .await?;
-        let binding = json!({
-            "apiVersion": "admissionregistration.k8s.io/v1",
-            "kind": "ValidatingAdmissionPolicyBinding",
-            "metadata": {"name": name},
-            "spec": {
-                "policyName": name,
-                "validationActions": ["Deny"],
-                "matchResources": {"namespaceSelector": {
-                    "matchLabels": {"kubernetes.io/metadata.name": name},
-                }},
-            },
-        });
-        block
-            .bindings
-            .patch(name, &force, &Patch::Apply(binding))
-            .await?;
-        let probe = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "probe"}});
-        wait_for("the API server has loaded the policy", async || {
-            Ok(ctx.expect_create_denied(probe.clone()).await.is_ok())
+/// Installs an admission policy that denies the manager's creates of `resource` in the namespace.
+/// It also denies a ConfigMap named `probe`, which shows when the policy has taken effect.
+async fn deny_creates(ctx: &TestContext, group: &str, resource: &str) -> Result<()> {
+    let name = ctx.namespace();
+    let object = |kind: &str, spec: Value| {
+        let version = "admissionregistration.k8s.io/v1";
+        json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
+    };
+    let rules = [(group, resource), ("", "configmaps")].map(|(group, resource)| {
+        json!({
+            "apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE"],
+            "resources": [resource],
         })
-        .await?;
-        Ok(block)
-    }
-
-    async fn remove(self) -> Result<()> {
-        let now = DeleteParams::default();
-        self.bindings.delete(self.ctx.namespace(), &now).await?;
-        self.policies.delete(self.ctx.namespace(), &now).await?;
-        Ok(())
-    }
+    });
+    let is_other_user = format!("request.userInfo.username != '{MANAGER_USER}'");
+    let policy = json!({
+        "failurePolicy": "Fail",
+        "matchConstraints": {"resourceRules": rules},
+        "validations": [
+            {"expression": is_other_user, "message": "blocked by the test"},
+            {"expression": "object.metadata.name != 'probe'"},
+        ],
+    });
+    let namespace = json!({"matchLabels": {"kubernetes.io/metadata.name": name}});
+    let binding = json!({
+        "policyName": name,
+        "validationActions": ["Deny"],
+        "matchResources": {"namespaceSelector": namespace},
+    });
+    ctx.env().target().apply(&[
+        object("ValidatingAdmissionPolicy", policy),
+        object("ValidatingAdmissionPolicyBinding", binding),
+    ])?;
+    let probe = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "probe"}});
+    wait_for("the API server has loaded the policy", async || {
+        Ok(ctx.expect_create_denied(probe.clone()).await.is_ok())
+    })
+    .await
 }
 
 /// Checks that the controller backs off and reports the error while creates of `resource` are
 /// denied, and converges once they are allowed.
 async fn check_recovery(group: &str, resource: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let block = DenyPolicy::install(ctx, group, resource).await?;
+        deny_creates(ctx, group, resource).await?;
         let log = ctx.env().audit_log();
         let position = log.position()?;
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.sleep(BLOCKED).await;
+        tokio::time::sleep(DENIAL_PERIOD).await;
         let rejected = log
             .since(position)?
             .into_iter()
@@ -109,7 +70,7 @@ async fn check_recovery(group: &str, resource: &str) -> Result<()> {
             .count();
         assert!(
             (1..30).contains(&rejected),
-            "{rejected} attempts in {BLOCKED:?}"
+            "{rejected} attempts in {DENIAL_PERIOD:?}"
         );
         assert_eq!(
             ctx.state().lws("demo").true_conditions(),
@@ -118,7 +79,8 @@ async fn check_recovery(group: &str, resource: &str) -> Result<()> {
         let has_event = ctx
             .state()
             .has_event("Warning", "FailedCreate", "blocked by the test");
-        block.remove().await?;
+        let kinds = "validatingadmissionpolicybinding,validatingadmissionpolicy";
+        ctx.kubectl(&["delete", kinds, ctx.namespace()]).await?;
         assert!(has_event, "no event reports the rejected {resource}");
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;

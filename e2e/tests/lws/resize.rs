@@ -12,13 +12,13 @@ async fn old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
             .await?;
-        let key = |pod: &str| {
+        let revision_of = |pod: &str| {
             ctx.state()
                 .pod(pod)
                 .label(label::REVISION)
                 .map(str::to_owned)
         };
-        let old = key("demo-0");
+        let old = revision_of("demo-0");
         let lws = LwsBuilder::new("demo", 2, 3).manual_readiness();
         ctx.replace_spec(lws.image("nginx:1.28")).await?;
         ctx.wait_for_object(Kind::Pod, "demo-1-2").await?;
@@ -86,19 +86,19 @@ async fn resize_rolls_group_by_group() -> Result<()> {
             let state = ctx.state();
             let steps = state.replicas_and_partitions("demo", since);
             assert_eq!(steps, [(2, 2), (2, 1), (2, 0)]);
-            for set in ["demo-0", "demo-1"] {
+            for sts in ["demo-0", "demo-1"] {
                 assert_eq!(
-                    state.observed_uids(Kind::StatefulSet, set).len(),
+                    state.observed_uids(Kind::StatefulSet, sts).len(),
                     2,
-                    "{set} is replaced"
+                    "{sts} must be replaced"
                 );
                 let scaled = state.history().iter().any(|change| {
                     let object = &change.object;
-                    object.name() == set
+                    object.name() == sts
                         && change.kind == Kind::StatefulSet
                         && object.int_at("/metadata/generation") > 2
                 });
-                assert!(!scaled, "{set} is never scaled in place");
+                assert!(!scaled, "{sts} was scaled in place");
             }
         }
         ctx.state().assert_converged("demo", 2);

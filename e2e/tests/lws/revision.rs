@@ -60,7 +60,7 @@ async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
         assert_eq!(state.events("CreatingRevision").len(), 1);
         let mut versions = state.versions(Kind::Lws);
         let updating = versions.any(|lws| lws.is("UpdateInProgress"));
-        assert!(!updating, "UpdateInProgress is never True");
+        assert!(!updating, "UpdateInProgress became True");
         for name in state.names(Kind::StatefulSet) {
             let object = state.stateful_set(name);
             assert!(object.label(label::ROLE).is_some(), "{name}");

@@ -20,6 +20,7 @@ struct Case {
     max_unavailable: i64,
     /// Successive (replicas, partition) values of the leader StatefulSet.
     sequence: &'static [(i64, i64)],
+    /// The minimum number of ready groups during the rollout.
     min_ready: usize,
 }
 
@@ -281,7 +282,7 @@ async fn scaling_does_not_surge() -> Result<()> {
         let now = ctx.state().pod_uids("demo");
         assert!(
             now.iter().all(|(pod, uid)| before.get(pod) == Some(uid)),
-            "group 0 stays"
+            "group 0 must not be replaced"
         );
         ctx.state().assert_converged("demo", 1);
         Ok(())
@@ -438,8 +439,8 @@ async fn removed_fields_are_removed_from_children() -> Result<()> {
         let leaders = state.stateful_set("demo");
         assert_eq!(leaders.label("team"), None);
         assert!(leaders.annotation(annotation::REPLICAS).is_some());
-        let templates = ["demo", "demo-0"].map(|set| {
-            let template = state.stateful_set(set).at("/spec/template");
+        let templates = ["demo", "demo-0"].map(|sts| {
+            let template = state.stateful_set(sts).at("/spec/template");
             (&template["metadata"], &template["spec"])
         });
         let pods = ["demo-0", "demo-0-1"].map(|pod| {
@@ -464,7 +465,7 @@ async fn removed_fields_are_removed_from_children() -> Result<()> {
         assert_eq!(
             state.observed_uids(Kind::Pod, "demo-0").len(),
             2,
-            "one rollout"
+            "the leader must be replaced exactly once"
         );
         assert_eq!(state.replicas_and_partitions("demo", since), []);
         Ok(())
@@ -499,7 +500,7 @@ async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
             assert!(warnings.contains("gap in serving"), "{preview}");
 
             ctx.apply(set(2, "2")).await?;
-            ctx.wait_for("two small groups serve", |state| {
+            ctx.wait_for("two groups with 2 GPUs per pod are ready", |state| {
                 let small = state.pods_of(name).filter(|pod| {
                     pod.is_ready() && pod.container("c")["resources"]["limits"][GPU] == "2"
                 });
@@ -540,7 +541,7 @@ async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
+async fn kubectl_rollout_restart_waits_for_group_readiness() -> Result<()> {
     for (surge, unavailable, min_ready) in [(0, 1, 2), (1, 0, 3)] {
         on_shared_cluster(async |ctx| {
             // Leaders become ready automatically. The test controls the readiness of workers.
@@ -548,7 +549,7 @@ async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
             ctx.create_and_make_ready(set.max_surge(surge).max_unavailable(unavailable))
                 .await?;
             let (since, before) = (ctx.history_position(), ctx.state().pod_uids("demo"));
-            // Without a name, kubectl restarts the worker StatefulSets too.
+            // Without a name, kubectl also tries to restart the worker StatefulSets.
             let denied = ctx.kubectl_line("rollout restart statefulset").await;
             let message = format!("{:#}", denied.expect_err("workers were restarted"));
             assert!(message.contains("delete pod demo-2 "), "{message}");
@@ -565,11 +566,13 @@ async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
     Ok(())
 }
 
-fn mounting(volume: &str) -> Value {
-    let mounts = json!([{"name": volume, "mountPath": "/data"}]);
+/// Returns a pod template that mounts a volume without defining it, which the API server rejects.
+fn undefined_volume() -> Value {
+    let mounts = json!([{"name": "missing", "mountPath": "/data"}]);
     json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.28", "volumeMounts": mounts}]}})
 }
 
+/// Waits for a `Stalled` condition with the reason `TemplateRejected` and `part` in its message.
 async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str) -> Result<()> {
     ctx.wait_for(&format!("{name} is stalled by {part}"), |state| {
         let set = state.get(kind, name);
@@ -593,7 +596,7 @@ async fn rejected_template_deletes_no_group() -> Result<()> {
             ctx.wait_for_available(name).await?;
             let before = ctx.state().pod_uids(name);
             for (worker, part) in [
-                (mounting("missing"), "volumeMounts"),
+                (undefined_volume(), "volumeMounts"),
                 (json!({"spec": {"restartPolicy": "Never"}}), "restartPolicy"),
                 (
                     json!({"spec": {"priorityClassName": "no"}}),
@@ -617,12 +620,12 @@ async fn rejected_template_deletes_no_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn rejected_template_drains_no_role() -> Result<()> {
+async fn rejected_template_scales_down_no_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("demo", &[("prefill", 1), ("decode", 2)]);
         ctx.create_ds_and_wait(set.clone()).await?;
         let before = ctx.state().ds_pod_uids("demo");
-        let group = json!({"leaderWorkerTemplate": {"workerTemplate": mounting("missing")}});
+        let group = json!({"leaderWorkerTemplate": {"workerTemplate": undefined_volume()}});
         ctx.replace_ds_spec(set.clone().role("decode", json!({"spec": group})))
             .await?;
         wait_for_rejected(ctx, Kind::DisaggregatedSet, "demo", "volumeMounts").await?;

@@ -37,7 +37,7 @@ async fn kubectl_scales_up_then_to_zero_and_back() -> Result<()> {
                 let now = ctx.state().pod_uids("demo");
                 assert!(
                     first.iter().all(|pod| now.get(pod.0) == Some(pod.1)),
-                    "old groups stay"
+                    "existing groups must not be replaced"
                 );
             }
             assert!(ctx.state().has(Kind::Service, "demo"));

@@ -1,4 +1,4 @@
-//! The CRDs on a real API server.
+//! Defaulting, pruning, validation and list merging by the CRD schema, on a real API server.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -146,24 +146,24 @@ async fn lists_merge_by_their_keys() -> Result<()> {
 }
 
 #[tokio::test]
-async fn client_side_and_server_side_apply_mix() -> Result<()> {
+async fn client_side_and_server_side_apply_can_be_mixed() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let dir = std::env::temp_dir();
         let file = dir.join(format!("{}-schema.json", ctx.namespace()));
-        let text = file.display().to_string();
+        let path = file.display().to_string();
         std::fs::write(&file, LwsBuilder::new("client", 0, 1).json().to_string())?;
-        ctx.kubectl(&["apply", "-f", &text]).await?;
-        let again = ctx.kubectl(&["apply", "-f", &text]).await?;
+        ctx.kubectl(&["apply", "-f", &path]).await?;
+        let again = ctx.kubectl(&["apply", "-f", &path]).await?;
         assert!(again.contains("unchanged"), "{again}");
-        ctx.kubectl(&["apply", "--server-side", "--force-conflicts", "-f", &text])
+        ctx.kubectl(&["apply", "--server-side", "--force-conflicts", "-f", &path])
             .await?;
         std::fs::write(&file, LwsBuilder::new("server", 0, 1).json().to_string())?;
-        ctx.kubectl(&["apply", "--server-side", "-f", &text])
+        ctx.kubectl(&["apply", "--server-side", "-f", &path])
             .await?;
-        ctx.kubectl(&["apply", "-f", &text]).await?;
+        ctx.kubectl(&["apply", "-f", &path]).await?;
         let changed = LwsBuilder::new("server", 0, 1).image("nginx:1.28").json();
         std::fs::write(&file, changed.to_string())?;
-        ctx.kubectl(&["apply", "-f", &text]).await?;
+        ctx.kubectl(&["apply", "-f", &path]).await?;
         std::fs::remove_file(&file)?;
         ctx.wait_for("the change is stored", |state| {
             state

@@ -6,30 +6,24 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_shared_cluster};
 use serde_json::json;
 
-const WATCHED: [&str; 3] = ["Available", "Progressing", "UpdateInProgress"];
+const TRACKED_CONDITIONS: [&str; 3] = ["Available", "Progressing", "UpdateInProgress"];
 
 /// Returns the successive sets of True conditions, without consecutive duplicates.
-fn sequence(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
+fn condition_history(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
     let state = ctx.state();
+    let changes = state.history()[since..].iter();
     let mut states: Vec<Vec<String>> = Vec::new();
-    for change in &state.history()[since..] {
-        if change.kind != Kind::Lws {
-            continue;
-        }
-        let mut names: Vec<String> = change
-            .object
-            .true_conditions()
-            .into_iter()
-            .map(str::to_owned)
-            .collect();
-        names.retain(|name| WATCHED.contains(&name.as_str()));
-        if !names.is_empty() && states.last() != Some(&names) {
-            states.push(names);
+    for change in changes.filter(|change| change.kind == Kind::Lws) {
+        let mut names = change.object.true_conditions();
+        names.retain(|name| TRACKED_CONDITIONS.contains(name));
+        if !names.is_empty() {
+            states.push(names.into_iter().map(str::to_owned).collect());
         }
     }
+    states.dedup();
     states
 }
 
@@ -44,16 +38,10 @@ async fn wait_for_current_status(ctx: &TestContext) -> Result<()> {
     let state = ctx.state();
     let set = state.lws("demo");
     let generation = set.at("/metadata/generation");
-    for condition in conditions(set) {
+    for condition in set.at("/status/conditions").as_array().expect("conditions") {
         assert_eq!(&condition["observedGeneration"], generation, "{condition}");
     }
     Ok(())
-}
-
-fn conditions(set: &Object) -> &[serde_json::Value] {
-    set.at("/status/conditions")
-        .as_array()
-        .map_or(&[], Vec::as_slice)
 }
 
 #[tokio::test]
@@ -69,7 +57,7 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
         wait_for_current_status(ctx).await?;
         ctx.drive_until_available("demo").await?;
         assert_eq!(
-            sequence(ctx, 0),
+            condition_history(ctx, 0),
             [
                 ["Progressing"],
                 ["Available"],
@@ -86,15 +74,15 @@ async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
             let Some(group) = group else {
                 break;
             };
-            let settled = ctx.state().lws("demo").clone();
+            let lws = ctx.state().lws("demo").clone();
             assert!(
-                settled.is("UpdateInProgress") == (group > 0) && settled.is("Progressing"),
-                "{settled:?}"
+                lws.is("UpdateInProgress") == (group > 0) && lws.is("Progressing"),
+                "{lws:?}"
             );
             ctx.make_group_ready("demo", group).await?;
         }
         ctx.wait_for_available("demo").await?;
-        let states = sequence(ctx, since);
+        let states = condition_history(ctx, since);
         let last = states.iter().skip_while(|state| *state == &["Available"]);
         assert_eq!(
             last.collect::<Vec<_>>(),
@@ -150,30 +138,30 @@ async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
         let set = LwsBuilder::new("demo", 1, 2).group(json!({"maxGroupRestarts": 0}));
         ctx.create(set.manual_readiness()).await?;
         ctx.wait_for_pods("demo", 2).await?;
-        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Progressing");
+        assert_eq!(ctx.argo_cd_health(Kind::Lws, "demo").await?, "Progressing");
         ctx.drive_until_available("demo").await?;
-        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Healthy");
+        assert_eq!(ctx.argo_cd_health(Kind::Lws, "demo").await?, "Healthy");
         ctx.restart_container("demo-0-1", "c").await?;
         ctx.wait_for_condition("demo", "Degraded").await?;
-        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Degraded");
+        assert_eq!(ctx.argo_cd_health(Kind::Lws, "demo").await?, "Degraded");
 
-        let roles = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
-        ctx.create(roles).await?;
+        let ds = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
+        ctx.create(ds).await?;
         let kind = Kind::DisaggregatedSet;
         ctx.wait_for_object(kind, "llm").await?;
-        assert_eq!(ctx.health(kind, "llm").await?, "Progressing");
+        assert_eq!(ctx.argo_cd_health(kind, "llm").await?, "Progressing");
         ctx.wait_for_ds_available("llm").await?;
-        assert_eq!(ctx.health(kind, "llm").await?, "Healthy");
+        assert_eq!(ctx.argo_cd_health(kind, "llm").await?, "Healthy");
         Ok(())
     })
     .await
 }
 
 #[tokio::test]
-async fn new_objects_have_an_unobserved_generation() -> Result<()> {
+async fn observed_generation_defaults_to_zero() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let roles = DsBuilder::new("llm", &[("prefill", 0), ("decode", 0)]);
-        for object in [LwsBuilder::new("demo", 0, 1).json(), roles.into()] {
+        let ds = DsBuilder::new("llm", &[("prefill", 0), ("decode", 0)]);
+        for object in [LwsBuilder::new("demo", 0, 1).json(), ds.into()] {
             let created = ctx.create(object).await?;
             assert_eq!(created.at("/status/observedGeneration"), &json!(0));
         }
@@ -183,14 +171,14 @@ async fn new_objects_have_an_unobserved_generation() -> Result<()> {
 }
 
 #[tokio::test]
-async fn counts_follow_each_group() -> Result<()> {
+async fn ready_replicas_is_updated_for_each_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 3, 1).manual_readiness())
             .await?;
         ctx.wait_for_pods("demo", 3).await?;
         for group in 0..3 {
             ctx.make_group_ready("demo", group).await?;
-            // The margin is for busy machines. The benchmark measures the lag.
+            // The timeout allows for busy machines. The benchmark measures the actual delay.
             ctx.wait_for_within(Duration::from_secs(8), "the group is counted", |state| {
                 state.lws("demo").int_at("/status/readyReplicas") == group + 1
             })

@@ -1,4 +1,6 @@
-//! Subgroups and TPU variables of pods.
+//! Subgroup labels and TPU environment variables of pods.
+//!
+//! A subgroup is a fixed-size part of a group. A TPU slice is a set of interconnected TPU hosts.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -164,7 +166,7 @@ async fn each_subgroup_of_one_is_its_own_tpu_slice() -> Result<()> {
 }
 
 #[tokio::test]
-async fn leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
+async fn leader_without_tpus_is_not_part_of_the_tpu_slice() -> Result<()> {
     let hosts = ["demo-0-1.demo", "demo-0-2.demo"];
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 3)

@@ -26,15 +26,14 @@ use serde_json::{Value, json};
 const NAMESPACE: &str = "lws-system";
 const SECRET: &str = "lws-webhook-server-cert";
 const SERVER: &str = "lws-webhook-service.lws-system.svc";
-const STANDBY: &str = "standby";
 const MUTATING: &str = "lws-mutating-webhook-configuration";
 
-async fn stored(ctx: &TestContext) -> Result<CertBundle> {
+async fn read_secret(ctx: &TestContext) -> Result<CertBundle> {
     let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
     Ok(CertBundle::from_secret(&secrets.get(SECRET).await?))
 }
 
-async fn store(ctx: &TestContext, data: Value) -> Result<()> {
+async fn patch_secret(ctx: &TestContext, data: Value) -> Result<()> {
     let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
     let patch = Patch::Merge(json!({"data": data}));
     secrets
@@ -63,7 +62,7 @@ async fn ca_bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
 
 /// Returns whether `port` serves the Secret's certificate and every webhook trusts its CA.
 async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
-    let certs = stored(ctx).await?;
+    let certs = read_secret(ctx).await?;
     let Ok(served) = served_certificate(port, SERVER, &certs.ca).await else {
         return Ok(false);
     };
@@ -84,55 +83,57 @@ fn to_pem(der: &[u8]) -> Result<Vec<u8>> {
 async fn certificates_are_generated_served_injected_and_repaired() -> Result<()> {
     on_new_installation("certificates", async |ctx| {
         let env = ctx.env();
-        assert_eq!(stored(ctx).await?, CertBundle::default());
+        assert_eq!(read_secret(ctx).await?, CertBundle::default());
         let other_port = free_port()?;
         env.start_manager()?;
         ctx.dry_run_create(LwsBuilder::new("first", 1, 2)).await?;
+        // A second replica, which does not hold the Lease.
         let standby = env.start_manager_with(|options| {
-            options.name = STANDBY.to_owned();
+            options.name = "standby".to_owned();
             options.webhook_port = Some(other_port);
         })?;
         let ports = [env.installation().webhook_port(), other_port];
-        let all_current = async |description: &str| {
+        let wait_until_current = async |description: &str| {
             for port in ports {
                 wait_for(description, async || is_current(ctx, port).await).await?;
             }
             // The API server loads a changed caBundle asynchronously.
             wait_for_admission(ctx).await
         };
-        let first = stored(ctx).await?;
+        let first = read_secret(ctx).await?;
         assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 6]);
-        all_current("both replicas serve the certificate").await?;
+        wait_until_current("both replicas serve the certificate").await?;
 
+        // "eA==" is the base64 encoding of "x".
         for (description, data, keeps_ca) in [
             ("tls.key damaged", json!({"tls.key": "eA=="}), true),
             ("tls.crt missing", json!({"tls.crt": null}), true),
             ("ca.crt damaged", json!({"ca.crt": "eA=="}), false),
             ("ca.key damaged", json!({"ca.key": "eA=="}), false),
         ] {
-            let before = stored(ctx).await?;
-            store(ctx, data).await?;
+            let before = read_secret(ctx).await?;
+            patch_secret(ctx, data).await?;
             wait_for(description, async || {
-                let after = stored(ctx).await?;
+                let after = read_secret(ctx).await?;
                 let is_new = after.server != before.server && !after.server.is_empty();
                 Ok(is_new && (after.ca == before.ca) == keeps_ca)
             })
             .await?;
-            all_current(description).await?;
+            wait_until_current(description).await?;
         }
         assert!(standby.is_running() && standby.is_ready());
 
-        let before = stored(ctx).await?;
+        let before = read_secret(ctx).await?;
         replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await?;
-        wait_for("drift is repaired", async || {
+        wait_for("the caBundle is injected again", async || {
             let injected = ca_bundles(ctx).await?;
             Ok(injected
                 .iter()
                 .all(|bundle| contains_certificate(bundle, &before.ca)))
         })
         .await?;
-        all_current("drift is repaired").await?;
-        assert_eq!(stored(ctx).await?, before);
+        wait_until_current("the caBundle is injected again").await?;
+        assert_eq!(read_secret(ctx).await?, before);
 
         let service = json!({"name": "lws-webhook-service", "namespace": "elsewhere"});
         let original = redirect(ctx, json!({"service": service})).await?;
@@ -188,11 +189,11 @@ async fn keeps_upstream_certificates_and_exits_without_the_secret() -> Result<()
             server_key: read("tls.key")?,
         };
         let data = upstream.write_to(Secret::default()).data;
-        store(ctx, serde_json::to_value(data)?).await?;
+        patch_secret(ctx, serde_json::to_value(data)?).await?;
         env.start_manager()?;
         assert!(is_current(ctx, env.installation().webhook_port()).await?);
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-        assert_eq!(stored(ctx).await?, upstream);
+        assert_eq!(read_secret(ctx).await?, upstream);
         env.terminate_manager()?;
 
         let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
@@ -207,10 +208,6 @@ async fn keeps_upstream_certificates_and_exits_without_the_secret() -> Result<()
         Ok(())
     })
     .await
-}
-
-fn metrics() -> Result<Arc<Metrics>> {
-    Ok(Arc::new(Metrics::new()?))
 }
 
 /// Returns an in-process webhook server that rotates its certificates every few seconds.
@@ -244,6 +241,7 @@ async fn rotation_under_load_fails_no_request() -> Result<()> {
     on_new_installation("rotation", async |ctx| {
         let (health, other) = (Health::default(), Health::default());
         let client = ctx.client();
+        let metrics = || Metrics::new().map(Arc::new);
         let other_port = free_port()?;
         let serving = fast_rotating_server(ctx.env().installation().webhook_port());
         // The second replica receives no requests, but races the first to rotate the Secret.
@@ -261,7 +259,7 @@ async fn rotation_under_load_fails_no_request() -> Result<()> {
         };
         tokio::select! {
             served = serve => served,
-            rotated = under_load(ctx) => rotated,
+            rotated = admit_during_rotations(ctx) => rotated,
         }
     })
     .await
@@ -277,7 +275,8 @@ async fn wait_for_admission(ctx: &TestContext) -> Result<()> {
     .await
 }
 
-async fn under_load(ctx: &TestContext) -> Result<()> {
+/// Sends admission requests continuously until 3 CAs and 4 serving certificates have been issued.
+async fn admit_during_rotations(ctx: &TestContext) -> Result<()> {
     wait_for_admission(ctx).await?;
     let (done, admitted) = (Arc::new(AtomicBool::new(false)), AtomicU64::new(0));
     let load = async {
@@ -290,7 +289,7 @@ async fn under_load(ctx: &TestContext) -> Result<()> {
     let rotations = async {
         let (mut cas, mut servers) = (Vec::new(), Vec::new());
         while cas.len() < 3 || servers.len() < 4 {
-            let CertBundle { ca, server, .. } = stored(ctx).await?;
+            let CertBundle { ca, server, .. } = read_secret(ctx).await?;
             if cas.last() != Some(&ca) {
                 cas.push(ca);
             }

@@ -1,4 +1,4 @@
-//! The plugin and the manager behind an HTTP proxy, and the plugin without a manager.
+//! The plugin and the manager behind an HTTP proxy, and the plugin while no manager runs.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -64,6 +64,7 @@ async fn plugin_and_manager_use_a_proxy_when_kubectl_does() -> Result<()> {
         let env = ctx.env();
         env.terminate_manager()?;
         // 0.0.0.0 reaches this machine, but is not exempt from proxies as loopback addresses are.
+        // The API server's host, the kubeconfig's `proxy-url`, NO_PROXY, and the expected result.
         for (host, proxy_url, no_proxy, is_proxied) in [
             ("api.test", "", "127.0.0.1,", true),
             ("api.test", proxy.as_str(), "*", true),
@@ -74,11 +75,11 @@ async fn plugin_and_manager_use_a_proxy_when_kubectl_does() -> Result<()> {
             let vars = [("HTTPS_PROXY", proxy.as_str()), ("NO_PROXY", no_proxy)];
             let was_proxied = || connections.swap(0, Ordering::SeqCst) > 0;
             let kubectl = env.target().kubectl_path().to_owned();
-            for (program, arguments) in [
+            for (binary, arguments) in [
                 (kubectl, ["get", "--raw=/version"]),
                 (build_plugin()?, ["status", "-A"]),
             ] {
-                let mut command = Command::new(&program);
+                let mut command = Command::new(&binary);
                 command.args(arguments).envs(vars).env("KUBECONFIG", &path);
                 let output = command.output().await?;
                 assert!(output.status.success(), "{command:?}: {output:?}");

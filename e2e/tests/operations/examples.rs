@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 use lws_api::names::{ds_label, label};
 use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
 
-/// The file and object name of each example whose launch command is checked.
+/// Inference servers, whose launch commands are checked. All lists have a file and an object name.
 const SERVERS: [(&str, &str); 5] = [
     ("rendezvous/lws.yaml", "rendezvous"),
     ("vllm/gpu.yaml", "vllm"),
@@ -42,7 +42,7 @@ const SEQUENTIAL: [(&str, &str); 6] = [
 /// An example that needs a feature gate which the test cluster does not enable.
 const ONE_RACK: &str = "gang/one-rack.yaml";
 /// Examples whose pods stay pending because no volumes are provisioned, with their pod counts.
-const WITH_DISKS: [(&str, &str, usize); 2] = [
+const WITH_VOLUME_CLAIMS: [(&str, &str, usize); 2] = [
     ("llamacpp/lws.yaml", "llamacpp-llama3-8b", 5),
     ("volume-claims/lws.yaml", "with-disks", 4),
 ];
@@ -92,7 +92,7 @@ fn every_example_is_covered() {
         .chain(&SEQUENTIAL)
         .map(|(file, _)| *file)
         .chain([ONE_RACK])
-        .chain(WITH_DISKS.map(|(file, ..)| file))
+        .chain(WITH_VOLUME_CLAIMS.map(|(file, ..)| file))
         .chain(DISAGGREGATED.map(|(file, ..)| file))
         .map(str::to_owned)
         .collect();
@@ -112,7 +112,9 @@ fn every_example_is_covered() {
 /// The values that a pod's launch command must receive.
 struct LaunchParameters {
     size: String,
+    /// The pod's index in its group.
     rank: String,
+    /// The leader's DNS name.
     leader: String,
 }
 
@@ -122,7 +124,7 @@ impl LaunchParameters {
         let group = |pod: &Object| pod.label(label::GROUP_KEY).map(str::to_owned);
         let set = pod
             .label(label::NAME)
-            .context("the pod has no name label")?;
+            .context("the pod belongs to no LeaderWorkerSet")?;
         let pods = state
             .pods_of(set)
             .filter(|other| group(other) == group(pod));
@@ -181,11 +183,11 @@ impl LaunchParameters {
 fn command(pod: &Object) -> String {
     let container = pod.at("/spec/containers/0");
     let variables = container["env"].as_array().into_iter().flatten();
-    let mut known = BTreeMap::new();
+    let mut defined = BTreeMap::new();
     for variable in variables {
         let value = variable["value"].as_str().unwrap_or_default();
-        let value = expand(value, &known);
-        known.insert(
+        let value = expand(value, &defined);
+        defined.insert(
             variable["name"].as_str().unwrap_or_default().to_owned(),
             value,
         );
@@ -195,14 +197,14 @@ fn command(pod: &Object) -> String {
     let line = words.fold(String::new(), |line, word| {
         line + word.as_str().unwrap_or_default() + " "
     });
-    expand(&line, &known)
+    expand(&line, &defined)
 }
 
-fn expand(text: &str, known: &BTreeMap<String, String>) -> String {
+fn expand(text: &str, defined: &BTreeMap<String, String>) -> String {
     let replace = |text: String, (name, value): (&String, &String)| {
         text.replace(&format!("$({name})"), value)
     };
-    known.iter().fold(text.to_owned(), replace)
+    defined.iter().fold(text.to_owned(), replace)
 }
 
 fn check_commands(state: &NamespaceState, file: &str, set: &str) -> Result<()> {
@@ -232,7 +234,7 @@ async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> 
         for (file, _) in SERVERS {
             apply(ctx, file).await?;
         }
-        for (file, set, pods) in WITH_DISKS {
+        for (file, set, pods) in WITH_VOLUME_CLAIMS {
             apply(ctx, file).await?;
             ctx.wait_for(&format!("the pods of {set} exist"), |state| {
                 state.pods_of(set).count() == pods
@@ -285,7 +287,7 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
     let pods = pods.filter(|pod| pod.label(ds_label::NAME) == Some(set));
     let mut observed = BTreeSet::new();
     for pod in pods {
-        let known = |name: &str| -> Option<String> {
+        let env_var = |name: &str| -> Option<String> {
             let variables = pod.at("/spec/containers/0/env").as_array()?;
             let variable = variables.iter().find(|variable| variable["name"] == name)?;
             variable["value"].as_str().map(str::to_owned)
@@ -297,7 +299,7 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
             ("DISAGGREGATEDSET_REVISION", ds_label::REVISION),
         ] {
             let expected = pod.label(label).map(str::to_owned);
-            assert_eq!(known(variable), expected, "{} {variable}", pod.name());
+            assert_eq!(env_var(variable), expected, "{} {variable}", pod.name());
         }
         let LaunchParameters { size, rank, leader } = LaunchParameters::for_pod(state, pod)?;
         for (variable, expected) in [
@@ -305,7 +307,7 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
             ("LWS_WORKER_INDEX", rank),
             ("LWS_LEADER_ADDRESS", leader),
         ] {
-            assert_eq!(known(variable), Some(expected), "{} {variable}", pod.name());
+            assert_eq!(env_var(variable), Some(expected), "{variable} of {pod:?}");
         }
         observed.extend(pod.label(ds_label::ROLE));
     }

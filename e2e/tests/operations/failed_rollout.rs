@@ -1,4 +1,5 @@
-//! A revision that fails soon after it is ready is contained, reported and undone.
+//! A new revision whose groups fail soon after they become ready. The rollout must stop after the
+//! first group, report that it is stalled, and be reversible with `kubectl lws rollout undo`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -9,7 +10,7 @@ use lws_api::names::annotation::CHANGE_CAUSE;
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_own_cluster};
 use serde_json::{Value, json};
 
-const EXCEEDED: &str = "ProgressDeadlineExceeded";
+const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 
 fn settings() -> Value {
     json!({"minReadySeconds": 6, "progressDeadlineSeconds": 12, "revisionHistoryLimit": 2})
@@ -43,6 +44,7 @@ fn pods<'a>(state: &'a NamespaceState, image: &'a str) -> impl Iterator<Item = &
     all.filter(move |pod| pod.image() == image && !pod.is_terminating())
 }
 
+/// Returns the UIDs of the pods with the original image, `good`.
 fn good_pods(ctx: &TestContext) -> BTreeSet<String> {
     pods(&ctx.state(), "good")
         .map(|pod| pod.uid().to_owned())
@@ -50,7 +52,7 @@ fn good_pods(ctx: &TestContext) -> BTreeSet<String> {
 }
 
 /// Runs the test on a set with three groups of two pods per role, and `maxUnavailable: 1`.
-async fn contains_reports_and_undoes(
+async fn check_failed_rollout(
     ctx: &TestContext,
     kind: Kind,
     roles: usize,
@@ -97,26 +99,28 @@ async fn contains_reports_and_undoes(
         let set = state.get(kind, "demo");
         let progressing = set.condition_entry("Progressing");
         set.is("Stalled")
-            && progressing.is_some_and(|c| c["status"] == "False" && c["reason"] == EXCEEDED)
-            && state.has_event("Warning", EXCEEDED, "12s")
+            && progressing.is_some_and(|entry| {
+                entry["status"] == "False" && entry["reason"] == DEADLINE_EXCEEDED
+            })
+            && state.has_event("Warning", DEADLINE_EXCEEDED, "12s")
     })
     .await?;
-    assert_eq!(ctx.health(kind, "demo").await?, "Degraded");
+    assert_eq!(ctx.argo_cd_health(kind, "demo").await?, "Degraded");
     let remaining = good_pods(ctx);
     assert!(remaining.is_subset(&original));
     assert_eq!(remaining.len(), 4 * roles, "each role loses one group");
 
     let undo = ctx.plugin(&["rollout", "undo", "demo"]).await?;
     assert!(undo.success, "{undo:?}");
-    ctx.wait_for("service is restored", |state| {
+    ctx.wait_for("all pods have the original image again", |state| {
         is_available(state) && pods(state, "good").count() == original.len()
     })
     .await?;
     assert!(
         remaining.is_subset(&good_pods(ctx)),
-        "no old group restarts"
+        "an old group was restarted"
     );
-    assert_eq!(ctx.health(kind, "demo").await?, "Healthy");
+    assert_eq!(ctx.argo_cd_health(kind, "demo").await?, "Healthy");
     ctx.wait_for("the restored revision is the newest", |state| {
         let history: BTreeSet<_> = state
             .all(Kind::Revision)
@@ -132,7 +136,7 @@ async fn contains_reports_and_undoes(
     })
     .await?;
 
-    // The undo took ownership of the image from Helm.
+    // The undo made the plugin the field manager of the image, which conflicts with Helm.
     let fixed = ctx
         .helm_upgrade(version("fixed"), &["--force-conflicts"])
         .await?;
@@ -157,25 +161,25 @@ async fn fail_new_groups(ctx: &TestContext, groups: usize) -> Result<()> {
 }
 
 #[tokio::test]
-async fn ordinal() -> Result<()> {
+async fn ordinal_rollout_stalls_and_is_undone() -> Result<()> {
     on_own_cluster("failed-ordinal", async |ctx| {
-        contains_reports_and_undoes(ctx, Kind::Lws, 1, |image| lws("Ordinal", image)).await
+        check_failed_rollout(ctx, Kind::Lws, 1, |image| lws("Ordinal", image)).await
     })
     .await
 }
 
 #[tokio::test]
-async fn hash() -> Result<()> {
+async fn hash_rollout_stalls_and_is_undone() -> Result<()> {
     on_own_cluster("failed-hash", async |ctx| {
-        contains_reports_and_undoes(ctx, Kind::Lws, 1, |image| lws("Hash", image)).await
+        check_failed_rollout(ctx, Kind::Lws, 1, |image| lws("Hash", image)).await
     })
     .await
 }
 
 #[tokio::test]
-async fn disaggregated_set() -> Result<()> {
+async fn disaggregated_set_rollout_stalls_and_is_undone() -> Result<()> {
     on_own_cluster("failed-ds", async |ctx| {
-        contains_reports_and_undoes(ctx, Kind::DisaggregatedSet, 2, ds).await
+        check_failed_rollout(ctx, Kind::DisaggregatedSet, 2, ds).await
     })
     .await
 }

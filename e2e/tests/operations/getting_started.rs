@@ -1,10 +1,10 @@
 //! Runs the commands of the README and `docs/getting-started/first-steps.md`, and compares their
 //! output with the pages.
 //!
-//! The word `walk` in the info string of a code block makes it a step of this walkthrough:
+//! A fenced code block is run if its info string contains `walk`, short for walkthrough:
 //!
 //! - `sh walk` must succeed, `sh walk fails` must fail, and `sh walk may fail` may do either.
-//! - `sh walk demo` runs in the background.
+//! - `sh walk demo` starts the demo cluster, and runs in the background.
 //! - `yaml walk FILE` is written to `FILE`.
 //! - A block without an info string is the expected output of the preceding command. `…` matches
 //!   any text within a line, or any number of lines if it is on a line of its own.
@@ -194,14 +194,14 @@ impl Demo {
 
 impl Drop for Demo {
     fn drop(&mut self) {
-        if self.child.try_wait().is_ok_and(|ended| ended.is_none()) && self.interrupt().is_ok() {
+        if self.child.try_wait().is_ok_and(|status| status.is_none()) && self.interrupt().is_ok() {
             // The test has already failed. Wait only so that the demo can stop its cluster.
             let _ = self.child.wait();
         }
     }
 }
 
-/// Returns a shell that keeps clusters in `cache`, apart from other demos on this machine.
+/// Returns a shell that stores its clusters in `cache`, isolated from other demos on this machine.
 fn bash(commands: &str, cache: &Path) -> Command {
     let mut command = Command::new("bash");
     command
@@ -216,6 +216,7 @@ fn bash(commands: &str, cache: &Path) -> Command {
     command
 }
 
+/// Creates a cache directory for this test that shares the downloaded tools with the usual one.
 fn own_cache() -> Result<PathBuf> {
     let dir = std::env::temp_dir().join(format!("lws-walk-{}", std::process::id()));
     fs::create_dir_all(&dir)?;
@@ -254,7 +255,7 @@ async fn tutorial_commands_print_the_documented_output() -> Result<()> {
 
 #[test]
 fn output_matching_supports_wildcards() {
-    for (printed, page, fits) in [
+    for (printed, page, is_match) in [
         ("a  b\n", "a b\n", true),
         ("a b\n", "a c\n", false),
         ("a 5d c\n", "a … c\n", true),
@@ -263,6 +264,7 @@ fn output_matching_supports_wildcards() {
         ("a\nb\n", "a\n", false),
         ("a\n", "a\nb\n", false),
     ] {
-        assert_eq!(output_matches(printed, page), fits, "{printed:?} {page:?}");
+        let actual = output_matches(printed, page);
+        assert_eq!(actual, is_match, "{printed:?} {page:?}");
     }
 }

@@ -1,4 +1,5 @@
-//! Helm 4 waits for both kinds and rolls back a release that does not become ready.
+//! `helm upgrade --wait` (Helm 4) waits for a LeaderWorkerSet or DisaggregatedSet, and can roll
+//! back a release that does not become ready.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -26,7 +27,7 @@ async fn waits_and_rolls_back(
     let running = ctx.api(kind).get("demo").await?;
     let conditions = running.data["status"]["conditions"].as_array();
     let mut conditions = conditions.into_iter().flatten();
-    assert!(conditions.any(|c| c["type"] == "Available" && c["status"] == "True"));
+    assert!(conditions.any(|entry| entry["type"] == "Available" && entry["status"] == "True"));
 
     let failed = ctx
         .helm_upgrade(broken, &["--rollback-on-failure", "--timeout=5s"])

@@ -52,13 +52,8 @@ fn apply_twice(target: &Target, arguments: &[&str], file: &str) -> Result<()> {
 fn chart_is_valid(target: &Target) -> Result<()> {
     let helm = Tools::ensure_one(Tool::Helm, Progress::Quiet)?;
     let rendered = std::process::Command::new(helm)
-        .args([
-            "template",
-            "lws",
-            "charts/lws",
-            "--namespace=lws-system",
-            "--set=replicaCount=2",
-        ])
+        .args(["template", "lws", "charts/lws", "--namespace=lws-system"])
+        .arg("--set=replicaCount=2")
         .current_dir(workspace_root())
         .output()?;
     ensure!(
@@ -66,19 +61,13 @@ fn chart_is_valid(target: &Target) -> Result<()> {
         "{}",
         String::from_utf8_lossy(&rendered.stderr)
     );
-    let dry_run = [
-        "apply",
-        "--server-side",
-        "--force-conflicts",
-        "--dry-run=server",
-        "--filename",
-        "-",
-    ];
+    let dry_run = "apply --server-side --force-conflicts --dry-run=server --filename -";
+    let dry_run: Vec<&str> = dry_run.split(' ').collect();
     target.kubectl_with(&dry_run, &String::from_utf8_lossy(&rendered.stdout))?;
     Ok(())
 }
 
-fn manifests_apply_in_both_ways() -> Result<()> {
+fn check_both_orders() -> Result<()> {
     let file = workspace_root()
         .join("manifests.yaml")
         .display()
@@ -95,5 +84,5 @@ fn manifests_apply_in_both_ways() -> Result<()> {
 
 #[tokio::test]
 async fn client_and_server_side_apply_work_in_either_order() -> Result<()> {
-    lws_e2e::run_exclusively(manifests_apply_in_both_ways).await
+    lws_e2e::run_exclusively(check_both_orders).await
 }

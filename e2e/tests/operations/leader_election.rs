@@ -1,4 +1,5 @@
-//! Leader election and failover between two managers.
+//! Leader election and failover between two managers. Here, the *leader* is the manager that holds
+//! the Lease, and the *standby* is the other one.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -20,7 +21,7 @@ const GROUPS: i64 = 50;
 const SIZE: i64 = 2;
 const MAX_UNAVAILABLE: i64 = 10;
 const NEW_IMAGE: &str = "nginx:1.28";
-const LOST: &str = "leader election lost";
+const LOST_LEASE_MESSAGE: &str = "leader election lost";
 
 /// Returns the Lease's spec, which is empty if the Lease does not exist.
 async fn lease_spec(ctx: &TestContext) -> Result<LeaseSpec> {
@@ -41,7 +42,7 @@ async fn leader_and_standby(ctx: &TestContext, election: Value) -> Result<(Manag
     env.terminate_manager()?;
     let port = free_port()?;
     let before = holder(ctx).await?;
-    let with = |name: &'static str| {
+    let configure = |name: &'static str| {
         let election = election.clone();
         move |options: &mut ManagerOptions| {
             options.name = name.to_owned();
@@ -49,7 +50,7 @@ async fn leader_and_standby(ctx: &TestContext, election: Value) -> Result<(Manag
         }
     };
     let leader = env.start_manager_with(|options| {
-        with("leader")(options);
+        configure("leader")(options);
         options.webhook_port = Some(port);
     })?;
     wait_for("the first manager leads", async || {
@@ -57,7 +58,7 @@ async fn leader_and_standby(ctx: &TestContext, election: Value) -> Result<(Manag
         Ok(!holder.is_empty() && holder != before)
     })
     .await?;
-    let standby = env.start_manager_with(with("standby"))?;
+    let standby = env.start_manager_with(configure("standby"))?;
     env.installation().check_webhooks()?;
     Ok((leader, standby))
 }
@@ -144,19 +145,20 @@ async fn check_rollout_completes(ctx: &TestContext) -> Result<()> {
 /// A request that was in flight when the process paused also arrives late. It fails its
 /// precondition, because the new leader has made the same change. Only events have no precondition.
 fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a Request>> {
-    let is_done = |request: &&Request| request.is_write() && request.code < 400;
+    let is_accepted = |request: &&Request| request.is_write() && request.code < 400;
     let mut lease_writes = requests
         .iter()
         .filter(|request| request.resource == "leases" && request.namespace == NAMESPACE)
-        .filter(is_done);
+        .filter(is_accepted);
     let first = lease_writes.next().context("the Lease was never renewed")?;
+    // Each manager process has its own ServiceAccount token.
     let next = lease_writes.find(|write| write.token != first.token);
     let next = next.context("the Lease was never taken over")?;
     let late = requests
         .iter()
         .filter(|request| request.token == first.token && request.received > next.received);
     let late = late.filter(|request| request.namespace == namespace);
-    Ok(late.filter(is_done).collect())
+    Ok(late.filter(is_accepted).collect())
 }
 
 #[tokio::test]
@@ -189,7 +191,7 @@ async fn paused_leader_does_not_write_after_a_takeover() -> Result<()> {
         wait_for_progress(ctx, before).await?;
         leader.resume()?;
         wait_for_exit(&leader).await?;
-        assert!(log(&leader)?.contains(LOST));
+        assert!(log(&leader)?.contains(LOST_LEASE_MESSAGE));
         check_rollout_completes(ctx).await?;
         let requests = ctx.env().audit_log().since(start)?;
         let late = late_writes(&requests, ctx.namespace())?;
@@ -222,11 +224,11 @@ async fn leader_releases_the_lease_on_shutdown() -> Result<()> {
             wait_for(&note, async || {
                 let events = events.list(&ListParams::default()).await?;
                 Ok(events.iter().any(|event| {
+                    let regarding = event.regarding.clone().unwrap_or_default();
                     event.note.as_deref() == Some(&note)
                         && event.reason.as_deref() == Some("LeaderElection")
                         && event.type_.as_deref() == Some("Normal")
-                        && event.regarding.as_ref().and_then(|of| of.kind.as_deref())
-                            == Some("Lease")
+                        && regarding.kind.as_deref() == Some("Lease")
                 }))
             })
             .await?;
@@ -246,7 +248,7 @@ async fn leader_exits_when_the_api_server_is_unreachable() -> Result<()> {
         let before = holder(ctx).await?;
         ctx.env().stop(Component::ApiServer)?;
         wait_for_exit(&leader).await?;
-        assert!(log(&leader)?.contains(LOST));
+        assert!(log(&leader)?.contains(LOST_LEASE_MESSAGE));
         assert!(standby.is_running());
         ctx.env().start(Component::ApiServer)?;
         wait_for_takeover(ctx, &before).await?;
@@ -257,13 +259,13 @@ async fn leader_exits_when_the_api_server_is_unreachable() -> Result<()> {
 
 #[tokio::test]
 async fn disabled_servers_do_not_listen() -> Result<()> {
-    on_own_cluster("silent", async |ctx| {
+    on_own_cluster("no-servers", async |ctx| {
         let env = ctx.env();
         env.terminate_manager()?;
         ctx.remove_webhooks().await?;
         let before = holder(ctx).await?;
         let manager = env.spawn_manager_with(|options| {
-            options.name = "silent".to_owned();
+            options.name = "no-servers".to_owned();
             options.config =
                 json!({"metrics": {"bindAddress": "0"}, "health": {"healthProbeBindAddress": "0"}});
             options.environment = vec![("ENABLE_WEBHOOKS".to_owned(), "false".to_owned())];

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 const SETS: [&str; 5] = ["a", "b", "c", "d", "e"];
 const MAX_CRASHES: usize = 12;
 
-/// Kills one manager after another as soon as it has written something, and returns how many of
-/// them left a rollout unfinished.
+/// Repeatedly starts a manager and kills it after its first write. Returns the number of kills that
+/// interrupted a rollout.
 async fn crash_during_rollouts(ctx: &TestContext) -> Result<usize> {
     let is_unfinished = || SETS.iter().any(|set| !ctx.state().is_available(set));
     let log = ctx.env().audit_log();
@@ -35,7 +35,8 @@ async fn crash_during_rollouts(ctx: &TestContext) -> Result<usize> {
     Ok(crashes)
 }
 
-/// With leader election, each manager would first wait for its predecessor's Lease to expire.
+/// Returns a configuration without leader election, so that a new manager does not have to wait for
+/// its predecessor's Lease to expire.
 fn no_election() -> Value {
     json!({"leaderElection": {"leaderElect": false}})
 }

@@ -24,7 +24,7 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         assert_eq!(
             ctx.state().pod_uids("demo"),
             before,
-            "a restart changes nothing"
+            "the restart replaced pods"
         );
 
         ctx.env().terminate_manager()?;
@@ -42,7 +42,7 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         assert_eq!(
             state.pod_uids("demo"),
             before,
-            "another encoding changes nothing"
+            "the reencoded revision replaced pods"
         );
         assert_eq!(state.stateful_set("demo").at("/spec/template"), &template);
         assert_eq!(state.revisions_of("demo").len(), 1);
@@ -99,7 +99,7 @@ async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() ->
 }
 
 #[tokio::test]
-async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
+async fn container_restart_while_no_manager_runs_recreates_the_group() -> Result<()> {
     on_own_cluster("takeover", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.env().kill_manager()?;

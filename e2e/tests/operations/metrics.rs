@@ -43,7 +43,7 @@ fn mismatched_families(samples: &Samples) -> Vec<(String, Option<Vec<String>>)> 
     mismatched
 }
 
-/// Exercises the manager so that every family has a sample.
+/// Exercises the manager so that every metric family has a sample.
 async fn generate_activity(ctx: &TestContext) -> Result<()> {
     ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
     let before = ctx.state().group_uids("demo", 0);
@@ -51,10 +51,10 @@ async fn generate_activity(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_replacement("demo", 0, &before).await?;
     ctx.update_image("demo", "nginx:1.28").await?;
     ctx.wait_for_available("demo").await?;
-    let stuck = LwsBuilder::new("stuck", 1, 2)
+    let invalid = LwsBuilder::new("invalid", 1, 2)
         .max_surge(0)
         .max_unavailable(0);
-    ctx.expect_create_denied(stuck).await?;
+    ctx.expect_create_denied(invalid).await?;
     ctx.create(DsBuilder::new("split", &[("prefill", 1), ("decode", 1)]))
         .await?;
     ctx.wait_for("the child LeaderWorkerSets exist", |state| {
@@ -67,20 +67,21 @@ async fn generate_activity(ctx: &TestContext) -> Result<()> {
 async fn authorized_scrape_returns_every_metric_family() -> Result<()> {
     on_own_cluster("metrics", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
-        let (bound, unbound) = (Scraper::bound(target)?, Scraper::unbound(target, "nobody")?);
+        let authorized = Scraper::authorized(target)?;
+        let unauthorized = Scraper::unauthorized(target, "nobody")?;
         assert_eq!(scrape(port, None).await?.0, 401);
-        assert_eq!(scrape(port, Some(&unbound)).await?.0, 403);
-        assert_eq!(scrape(port, Some(&bound)).await?.0, 200);
+        assert_eq!(scrape(port, Some(&unauthorized)).await?.0, 403);
+        assert_eq!(scrape(port, Some(&authorized)).await?.0, 200);
 
         generate_activity(ctx).await?;
         let mut missing = Vec::new();
         wait_for("every family is exported", async || {
-            missing = mismatched_families(&bound.samples(port).await?);
+            missing = mismatched_families(&authorized.samples(port).await?);
             Ok(missing.is_empty())
         })
         .await
         .with_context(|| format!("missing or mislabeled: {missing:?}"))?;
-        let samples = bound.samples(port).await?;
+        let samples = authorized.samples(port).await?;
         let demo_labels = format!("{{name=\"demo\",namespace=\"{}\"}}", ctx.namespace());
         assert_eq!(
             samples[&format!("lws_leaderworkerset_ready_replicas{demo_labels}")],
@@ -101,7 +102,7 @@ async fn authorized_scrape_returns_every_metric_family() -> Result<()> {
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.wait_for_deletion("demo").await?;
         wait_for("the deleted object has no series", async || {
-            let samples = bound.samples(port).await?;
+            let samples = authorized.samples(port).await?;
             Ok(!samples
                 .keys()
                 .any(|sample| sample.contains("name=\"demo\"")))

@@ -59,7 +59,7 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
             .await?;
         let since = ctx.history_position();
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.wait_for("group 2 is new", |state| {
+        ctx.wait_for("the partition is 2", |state| {
             state
                 .replicas_and_partitions("demo", since)
                 .contains(&(3, 2))
@@ -79,7 +79,7 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
             output.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
             "{output:?}"
         );
-        ctx.wait_for("group 1 is new", |state| {
+        ctx.wait_for("the partition is 1", |state| {
             state
                 .replicas_and_partitions("demo", since)
                 .contains(&(3, 1))
@@ -108,6 +108,7 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
     .await
 }
 
+/// A group is *exhausted*, and stays stopped, once it has exceeded `maxGroupRestarts`.
 #[tokio::test]
 async fn recover_recreates_an_exhausted_group() -> Result<()> {
     on_shared_cluster(async |ctx| {

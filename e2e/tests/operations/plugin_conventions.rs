@@ -19,6 +19,7 @@ async fn succeeds(ctx: &TestContext, line: &str, expected: &str) -> Result<Strin
     Ok(output.stdout)
 }
 
+/// Runs a command line, and checks that it fails with `expected` on stderr.
 async fn fails(ctx: &TestContext, line: &str, expected: &str) -> Result<()> {
     let output = ctx.plugin(&Vec::from_iter(line.split_whitespace())).await?;
     ensure!(
@@ -36,7 +37,7 @@ fn ds(name: &str) -> DsBuilder {
     DsBuilder::new(name, &[("prefill", 1), ("decode", 1)])
 }
 
-/// Rolls out three images to the object `demo`, and returns to the first two.
+/// Rolls out three images to the object `demo`, then rolls back to the second and the first.
 async fn check_history_and_undo(
     ctx: &TestContext,
     kind: Kind,
@@ -175,7 +176,7 @@ async fn impersonated_user_needs_access_to_only_one_kind() -> Result<()> {
 }
 
 #[tokio::test]
-async fn denial_for_one_object_changes_none() -> Result<()> {
+async fn no_object_is_restarted_if_one_is_forbidden() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for name in ["a", "b"] {
             ctx.create_and_wait(LwsBuilder::new(name, 1, 1)).await?;
@@ -215,14 +216,14 @@ async fn status_watch_prints_changes_until_the_object_is_deleted() -> Result<()>
         let prints = async |command: &BackgroundCommand, text: &str| {
             wait_for(text, async || Ok(command.output()?.contains(text))).await
         };
-        let (list, mut tree) = (watch(&[])?, watch(&["demo"])?);
+        let (list, mut details) = (watch(&[])?, watch(&["demo"])?);
         prints(&list, "\ndemo ").await?;
-        prints(&tree, "1 of 1 groups ready").await?;
+        prints(&details, "1 of 1 groups ready").await?;
         ctx.scale("demo", 2).await?;
-        prints(&tree, "2 of 2 groups ready").await?;
+        prints(&details, "2 of 2 groups ready").await?;
         ctx.delete(Kind::Lws, "demo").await?;
         prints(&list, "No LeaderWorkerSets found").await?;
-        wait_for("the watch stops", async || tree.has_exited()).await
+        wait_for("the watch stops", async || details.has_exited()).await
     })
     .await
 }

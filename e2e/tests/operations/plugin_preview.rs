@@ -33,7 +33,8 @@ fn random_resize(rng: &mut Rng, replicas: i64) -> i64 {
     }
 }
 
-/// One update per row. `unready` is the index of a group that is not ready before the update.
+/// One update of a LeaderWorkerSet per row, with values as `before -> after`. `image` is whether
+/// the image changes, and `unready` is the index of a group that is not ready before the update.
 const UPDATES: &str = "
     replicas  size    image  maxSurge  maxUnavailable  partition  unready
     4 -> 4    2 -> 2  new    2         2               0          none
@@ -66,7 +67,7 @@ struct Update {
     before: LwsBuilder,
     after: LwsBuilder,
     /// A group that is unready at the time of the update.
-    broken: Option<i64>,
+    unready: Option<i64>,
 }
 
 impl Update {
@@ -79,7 +80,7 @@ impl Update {
         let number = |column: usize| cells[column].parse::<i64>().expect("a number");
         let (before, after) = ([0, 2].map(number), [1, 3].map(number));
         let [surge, unavailable, partition] = [5, 6, 7].map(number);
-        let (new_image, broken) = (cells[4] == "new", cells[8].parse::<i64>().ok());
+        let (new_image, unready) = (cells[4] == "new", cells[8].parse::<i64>().ok());
         let name = format!("s{index}");
         let [before, after] = [before, after].map(|[replicas, size]| {
             let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
@@ -93,24 +94,24 @@ impl Update {
         Self {
             before,
             after,
-            broken,
+            unready,
             name,
         }
     }
 }
 
-/// Creates the objects and marks all groups ready, except the broken ones.
-async fn start_all(ctx: &TestContext, sets: &[Update]) -> Result<()> {
-    for set in sets {
-        ctx.create(set.before.clone()).await?;
+/// Creates the objects and marks all groups ready, except each update's `unready` group.
+async fn start_all(ctx: &TestContext, updates: &[Update]) -> Result<()> {
+    for update in updates {
+        ctx.create(update.before.clone()).await?;
     }
-    for set in sets {
-        ctx.wait_for(&format!("{} has pods", set.name), |state| {
-            state.pods_of(&set.name).next().is_some()
+    for update in updates {
+        ctx.wait_for(&format!("{} has pods", update.name), |state| {
+            state.pods_of(&update.name).next().is_some()
         })
         .await?;
     }
-    drive_lws_rollouts(ctx, sets, |set| set.broken).await?;
+    drive_lws_rollouts(ctx, updates, |update| update.unready).await?;
     Ok(())
 }
 
@@ -118,28 +119,31 @@ async fn start_all(ctx: &TestContext, sets: &[Update]) -> Result<()> {
 /// preview assumes. Returns the history positions at which it was idle.
 async fn drive_lws_rollouts(
     ctx: &TestContext,
-    sets: &[Update],
-    broken: impl Fn(&Update) -> Option<i64>,
+    updates: &[Update],
+    keep_unready: impl Fn(&Update) -> Option<i64>,
 ) -> Result<Vec<usize>> {
-    let mut points = Vec::new();
-    while points.len() < MAX_ROUNDS {
+    let mut checkpoints = Vec::new();
+    while checkpoints.len() < MAX_ROUNDS {
         ctx.wait_for_steady_state().await?;
-        points.push(ctx.history_position());
+        checkpoints.push(ctx.history_position());
         let unready: Vec<(&str, i64)> = {
             let state = ctx.state();
-            let highest = |set: &'_ Update| {
-                let unready = state.unready_groups(&set.name);
-                unready.filter(|group| Some(*group) != broken(set)).max()
+            let highest = |update: &'_ Update| {
+                let unready = state.unready_groups(&update.name);
+                unready
+                    .filter(|group| Some(*group) != keep_unready(update))
+                    .max()
             };
-            sets.iter()
-                .filter_map(|set| Some((set.name.as_str(), highest(set)?)))
+            updates
+                .iter()
+                .filter_map(|update| Some((update.name.as_str(), highest(update)?)))
                 .collect()
         };
         if unready.is_empty() {
-            return Ok(points);
+            return Ok(checkpoints);
         }
-        for (set, group) in unready {
-            ctx.make_group_ready(set, group).await?;
+        for (lws, group) in unready {
+            ctx.make_group_ready(lws, group).await?;
         }
     }
     bail!("the rollouts did not complete")
@@ -174,7 +178,8 @@ fn predicted_steps(report: &Value) -> Result<Vec<GroupStep>> {
     Ok(steps.iter().map(step).collect())
 }
 
-/// Merges the steps that `observed` took without waiting for a group in between.
+/// Merges predicted steps in the same way as the `observed` ones, in which consecutive StatefulSet
+/// writes form one step unless the rollout waited for readiness between them.
 fn merge_steps(steps: Vec<GroupStep>, observed: &[GroupStep]) -> Vec<GroupStep> {
     let mut steps = steps.into_iter();
     let mut all: Vec<GroupStep> = observed
@@ -204,17 +209,17 @@ async fn preview_matches_a_surge_rollout_that_also_scales_up() -> Result<()> {
 async fn compare_with_preview(table: &str, min_steps: usize) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let rows = table.trim().lines().skip(1);
-        let sets: Vec<Update> = rows.enumerate().map(Update::parse).collect();
-        start_all(ctx, &sets).await?;
+        let updates: Vec<Update> = rows.enumerate().map(Update::parse).collect();
+        start_all(ctx, &updates).await?;
         let (since, before) = (ctx.history_position(), generations(ctx));
         let mut previews = Vec::new();
-        for set in &sets {
-            let report = ctx.plugin_json(&ARGUMENTS, &set.after.json()).await?;
+        for update in &updates {
+            let report = ctx.plugin_json(&ARGUMENTS, &update.after.json()).await?;
             previews.push(predicted_steps(&report)?);
         }
-        assert_eq!(generations(ctx), before, "a preview changes nothing");
-        for set in &sets {
-            ctx.replace_spec(set.after.clone()).await?;
+        assert_eq!(generations(ctx), before, "the preview changed a spec");
+        for update in &updates {
+            ctx.replace_spec(update.after.clone()).await?;
         }
         // Some cases leave the spec unchanged.
         ctx.wait_for("the controller observes a new spec", |state| {
@@ -223,18 +228,18 @@ async fn compare_with_preview(table: &str, min_steps: usize) -> Result<()> {
                 .any(|lws| lws.int_at("/status/observedGeneration") > 1)
         })
         .await?;
-        let points = drive_lws_rollouts(ctx, &sets, |_| None).await?;
+        let checkpoints = drive_lws_rollouts(ctx, &updates, |_| None).await?;
         let state = ctx.state();
         let mut steps = 0;
-        for (set, preview) in sets.iter().zip(previews) {
-            let observed = state.group_steps(&set.name, since, &points);
-            let manifest = set.after.json();
+        for (update, preview) in updates.iter().zip(previews) {
+            let observed = state.group_steps(&update.name, since, &checkpoints);
+            let manifest = update.after.json();
             steps += preview.len();
             assert_eq!(
                 merge_steps(preview, &observed),
                 observed,
                 "{} {manifest}",
-                set.name
+                update.name
             );
         }
         assert!(steps >= min_steps, "only {steps} steps were compared");
@@ -308,10 +313,10 @@ fn predicted_role_steps(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<Str
         let pairs = list(old).into_iter().zip(list(new));
         names().zip(pairs).collect()
     };
-    let none = json!(vec![0; names().count()]);
+    let zeros = json!(vec![0; names().count()]);
     let steps = slice["steps"].as_array().context("steps")?;
     let steps = steps.iter().map(|step| counts(&step["old"], &step["new"]));
-    let start = std::iter::once(counts(&slice["from"], &none));
+    let start = std::iter::once(counts(&slice["from"], &zeros));
     let minimum = names().zip(list(&slice["lowestServing"])).collect();
     Ok((start.chain(steps).collect(), minimum))
 }
@@ -357,7 +362,7 @@ async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()
         assert_eq!(
             generations(ctx),
             generations_before,
-            "a preview changes nothing"
+            "the preview changed a spec"
         );
         for (_, after) in &sets {
             ctx.replace_ds_spec(after.clone()).await?;

@@ -8,10 +8,10 @@ use anyhow::Result;
 use lws_e2e::{DsBuilder, LwsBuilder, on_shared_cluster};
 use serde_json::{Value, json};
 
-// Each line has a field path and the YAML values to try there, separated by ` | `. `NAME` stands
-// for the unique name of the manifest, and `LONG` for 64 letters.
+// In these tables, each line has a field path and the YAML values to try there, separated by ` | `.
+// `NAME` is replaced by the unique name of the manifest, and `LONG` by 64 letters.
 
-const OBJECT: &str = "
+const TOP_LEVEL_FIELDS: &str = "
 metadata.name NAME | NAME.a | NAME_a | NAME- | NAME-A | 1NAME | NAME-LONG
 metadata.lables {a: b} | {}
 metadata.labels {a: b} | {a: 1} | {a: yes} | {a: 'yes'} | {a: b c} | {a/b/c: d} | {a: LONG} | {1: a} | null
@@ -23,7 +23,7 @@ status {} | {observedGeneration: 3} | {typo: 1} | {conditions: [{type: A}]}
 spec {} | null | []
 spce {} | null";
 
-const SET_SPEC: &str = "
+const LWS_SPEC_FIELDS: &str = "
 replicas 0 | 3 | -1 | '2' | 2.0 | 2.5 | 0x10 | 010 | 1_0 | 1e1 | +2 | 2147483648 | null | true
 replcas 1 | null
 startupPolicy LeaderReady | leaderReady | ''
@@ -41,7 +41,7 @@ leaderWorkerTemplate.restartBackoff {} | {baseSeconds: 0} | {baseSeconds: 400} |
 leaderWorkerTemplate.subGroupPolicy {} | {subGroupSize: 0} | {subGroupSize: 1} | {subGroupSize: 2} | {subGroupSize: 9}
 leaderWorkerTemplate.volumeClaimTemplates [] | [{metadata: {name: a}, spec: {resources: {requests: {storage: 1GB}}}}]";
 
-const POD: &str = "
+const POD_TEMPLATE_FIELDS: &str = "
 metadata {labels: {a: b}} | {lables: {a: b}} | {labels: {a: 1}} | {labels: {a: null}} | {creationTimestamp: null}
 spec.hostNetwork true | yes | Off | y | 'true' | 1
 spec.nodeSelector {a: b, a: c} | {a: &x b, c: *x} | {<<: {a: b}, c: d} | {a: no} | {on: a} | {a: !!str 1} | {a: 089} | {a: inf}
@@ -54,7 +54,7 @@ spec.containers.0.ports [{containerPort: 80}, {containerPort: 80, protocol: TCP}
 spec.containers.0.args [a, a] | [1] | a
 spec.containers.0.readinessProbe.httpGet {port: http} | {port: 80} | {}";
 
-const ROLES: &str = "
+const DS_SPEC_FIELDS: &str = "
 slices 0 | 2 | 1000
 roles [] | null
 roles.0.name Prefill | decode | a_b | a-b | '' | LONG | null
@@ -62,8 +62,9 @@ roles.0.scaling {mode: External} | {mode: Auto} | {}
 roles.0.subRoles [{name: a}, {name: b}] | [{name: a}, {name: a}] | [{name: A}] | [{name: a, replicas: 1, scaling: {mode: External}}]
 roles.0.metadata {labels: {a: b}} | {lables: {a: b}}";
 
-/// Returns a description and a YAML document for each value of `table`, set below `prefix`.
-fn vary(base: &Value, prefix: &str, table: &str) -> Vec<(String, String)> {
+/// Returns a description and a YAML document for each value in `table`: a copy of `base` with that
+/// value at the line's field path, to which `prefix` is prepended.
+fn variants(base: &Value, prefix: &str, table: &str) -> Vec<(String, String)> {
     let mut cases = Vec::new();
     for (path, values) in table.lines().filter_map(|line| line.split_once(' ')) {
         let (path, mut object) = (format!("{prefix}{path}"), base.clone());
@@ -84,21 +85,21 @@ fn vary(base: &Value, prefix: &str, table: &str) -> Vec<(String, String)> {
 
 fn cases() -> Vec<(String, String)> {
     let set = LwsBuilder::new("NAME", 2, 4).json();
-    let roles: Value = DsBuilder::new("NAME", &[("prefill", 1), ("decode", 1)]).into();
-    let mut cases = vary(&roles, "spec.", ROLES);
-    for (base, spec) in [(&set, "spec."), (&roles, "spec.roles.0.spec.")] {
-        cases.extend(vary(base, "", OBJECT));
-        cases.extend(vary(base, spec, SET_SPEC));
-        cases.extend(vary(
+    let ds: Value = DsBuilder::new("NAME", &[("prefill", 1), ("decode", 1)]).into();
+    let mut cases = variants(&ds, "spec.", DS_SPEC_FIELDS);
+    for (base, spec) in [(&set, "spec."), (&ds, "spec.roles.0.spec.")] {
+        cases.extend(variants(base, "", TOP_LEVEL_FIELDS));
+        cases.extend(variants(base, spec, LWS_SPEC_FIELDS));
+        cases.extend(variants(
             base,
             &format!("{spec}leaderWorkerTemplate.workerTemplate."),
-            POD,
+            POD_TEMPLATE_FIELDS,
         ));
     }
     for count in [1, 10, 11] {
-        let add = |roles: DsBuilder, index| roles.role(&format!("r{index}"), json!({}));
-        let roles: Value = (0..count).fold(DsBuilder::new("NAME", &[]), add).into();
-        cases.push((format!("{count} roles"), roles.to_string()));
+        let add = |ds: DsBuilder, index| ds.role(&format!("r{index}"), json!({}));
+        let ds: Value = (0..count).fold(DsBuilder::new("NAME", &[]), add).into();
+        cases.push((format!("{count} roles"), ds.to_string()));
     }
     let list = json!({"apiVersion": "v1", "kind": "List", "items": [set]});
     cases.push(("a List".to_owned(), list.to_string()));
@@ -164,7 +165,7 @@ async fn preview_reports_rejected_pod_templates() -> Result<()> {
         let set = LwsBuilder::new("demo", 1, 2);
         ctx.create_and_wait(set.clone()).await?;
         let hash = LwsBuilder::new("hash", 1, 2).identity("Hash");
-        let roles = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
+        let ds = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]);
         let mounts = json!([{"name": "missing", "mountPath": "/m"}]);
         let container = json!({"name": "c", "image": "i", "volumeMounts": mounts});
         for (spec, is_valid, expected) in [
@@ -182,7 +183,7 @@ async fn preview_reports_rejected_pod_templates() -> Result<()> {
             for object in [
                 set.clone().pod(pod()).json(),
                 hash.clone().pod(pod()).json(),
-                roles.clone().pods(pod()).into(),
+                ds.clone().pods(pod()).into(),
             ] {
                 let output = ctx
                     .plugin_with(&["preview", "-f", "-"], &object.to_string())

@@ -66,9 +66,10 @@ impl Permission {
 
     /// Returns `rules` with only this permission removed.
     fn remove_from(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
-        let (with, mut left): (Vec<_>, Vec<_>) =
+        let (granting, mut remaining): (Vec<_>, Vec<_>) =
             rules.iter().cloned().partition(|rule| self.is_in(rule));
-        for rule in with {
+        // Split each rule into one for this resource without the verb, and one for the others.
+        for rule in granting {
             let (this, others): (Vec<_>, Vec<_>) = rule
                 .resources
                 .iter()
@@ -77,18 +78,18 @@ impl Permission {
                 .partition(|resource| resource == self.resource);
             let mut verbs = rule.verbs.clone();
             verbs.retain(|verb| verb != self.verb);
-            left.push(PolicyRule {
+            remaining.push(PolicyRule {
                 resources: Some(this),
                 verbs,
                 ..rule.clone()
             });
-            left.push(PolicyRule {
+            remaining.push(PolicyRule {
                 resources: Some(others),
                 ..rule
             });
         }
-        left.retain(|rule| rule.resources.as_ref().is_none_or(|some| !some.is_empty()));
-        left
+        remaining.retain(|rule| rule.resources.as_ref().is_none_or(|list| !list.is_empty()));
+        remaining
     }
 
     /// Returns the API server's Forbidden message, escaped as in the manager's log.
@@ -137,7 +138,8 @@ async fn revoke(ctx: &TestContext, revoked: &Permission) -> Result<Vec<PolicyRul
     Ok(rules)
 }
 
-/// Creates `object` while a permission is revoked, waits for the logged error, and restores it.
+/// Creates `object` while a permission is revoked, waits until the manager logs the error, and
+/// grants the permission again.
 async fn create_without_permission(
     ctx: &TestContext,
     revoked: &Permission,
@@ -239,25 +241,13 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
 async fn manager_can_update_only_its_own_lease_and_webhook_configurations() -> Result<()> {
     on_own_cluster("named-rbac", async |ctx| {
         let admission = "admissionregistration.k8s.io";
+        let mutating = "lws-mutating-webhook-configuration";
+        let validating = "lws-validating-webhook-configuration";
+        let lease = "b8b2488c.x-k8s.io";
         for (group, resource, namespace, own) in [
-            (
-                admission,
-                "mutatingwebhookconfigurations",
-                "",
-                "lws-mutating-webhook-configuration",
-            ),
-            (
-                admission,
-                "validatingwebhookconfigurations",
-                "",
-                "lws-validating-webhook-configuration",
-            ),
-            (
-                "coordination.k8s.io",
-                "leases",
-                "lws-system",
-                "b8b2488c.x-k8s.io",
-            ),
+            (admission, "mutatingwebhookconfigurations", "", mutating),
+            (admission, "validatingwebhookconfigurations", "", validating),
+            ("coordination.k8s.io", "leases", "lws-system", lease),
         ] {
             for (verb, name) in [("update", own), ("update", "other"), ("patch", "other")] {
                 let attributes = json!({

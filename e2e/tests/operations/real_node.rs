@@ -45,7 +45,8 @@ fn release_manager() -> Result<PathBuf> {
     ReleaseBuild::host()?.build_manager()
 }
 
-/// Follows the Dockerfile's last stage on an empty base, where only a static binary can run.
+/// Builds an image like the Dockerfile's last stage, but without a base image, so that only a
+/// static binary can run.
 fn manager_image() -> Result<Image> {
     let manifests = std::fs::read_to_string(workspace_root().join("manifests.yaml"))?;
     let mut images = manifests
@@ -138,7 +139,7 @@ fn in_shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
     cluster.kubectl(&["exec", pod, "--", "/bin/sh", "-c", script])
 }
 
-/// Follows the installation guide. The API server reaches the webhooks through their Service.
+/// Installs lws as the guide describes. The API server reaches the webhooks through a Service.
 fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
     cluster.import_image(manager)?;
     apply(cluster, "manifests.yaml")?;
@@ -189,7 +190,7 @@ fn check_primes(cluster: &Cluster) -> Result<()> {
     ensure!(response["primes"] == 1229, "{response}");
     let members = response["members"].as_array().into_iter().flatten();
     let mut nodes: Vec<Value> = members
-        .map(|one| json!([one["index"], one["host"]]))
+        .map(|member| json!([member["index"], member["host"]]))
         .collect();
     nodes.sort_by_key(Value::to_string);
     let expected = [(0, "primes-0"), (1, "primes-0-1"), (2, "primes-0-2")];
@@ -211,7 +212,8 @@ fn check_ray_cluster(cluster: &Cluster) -> Result<()> {
     check_primes(cluster)
 }
 
-/// Checks that ranks rendezvous at the leader's address, both initially and after a failure.
+/// Checks that the processes (*ranks*) of `examples/rendezvous` find each other through the
+/// leader's address, both initially and after a failure.
 fn check_rendezvous_example(cluster: &Cluster) -> Result<()> {
     let set = "rendezvous";
     apply(cluster, "examples/rendezvous")?;

@@ -47,7 +47,7 @@ async fn assert_no_requests_for(ctx: &TestContext, time: Duration) -> Result<()>
     ctx.wait_for_steady_state().await?;
     let log = ctx.env().audit_log();
     let position = log.position()?;
-    ctx.sleep(time).await;
+    tokio::time::sleep(time).await;
     let requests: Vec<_> = log
         .since(position)?
         .into_iter()
@@ -65,7 +65,8 @@ async fn assert_no_requests_for(ctx: &TestContext, time: Duration) -> Result<()>
     Ok(())
 }
 
-/// Needs an event from the StatefulSet controller, which a busy cluster can delay or drop.
+/// This test needs an event from the StatefulSet controller, which the busy shared cluster could
+/// delay or drop.
 #[tokio::test]
 async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
     on_own_cluster("rejected-leaders", async |ctx| {
@@ -80,7 +81,7 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
             "no PriorityClass with name missing",
         )
         .await?;
-        ctx.sleep(Duration::from_secs(20)).await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
         {
             let state = ctx.state();
             assert!(state.has(Kind::StatefulSet, &name));

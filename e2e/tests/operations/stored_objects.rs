@@ -1,4 +1,4 @@
-//! Objects stored by upstream v1.0.0, and by versions with fields and values that we do not know.
+//! Objects stored by upstream v1.0.0, and objects with fields and enum values from a newer CRD.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -28,7 +28,9 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
     }
 }
 
-fn assert_kept(ctx: &TestContext, objects: &[Value], status: &str) {
+/// Asserts that the stored objects still have the spec, labels and annotations of `objects`, and
+/// the part of their status at the JSON pointer `status`.
+fn assert_preserved(ctx: &TestContext, objects: &[Value], status: &str) {
     let state = ctx.state();
     for object in objects {
         let kind = match object["kind"].as_str() {
@@ -75,7 +77,7 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
         ctx.remove_webhooks().await?;
         ctx.restore(&lines.join("\n")).await?;
         ctx.wait_for_steady_state().await?;
-        assert_kept(ctx, &objects, "/status");
+        assert_preserved(ctx, &objects, "/status");
 
         let since = ctx.history_position();
         ctx.env().installation().add_webhooks()?;
@@ -88,7 +90,7 @@ async fn v1_objects_are_taken_over_and_managed() -> Result<()> {
                 && state.is_ds_available("pools")
         })
         .await?;
-        assert_kept(ctx, &objects, "/status/roleStatuses");
+        assert_preserved(ctx, &objects, "/status/roleStatuses");
         for change in &ctx.state().history()[since..] {
             if matches!(change.kind, Kind::Lws | Kind::Scaler) {
                 assert_eq!(change.verb, Verb::Modified, "{}", change.object.name());
@@ -195,7 +197,7 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
             .await?;
         }
         // Watches that were opened before a CRD changed briefly keep pruning by the old schema, and
-        // the API server never sends those events again. A new list has the field.
+        // the API server never sends those events again. The LIST after a restart has the field.
         ctx.restart_manager()?;
         ctx.patch(Kind::Lws, "demo", json!({"spec": network("Future")}))
             .await?;
@@ -209,7 +211,7 @@ async fn objects_with_unknown_fields_and_values_stay_managed() -> Result<()> {
             ctx.patch(kind, name, json!({"spec": {"replicas": 2}}))
                 .await?;
         }
-        ctx.wait_for("the objects scale and report what is unknown", |state| {
+        ctx.wait_for("the objects scale and report unknown fields", |state| {
             let has_event = |name: &str| {
                 state.all(Kind::Event).any(|event| {
                     event["reason"] == UNSUPPORTED && event.str_at("/regarding/name") == name

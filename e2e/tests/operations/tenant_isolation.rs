@@ -1,7 +1,8 @@
 //! A hostile tenant with the `edit` role cannot stop the manager or affect another namespace.
 //!
-//! The namespace of the test context belongs to a bystander. Quotas and an address-space limit
-//! protect the test machine if the manager regresses.
+//! During each attack from the namespace `tenant`, a LeaderWorkerSet in the test's own namespace
+//! must still recover from a failure and roll out. Quotas and an address-space limit protect the
+//! test machine if the manager regresses.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -44,18 +45,18 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
         let original_uids = start_tenant_groups(&tenant).await?;
 
         monitor_manager(ctx, async {
-            alongside_bystander(ctx, "forged", forge_pods(&tenant)).await?;
+            check_isolation(ctx, "forged", forge_pods(&tenant)).await?;
             check_forgeries_are_ignored(&tenant, &original_uids).await?;
-            alongside_bystander(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
-            alongside_bystander(ctx, "replicas", request_huge_sets(ctx, &tenant)).await?;
-            alongside_bystander(ctx, "pods", submit_huge_pods(&tenant)).await?;
+            check_isolation(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
+            check_isolation(ctx, "replicas", request_huge_sets(ctx, &tenant)).await?;
+            check_isolation(ctx, "pods", submit_huge_pods(&tenant)).await?;
             let _connections = occupy_webhook_port(ctx).await?;
             recreate_and_roll_out(ctx, "connections").await
         })
         .await?;
 
         ctx.restart_manager()?;
-        monitor_manager(ctx, alongside_bystander(ctx, "restart", check_plugin(ctx))).await?;
+        monitor_manager(ctx, check_isolation(ctx, "restart", check_plugin(ctx))).await?;
         check_forgeries_are_ignored(&tenant, &original_uids).await?;
         ensure!(!ctx.env().manager_log().contains("panicked"));
         Ok(())
@@ -64,9 +65,9 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
 }
 
 /// A client for untyped objects. kube's types cannot represent all that the tenant stores.
-struct User(Client);
+struct RawClient(Client);
 
-impl User {
+impl RawClient {
     async fn get(&self, path: &str, name: &str) -> Result<Value> {
         let request = Request::new(path).get(name, &Default::default())?;
         Ok(self.0.request(request).await?)
@@ -101,18 +102,18 @@ impl User {
         &self,
         path: &str,
         name: &str,
-        kind: &str,
+        condition_type: &str,
         message: &str,
     ) -> Result<()> {
         let mut conditions = Value::Null;
-        let result = wait_for(&format!("{name} has {kind}"), async || {
+        let result = wait_for(&format!("{name} has {condition_type}"), async || {
             conditions = self.get(path, name).await?["status"]["conditions"].clone();
             Ok(conditions
                 .as_array()
                 .into_iter()
                 .flatten()
                 .any(|condition| {
-                    condition["type"] == kind
+                    condition["type"] == condition_type
                         && condition["status"] == "True"
                         && condition["message"].to_string().contains(message)
                 }))
@@ -122,7 +123,7 @@ impl User {
     }
 }
 
-async fn create_tenant(ctx: &TestContext) -> Result<User> {
+async fn create_tenant(ctx: &TestContext) -> Result<RawClient> {
     ctx.kubectl(&["create", "namespace", "tenant"]).await?;
     let binding = "-n tenant create rolebinding edit --clusterrole=edit --user=tenant";
     ctx.kubectl_line(binding).await?;
@@ -131,7 +132,7 @@ async fn create_tenant(ctx: &TestContext) -> Result<User> {
 
     let mut config = lws_e2e::client_config(ctx.env().target().kubeconfig()).await?;
     config.auth_info.impersonate = Some("tenant".to_owned());
-    let tenant = User(Client::try_from(config)?);
+    let tenant = RawClient(Client::try_from(config)?);
     wait_for("the edit role covers LeaderWorkerSets", async || {
         Ok(tenant
             .denial(LWS, LwsBuilder::new("healthy", 1, 1).json())
@@ -144,7 +145,7 @@ async fn create_tenant(ctx: &TestContext) -> Result<User> {
 
 /// Creates a quota with its status, because the quota controller discovers CRDs only every 30 s.
 async fn create_quota(ctx: &TestContext, name: &str, hard: Value) -> Result<()> {
-    let admin = User(ctx.client());
+    let admin = RawClient(ctx.client());
     let resources = hard.as_object().context("limits are not a map")?.keys();
     let used: Value = resources.map(|resource| (resource.clone(), "0")).collect();
     admin
@@ -161,7 +162,7 @@ async fn create_quota(ctx: &TestContext, name: &str, hard: Value) -> Result<()> 
 }
 
 /// Runs `scenario`, and fails if the manager exits, loses its Lease, fails three readiness probes
-/// in a row or exceeds its memory budget.
+/// in a row or exceeds [`MAX_RSS_MIB`].
 async fn monitor_manager(
     ctx: &TestContext,
     scenario: impl Future<Output = Result<()>>,
@@ -174,18 +175,18 @@ async fn monitor_manager(
     ];
     ensure!(Command::new("prlimit").args(limit).status()?.success());
 
-    let admin = User(ctx.client());
-    let term = async || {
+    let admin = RawClient(ctx.client());
+    let leadership = async || {
         let lease = admin.get(LEASES, "b8b2488c.x-k8s.io").await?;
         anyhow::Ok(["holderIdentity", "acquireTime"].map(|field| lease["spec"][field].clone()))
     };
     wait_for("the manager leads", async || {
-        Ok(term().await?[0]
+        Ok(leadership().await?[0]
             .as_str()
             .is_some_and(|holder| !holder.is_empty()))
     })
     .await?;
-    let first_term = term().await?;
+    let before = leadership().await?;
 
     let probes = async {
         let mut failures = 0;
@@ -203,11 +204,11 @@ async fn monitor_manager(
         result = probes => result,
     };
     println!("peak RSS: {} MiB", check_process(&manager)?);
-    ensure!(term().await? == first_term, "the manager lost its Lease");
+    ensure!(leadership().await? == before, "the manager lost its Lease");
     result
 }
 
-/// Checks that the manager runs within its memory budget, and returns its peak RSS in MiB.
+/// Checks that the manager runs within [`MAX_RSS_MIB`], and returns its peak RSS in MiB.
 fn check_process(manager: &Manager) -> Result<u64> {
     manager.check_running()?;
     let peak = manager.resource_usage()?.peak_rss_mib as u64;
@@ -215,7 +216,8 @@ fn check_process(manager: &Manager) -> Result<u64> {
     Ok(peak)
 }
 
-async fn alongside_bystander(
+/// Runs `attack` concurrently with [`recreate_and_roll_out`].
+async fn check_isolation(
     ctx: &TestContext,
     phase: &str,
     attack: impl Future<Output = Result<()>>,
@@ -224,7 +226,8 @@ async fn alongside_bystander(
     result.map(drop).with_context(|| format!("phase {phase}"))
 }
 
-/// Fails the bystander's group and then updates it, and waits for new ready pods each time.
+/// Deletes a worker in the test's own namespace, then updates the image, and waits for new ready
+/// pods each time.
 async fn recreate_and_roll_out(ctx: &TestContext, phase: &str) -> Result<()> {
     println!("{:.0} phase {phase}", jiff::Timestamp::now());
     let old = ctx.state().group_uids("demo", 0);
@@ -237,7 +240,7 @@ async fn recreate_and_roll_out(ctx: &TestContext, phase: &str) -> Result<()> {
 }
 
 /// Starts the tenant's LeaderWorkerSet `healthy`, and returns the UIDs of its pods.
-async fn start_tenant_groups(tenant: &User) -> Result<Vec<Value>> {
+async fn start_tenant_groups(tenant: &RawClient) -> Result<Vec<Value>> {
     let network = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     tenant
         .create(LWS, LwsBuilder::new("healthy", 2, 2).spec(network))
@@ -248,7 +251,7 @@ async fn start_tenant_groups(tenant: &User) -> Result<Vec<Value>> {
     pod_uids(tenant).await
 }
 
-async fn pod_uids(tenant: &User) -> Result<Vec<Value>> {
+async fn pod_uids(tenant: &RawClient) -> Result<Vec<Value>> {
     let mut uids = Vec::new();
     for name in ["healthy-0", "healthy-0-1", "healthy-1", "healthy-1-1"] {
         uids.push(tenant.get(PODS, name).await?["metadata"]["uid"].take());
@@ -257,7 +260,7 @@ async fn pod_uids(tenant: &User) -> Result<Vec<Value>> {
 }
 
 /// Creates pods with the labels, annotations and owner of a real leader and a real worker.
-async fn forge_pods(tenant: &User) -> Result<()> {
+async fn forge_pods(tenant: &RawClient) -> Result<()> {
     for (original, name) in [("healthy-0", "forged-0"), ("healthy-0-1", "healthy-0-9")] {
         let metadata = &tenant.get(PODS, original).await?["metadata"];
         let pod = json!({
@@ -279,7 +282,7 @@ async fn forge_pods(tenant: &User) -> Result<()> {
     .await
 }
 
-async fn check_forgeries_are_ignored(tenant: &User, original_uids: &[Value]) -> Result<()> {
+async fn check_forgeries_are_ignored(tenant: &RawClient, original_uids: &[Value]) -> Result<()> {
     for path in [STATEFUL_SETS, SERVICES] {
         ensure!(
             tenant.get(path, "forged-0").await.is_err(),
@@ -296,7 +299,7 @@ async fn check_forgeries_are_ignored(tenant: &User, original_uids: &[Value]) -> 
 }
 
 /// Stores a time that the API server accepts and that kube's metadata type cannot decode.
-async fn store_extreme_timestamps(tenant: &User) -> Result<()> {
+async fn store_extreme_timestamps(tenant: &RawClient) -> Result<()> {
     const TIME: &str = "9999-12-31T00:00:00Z";
     let metadata = json!({
         "name": "late", "labels": {label::NAME: "healthy"}, "annotations": {"a": "b"},
@@ -323,7 +326,7 @@ async fn store_extreme_timestamps(tenant: &User) -> Result<()> {
 }
 
 /// Requests 500 million groups with a few kilobytes of manifests.
-async fn request_huge_sets(ctx: &TestContext, tenant: &User) -> Result<()> {
+async fn request_huge_sets(ctx: &TestContext, tenant: &RawClient) -> Result<()> {
     // Kubernetes' own StatefulSet controller allocates memory for every requested replica.
     let limits = json!({"count/statefulsets.apps": "0", "count/deployments.apps": "0"});
     create_quota(ctx, "workloads", limits).await?;
@@ -363,7 +366,7 @@ async fn request_huge_sets(ctx: &TestContext, tenant: &User) -> Result<()> {
 }
 
 /// Submits dry runs of pods that are expensive to parse or whose patch would be huge.
-async fn submit_huge_pods(tenant: &User) -> Result<()> {
+async fn submit_huge_pods(tenant: &RawClient) -> Result<()> {
     let port = |length| json!([{"name": env::TPU_PROCESS_PORT, "value": "9".repeat(length)}]);
     let many = (0..100_000).map(|index| json!({"name": format!("V{index}")}));
     for (size, variables) in [

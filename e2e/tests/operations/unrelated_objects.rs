@@ -4,7 +4,7 @@
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, Scraper, on_own_cluster};
+use lws_e2e::{Kind, LwsBuilder, Scraper, on_own_cluster, standalone_pod, unrelated_workload};
 use serde_json::{Value, json};
 
 const OTHERS: usize = 20;
@@ -17,34 +17,18 @@ const ERROR_COUNTERS: [&str; 4] = [
     "workqueue_retries_total",
 ];
 
-fn workload(kind: &str, name: &str) -> Value {
-    let labels = json!({"app": name});
-    let container = json!({"name": "c", "image": "nginx:1.27"});
-    let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [container]}});
-    json!({
-        "apiVersion": "apps/v1",
-        "kind": kind,
-        "metadata": {"name": name},
-        "spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": template},
-    })
-}
-
 /// Returns a pod that is labeled for a LeaderWorkerSet that does not exist.
-fn stray_pod() -> Value {
-    let labels = json!({label::NAME: "ghost", label::WORKER_INDEX: "0"});
-    json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": "ghost-0", "labels": labels, "annotations": {annotation::SIZE: "1"}},
-        "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
-    })
+fn pod_of_missing_lws() -> Value {
+    let labels = json!({label::NAME: "nonexistent", label::WORKER_INDEX: "0"});
+    let annotations = json!({annotation::SIZE: "1"});
+    standalone_pod(json!({"name": "nonexistent-0", "labels": labels, "annotations": annotations}))
 }
 
 #[tokio::test]
 async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
     on_own_cluster("unlabeled", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
-        let scraper = Scraper::bound(target)?;
+        let scraper = Scraper::authorized(target)?;
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for_steady_state().await?;
         let before = scraper.samples(port).await?;
@@ -53,10 +37,10 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
 
         let names: Vec<String> = (0..OTHERS).map(|index| format!("other-{index}")).collect();
         for name in &names {
-            ctx.create(workload("StatefulSet", name)).await?;
-            ctx.create(workload("Deployment", name)).await?;
+            ctx.create(unrelated_workload("StatefulSet", name)).await?;
+            ctx.create(unrelated_workload("Deployment", name)).await?;
         }
-        ctx.create(stray_pod()).await?;
+        ctx.create(pod_of_missing_lws()).await?;
         for change in 0..CHANGES {
             for name in &names {
                 let value = json!({"change": change.to_string()});
@@ -77,8 +61,8 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
         }
         let log = ctx.env().manager_log()[log..].to_owned();
         for line in log.lines() {
-            // The webhook sees every pod with the name label, regardless of its creator.
-            let is_reconciled = line.contains("ghost") && !line.contains("lws_webhook");
+            // The webhook sees every pod with these labels, regardless of its creator.
+            let is_reconciled = line.contains("nonexistent") && !line.contains("lws_webhook");
             let is_unexpected = line.contains("ERROR") || line.contains("WARN") || is_reconciled;
             assert!(!is_unexpected, "{line}");
         }

@@ -12,10 +12,10 @@ use super::upstream_takeover::{preserved_state, restore};
 
 /// The objects of each release, as recorded by `record_golden_objects`.
 const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.1.0.jsonl"))];
-/// Fixed, because the recorded pods have it in their DNS names.
+/// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
-/// Short for prefill and decode, its roles.
+/// The name of the recorded DisaggregatedSet, short for its roles prefill and decode.
 const DS_NAME: &str = "pd";
 
 fn manifests() -> [LwsBuilder; 4] {
@@ -55,6 +55,7 @@ async fn record_golden_objects() -> Result<()> {
     .await
 }
 
+/// Sets the allowed values of `podTerminationPolicy` in the CRDs.
 async fn allow_termination_policies(ctx: &TestContext, values: &[&str]) -> Result<()> {
     let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
     for (crd, role) in [
@@ -91,16 +92,9 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
                 .dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
                 .await?;
             assert_eq!(set.str_at("/spec/podTerminationPolicy"), "Sequential");
-            let scale = r#"-p=[{"op": "add", "path": "/spec/roles/0/spec/replicas", "value": 5}]"#;
-            ctx.kubectl(&[
-                "patch",
-                "dset",
-                DS_NAME,
-                "--dry-run=server",
-                "--type=json",
-                scale,
-            ])
-            .await?;
+            let scale = r#"[{"op":"add","path":"/spec/roles/0/spec/replicas","value":5}]"#;
+            let patch = format!("patch dset {DS_NAME} --dry-run=server --type=json -p={scale}");
+            ctx.kubectl_line(&patch).await?;
             ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
                 .await?;
             let state = ctx.state();

@@ -1,4 +1,5 @@
-//! Takes over running workloads that the upstream controller created.
+//! Replaces the upstream Go controller with this one while workloads run. The objects that upstream
+//! created are loaded from `e2e/golden`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 const RECORDED_LWS: &str = include_str!("../../golden/upstream-2026-08.jsonl");
 const RECORDED_DS: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
-/// Fixed, because the DNS names and group keys of the recorded pods depend on it.
+/// The namespace of the recording. The recorded pods' DNS names and group key labels depend on it.
 const NAMESPACE: &str = "golden";
 /// Every recorded LeaderWorkerSet except `volumes`, whose claims are never bound.
 const RUNNING: [&str; 5] = ["perreplica", "plain", "single", "subgroups", "tpu"];
@@ -34,21 +35,20 @@ pub fn preserved_state(ctx: &TestContext) -> PreservedState {
     let uids = |kind| {
         let objects = state.all(kind);
         objects
-            // A DisaggregatedSet gains its revision history.
+            // The manager adds ControllerRevisions to a DisaggregatedSet, so skip those.
             .filter(|object| object.at("/metadata/ownerReferences/0/kind") != "DisaggregatedSet")
             .map(|object| (object.name().to_owned(), object.uid().to_owned()))
             .collect()
     };
-    let sets = state.all(Kind::StatefulSet);
-    let templates = sets.map(|set| {
+    let templates = state.all(Kind::StatefulSet).map(|sts| {
         let parts = [
             "/metadata/uid",
             "/spec/template",
             "/status/currentRevision",
             "/status/updateRevision",
         ];
-        let parts = parts.map(|part| set.at(part).clone());
-        (set.name().to_owned(), parts)
+        let parts = parts.map(|part| sts.at(part).clone());
+        (sts.name().to_owned(), parts)
     });
     PreservedState {
         pods: uids(Kind::Pod),
@@ -108,8 +108,8 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
                 "FailedUpdate",
             ] {
                 let mut events = state.events(reason);
-                // The StatefulSet controller reports and retries a conflict when both of us update
-                // the owner of a claim.
+                // The StatefulSet controller reports and retries a conflict when it updates the
+                // owner of a claim at the same time as the manager.
                 events.retain(|note| {
                     !(note.starts_with("Update Pod")
                         && note.contains("the object has been modified"))
@@ -123,7 +123,8 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
     .await
 }
 
-/// Moves the topology key of an adopted set to the field, which restarts nothing, then removes it.
+/// Moves the exclusive topology key from the annotation to `spec.placementPolicy`, which must
+/// restart no pod, and then removes it.
 async fn change_placement(ctx: &TestContext) -> Result<()> {
     let key = annotation::EXCLUSIVE_TOPOLOGY;
     let before = ctx.state().pod_uids("subgroups");
@@ -139,10 +140,10 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
     let removed = json!({"spec": {"placementPolicy": null}});
     ctx.patch(Kind::Lws, "subgroups", removed).await?;
     ctx.wait_for("no pod is placed exclusively", |state| {
-        let free = state
+        let unconstrained = state
             .pods_of("subgroups")
             .filter(|pod| pod.annotation(key).is_none());
-        free.count() == before.len() && state.is_available("subgroups")
+        unconstrained.count() == before.len() && state.is_available("subgroups")
     })
     .await
 }

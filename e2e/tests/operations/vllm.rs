@@ -1,6 +1,7 @@
 //! Runs the vLLM examples with the real engine.
 //!
-//! Starting a group takes most of the time, so consecutive steps share their groups.
+//! Starting a group takes most of the time, so consecutive steps share their groups. A *rank* is
+//! one of the processes across which vLLM splits a model.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use lws_e2e::{build_manager, run_exclusively};
 use lws_testenv::{ManagerOptions, Options, Progress, Vllm, name_in_checkout};
 use serde_json::{Value, json};
 
-/// Long enough that a stream outlasts the leader's `preStop` sleep and has to be drained.
+/// The duration of a streamed response. It outlasts the leader's `preStop` sleep, so that vLLM has
+/// to finish the response during its shutdown.
 const STREAM_DURATION: Duration = Duration::from_secs(30);
 /// The client's pause between short requests.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,8 +53,8 @@ fn check_answer(vllm: &Vllm) -> Result<()> {
     Ok(())
 }
 
-/// Extends the time for draining, because a busy machine generates tokens slowly.
-fn allow_slow_drain(lws: &mut Value) {
+/// Gives vLLM more time to finish its requests on shutdown, because a busy machine is slow.
+fn extend_shutdown_timeout(lws: &mut Value) {
     let group = &mut lws["spec"]["leaderWorkerTemplate"];
     for template in ["leaderTemplate", "workerTemplate"] {
         group[template]["spec"]["terminationGracePeriodSeconds"] = json!(315);
@@ -62,7 +64,7 @@ fn allow_slow_drain(lws: &mut Value) {
         .unwrap()
         .iter_mut()
         .find(|argument| *argument == "--shutdown-timeout=60");
-    *timeout.expect("the example must drain") = json!("--shutdown-timeout=300");
+    *timeout.expect("the example must set --shutdown-timeout") = json!("--shutdown-timeout=300");
 }
 
 /// Returns the number of tokens that a group generates in about [`STREAM_DURATION`].
@@ -80,7 +82,7 @@ fn stream_length(vllm: &Vllm) -> Result<u32> {
 ///
 /// Each group has a long stream in flight when the disruption starts, and a client keeps sending
 /// short requests to all ready endpoints. Fails if any of them fails or there is no endpoint.
-fn serve_through(
+fn check_serving_during(
     vllm: &Vllm,
     Expected { groups, kept }: Expected,
     disrupt: impl FnOnce() -> Result<()> + Send,
@@ -122,7 +124,9 @@ fn serve_through(
 
 /// The numbers of groups after a disruption.
 struct Expected {
+    /// The groups that serve.
     groups: usize,
+    /// Those among them that were not replaced.
     kept: usize,
 }
 
@@ -159,7 +163,7 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
     with_vllm(|vllm| {
         let target = vllm.env().target();
         let mut objects = vllm.example("production.yaml", 2)?;
-        allow_slow_drain(&mut objects[0]);
+        extend_shutdown_timeout(&mut objects[0]);
         target.apply(&objects)?;
         vllm.wait_until("both groups serve", || Ok(vllm.endpoints()?.len() == 2))?;
 
@@ -171,15 +175,15 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
             )?;
             kubectl(vllm, "uncordon real-0").map(drop)
         };
-        serve_through(vllm, Expected { groups: 2, kept: 1 }, evict).context("eviction")?;
+        check_serving_during(vllm, Expected { groups: 2, kept: 1 }, evict).context("eviction")?;
 
         let leader = &mut objects[0]["spec"]["leaderWorkerTemplate"]["leaderTemplate"];
         leader["metadata"]["labels"]["version"] = json!("2");
         let update = || target.apply(&objects);
-        serve_through(vllm, Expected { groups: 2, kept: 0 }, update).context("rollout")?;
+        check_serving_during(vllm, Expected { groups: 2, kept: 0 }, update).context("rollout")?;
 
         let scale = || kubectl(vllm, "scale lws/vllm --replicas=1").map(drop);
-        serve_through(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
+        check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
 
         // Both containers exit when a rank dies, and the kubelet may report either one first.
         recover_from(vllm, "SIGKILL", |failure| {

@@ -33,7 +33,7 @@ tests:
         description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
   - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
 
-- name: the leader is lost
+- name: no manager holds the Lease
   interval: 1m
   input_series:
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="a"}'
@@ -67,53 +67,53 @@ tests:
         summary: The serving certificate of a expires within 30 days.
         description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
 
-- name: unready, restarting and exhausted groups
+- name: groups that are unready, are recreated or exceed maxGroupRestarts
   interval: 1m
   input_series:
-  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="short", pod="a"}'
+  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="failing", pod="a"}'
     values: 3x60
-  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="short", pod="b"}'
+  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="failing", pod="b"}'
     values: 3x60
-  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="short", pod="a"}'
+  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="failing", pod="a"}'
     values: 2x60
-  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="short", pod="b"}'
+  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="failing", pod="b"}'
     values: 2x60
-  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="whole"}'
+  - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="healthy"}'
     values: 3x60
-  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="whole"}'
+  - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="healthy"}'
     values: 3x60
-  - series: 'lws_group_recreations_total{namespace="n", name="short", cause="PodFailed"}'
+  - series: 'lws_group_recreations_total{namespace="n", name="failing", cause="PodFailed"}'
     values: 0+1x60
-  - series: 'lws_group_recreations_total{namespace="n", name="whole", cause="PodFailed"}'
+  - series: 'lws_group_recreations_total{namespace="n", name="healthy", cause="PodFailed"}'
     values: 7x60
-  - series: 'lws_group_restart_budget_exhausted{namespace="n", name="short", pod="a"}'
+  - series: 'lws_group_restart_budget_exhausted{namespace="n", name="failing", pod="a"}'
     values: 0x40 2x20
-  - series: 'lws_group_restart_budget_exhausted{namespace="n", name="short", pod="b"}'
+  - series: 'lws_group_restart_budget_exhausted{namespace="n", name="failing", pod="b"}'
     values: 0x40 2x20
   alert_rule_test:
   - {eval_time: 20m, alertname: LeaderWorkerSetNotReady, exp_alerts: []}
   - eval_time: 40m
     alertname: LeaderWorkerSetNotReady
     exp_alerts:
-    - exp_labels: {severity: warning, namespace: n, name: short}
+    - exp_labels: {severity: warning, namespace: n, name: failing}
       exp_annotations:
-        summary: n/short has had unready groups for 30 minutes.
-        description: 2 groups are ready. Run `kubectl lws status short -n n` for the cause.
+        summary: n/failing has had unready groups for 30 minutes.
+        description: 2 groups are ready. Run `kubectl lws status failing -n n` for the cause.
   - eval_time: 40m
     alertname: LeaderWorkerSetGroupsRecreated
     exp_alerts:
-    - exp_labels: {severity: warning, namespace: n, name: short}
+    - exp_labels: {severity: warning, namespace: n, name: failing}
       exp_annotations:
-        summary: Groups of n/short are failing repeatedly.
+        summary: Groups of n/failing are failing repeatedly.
         description: 30 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
   - {eval_time: 40m, alertname: LeaderWorkerSetRestartBudgetExhausted, exp_alerts: []}
   - eval_time: 50m
     alertname: LeaderWorkerSetRestartBudgetExhausted
     exp_alerts:
-    - exp_labels: {severity: warning, namespace: n, name: short}
+    - exp_labels: {severity: warning, namespace: n, name: failing}
       exp_annotations:
-        summary: 2 groups of n/short exhausted their restart budget.
-        description: Inspect the retained pods, then run `kubectl lws recover short -n n`.
+        summary: 2 groups of n/failing exhausted their restart budget.
+        description: Inspect the retained pods, then run `kubectl lws recover failing -n n`.
 - name: progress deadline
   interval: 1m
   input_series:

@@ -31,6 +31,7 @@ fn kubectl(target: &Target, arguments: &[&str]) -> Result<String> {
     target.kubectl(&[&["-n", NAMESPACE], arguments].concat())
 }
 
+/// Installs cert-manager's CRDs and runs its controller and cainjector as local processes.
 fn start_cert_manager(ctx: &TestContext) -> Result<[Manager; 2]> {
     let target = ctx.env().target();
     let crds = Tools::source_dir(Tool::CertManager)?.join("deploy/crds");
@@ -48,7 +49,7 @@ fn start_cert_manager(ctx: &TestContext) -> Result<[Manager; 2]> {
     Ok([start("controller")?, start("cainjector")?])
 }
 
-/// Applies the documents, with the webhooks redirected to the local manager.
+/// Applies the rendered manifests, with the webhooks redirected to the local manager.
 fn apply(ctx: &TestContext, documents: &Documents) -> Result<()> {
     let mut objects = documents.0.clone();
     objects.retain(|object| object["kind"] != "Deployment" && object["kind"] != "Service");
@@ -111,18 +112,8 @@ fn renew(target: &Target) -> Result<()> {
         "lastTransitionTime": jiff::Timestamp::now().to_string(),
     });
     let patch = json!([{"op": "add", "path": "/status/conditions/-", "value": condition}]);
-    let patch = format!("--patch={patch}");
-    kubectl(
-        target,
-        &[
-            "patch",
-            CERTIFICATE,
-            "--subresource=status",
-            "--type=json",
-            &patch,
-        ],
-    )
-    .map(drop)
+    let command = format!("patch {CERTIFICATE} --subresource=status --type=json --patch={patch}");
+    kubectl(target, &command.split(' ').collect::<Vec<_>>()).map(drop)
 }
 
 async fn install_and_renew(ctx: &TestContext, documents: &Documents) -> Result<()> {

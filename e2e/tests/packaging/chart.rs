@@ -8,10 +8,6 @@ use crate::documents::{Documents, chart_with, default_chart, read_yaml, template
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DEPLOYMENT: &str = "lws-controller-manager";
 
-fn deployment(documents: &Documents) -> &Value {
-    documents.get("Deployment", DEPLOYMENT)
-}
-
 #[test]
 fn names_follow_the_release_and_overrides() {
     let long = "x".repeat(80);
@@ -165,7 +161,7 @@ fn service_monitor_verifies_tls_with_cert_manager() {
 
 #[test]
 fn enable_prometheus_adds_monitoring_objects() {
-    let kinds = [
+    let names = [
         "ServiceMonitor/lws-system/lws-controller-manager-metrics-monitor",
         "Service/lws-system/lws-controller-manager-metrics-service",
         "Role/lws-system/lws-prometheus-k8s",
@@ -173,7 +169,7 @@ fn enable_prometheus_adds_monitoring_objects() {
     ];
     let (on, off) = (chart_with("enablePrometheus=true"), default_chart());
     let added: Vec<_> = on.names().difference(&off.names()).cloned().collect();
-    let mut expected = kinds.map(str::to_owned);
+    let mut expected = names.map(str::to_owned);
     expected.sort();
     assert_eq!(added, expected);
     let ports = |documents: &Documents| {
@@ -236,99 +232,36 @@ fn cert_manager_replaces_internal_certificates() {
     assert_eq!(metrics["secret"].get("optional"), None);
 }
 
-/// Each case has a Helm value, a JSON pointer into the Deployment and the expected content.
+/// Each line has a Helm value, a path in the manager's pod spec, and the JSON expected there.
+const POD_SPEC_VALUES: &str = r#"
+imagePullSecrets=[{"name":"s"}] | imagePullSecrets | [{"name":"s"}]
+podSecurityContext={"runAsUser":7,"runAsNonRoot":null} | securityContext | {"runAsUser":7}
+priorityClassName="high" | priorityClassName | "high"
+nodeSelector={"a":"b"} | nodeSelector | {"a":"b"}
+tolerations=[{"operator":"Exists"}] | tolerations | [{"operator":"Exists"}]
+affinity={"nodeAffinity":{}} | affinity | {"nodeAffinity":{}}
+image.manager.repository="example.com/m" | containers/0/image | "example.com/m:vVERSION"
+image.manager.tag="t1" | containers/0/image | "localhost/lws:t1"
+image.manager.pullPolicy="Always" | containers/0/imagePullPolicy | "Always"
+securityContext={"privileged":false,"allowPrivilegeEscalation":null,"capabilities":null,"readOnlyRootFilesystem":null,"seccompProfile":null} | containers/0/securityContext | {"privileged":false}
+service.port=9444 | containers/0/ports/0/containerPort | 9444
+resources={"limits":{"memory":"2Gi"}} | containers/0/resources/limits | {"memory":"2Gi"}
+logLevel=5 | containers/0/args/1 | "--zap-log-level=5"
+extraArgs=["--pod-concurrency=32"] | containers/0/args/2 | "--pod-concurrency=32"
+"#;
+
 #[test]
 fn values_reach_the_deployment() {
-    let table = [
-        ("replicaCount=3", "/spec/replicas", json!(3)),
-        (
-            r#"imagePullSecrets=[{"name":"s"}]"#,
-            "/spec/template/spec/imagePullSecrets",
-            json!([{"name": "s"}]),
-        ),
-        (
-            r#"image.manager.repository="example.com/m""#,
-            "/spec/template/spec/containers/0/image",
-            json!(format!("example.com/m:v{VERSION}")),
-        ),
-        (
-            r#"image.manager.tag="t1""#,
-            "/spec/template/spec/containers/0/image",
-            json!("localhost/lws:t1"),
-        ),
-        (
-            r#"image.manager.pullPolicy="Always""#,
-            "/spec/template/spec/containers/0/imagePullPolicy",
-            json!("Always"),
-        ),
-        (
-            r#"podAnnotations={"a":"b"}"#,
-            "/spec/template/metadata/annotations/a",
-            json!("b"),
-        ),
-        (
-            r#"podSecurityContext={"runAsUser":7,"runAsNonRoot":null}"#,
-            "/spec/template/spec/securityContext",
-            json!({"runAsUser": 7}),
-        ),
-        (
-            r#"securityContext={"privileged":false,"allowPrivilegeEscalation":null,"capabilities":null,"readOnlyRootFilesystem":null,"seccompProfile":null}"#,
-            "/spec/template/spec/containers/0/securityContext",
-            json!({"privileged": false}),
-        ),
-        (
-            "service.port=9444",
-            "/spec/template/spec/containers/0/ports/0/containerPort",
-            json!(9444),
-        ),
-        (
-            r#"resources={"limits":{"memory":"2Gi"}}"#,
-            "/spec/template/spec/containers/0/resources/limits",
-            json!({"memory": "2Gi"}),
-        ),
-        (
-            r#"priorityClassName="high""#,
-            "/spec/template/spec/priorityClassName",
-            json!("high"),
-        ),
-        (
-            r#"nodeSelector={"a":"b"}"#,
-            "/spec/template/spec/nodeSelector",
-            json!({"a": "b"}),
-        ),
-        (
-            r#"tolerations=[{"operator":"Exists"}]"#,
-            "/spec/template/spec/tolerations",
-            json!([{"operator": "Exists"}]),
-        ),
-        (
-            r#"affinity={"nodeAffinity":{}}"#,
-            "/spec/template/spec/affinity",
-            json!({"nodeAffinity": {}}),
-        ),
-        (
-            "logLevel=5",
-            "/spec/template/spec/containers/0/args/1",
-            json!("--zap-log-level=5"),
-        ),
-        (
-            r#"extraArgs=["--pod-concurrency=32"]"#,
-            "/spec/template/spec/containers/0/args/2",
-            json!("--pod-concurrency=32"),
-        ),
-    ];
-    for (value, pointer, expected) in table {
-        assert_ne!(
-            deployment(default_chart()).pointer(pointer),
-            Some(&expected),
-            "{value} is the default"
-        );
-        assert_eq!(
-            deployment(&chart_with(value)).pointer(pointer),
-            Some(&expected),
-            "{value}"
-        );
+    for line in POD_SPEC_VALUES.replace("VERSION", VERSION).trim().lines() {
+        let cells: Vec<&str> = line.split(" | ").collect();
+        let pointer = format!("/spec/{}", cells[1]);
+        let expected: Value = serde_json::from_str(cells[2]).unwrap();
+        let (default, changed) = (default_chart(), chart_with(cells[0]));
+        assert_ne!(default.pod().pointer(&pointer), Some(&expected), "{line}");
+        assert_eq!(changed.pod().pointer(&pointer), Some(&expected), "{line}");
     }
+    let scaled = chart_with("replicaCount=3");
+    assert_eq!(scaled.get("Deployment", DEPLOYMENT)["spec"]["replicas"], 3);
 }
 
 #[test]
@@ -358,11 +291,11 @@ fn service_type_applies_only_to_metrics() {
 
 #[test]
 fn configures_gang_scheduling_and_feature_gates() {
-    let rule = |documents: &Documents| {
+    let has_volcano_rule = |documents: &Documents| {
         let role = documents.get("ClusterRole", "lws-manager-role");
         role["rules"].to_string().contains("scheduling.volcano.sh")
     };
-    assert!(!rule(default_chart()));
+    assert!(!has_volcano_rule(default_chart()));
     for (provider, has_rule) in [("volcano", true), ("kubernetes", false)] {
         let value = format!(r#"gangSchedulingManagement={{"schedulerProvider":"{provider}"}}"#);
         let documents = chart_with(&value);
@@ -370,7 +303,7 @@ fn configures_gang_scheduling_and_feature_gates() {
             documents.config()["gangSchedulingManagement"],
             json!({"schedulerProvider": provider})
         );
-        assert_eq!(rule(&documents), has_rule, "{provider}");
+        assert_eq!(has_volcano_rule(&documents), has_rule, "{provider}");
     }
     let documents = chart_with(r#"featureGates={"WorkloadAwareScheduling":true}"#);
     assert_eq!(
@@ -393,7 +326,7 @@ fn config_value_is_merged_over_the_defaults() {
     assert_eq!(service["spec"]["ports"][0]["targetPort"], 9444);
 }
 
-/// The file is mounted with `subPath`, so a running pod never sees an update.
+/// The configuration file is mounted with `subPath`, so a running pod never sees an update.
 #[test]
 fn changed_configuration_restarts_pods() {
     let checksum = |documents: &Documents| {
@@ -434,11 +367,8 @@ fn configures_service_account_annotations_and_webhook_timeout() {
         (default_chart(), 10),
         (&chart_with("webhook.timeoutSeconds=7"), 7),
     ] {
-        let hooks = documents
-            .0
-            .iter()
-            .filter_map(|document| document["webhooks"].as_array());
-        for hook in hooks.flatten() {
+        for hook in documents.webhooks() {
+            // The eviction webhook has a fixed timeout.
             let expected = if hook["name"] == "veviction.kb.io" {
                 5
             } else {

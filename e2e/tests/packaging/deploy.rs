@@ -18,20 +18,22 @@ static XTASK: LazyLock<PathBuf> = LazyLock::new(|| {
     std::env::current_exe().unwrap().with_file_name("../xtask")
 });
 
-/// Logs its command line. A build reports the tool's name as the image ID.
+/// A script that replaces a tool. It logs its command line, fails if that starts with `$FAILING`,
+/// and reports the tool's name as the ID of a built image.
 const STUB: &str = r#"#!/bin/sh
 tool="${0##*/}"
 echo "$tool $*" >>"$PATH/calls"
 if [ "$tool $1" = "$FAILING" ]; then exit 1; fi
 if [ "$2" = --iidfile ]; then echo "$tool" >"$3"; fi
 "#;
+/// The arguments for deploying to a kind cluster and to a remote cluster.
 const KIND: &[&str] = &["--context=kind-dev"];
 const REMOTE: &[&str] = &["--context=remote", "--image=registry.example/lws:dev"];
 
-/// A directory that is the command's whole PATH.
-struct Workstation(TempDir);
+/// A directory of stub tools, which is the only entry in the PATH of `cargo xtask deploy`.
+struct ToolDir(TempDir);
 
-impl Workstation {
+impl ToolDir {
     fn with(tools: &[&str]) -> Self {
         let this = Self(tempfile::tempdir().unwrap());
         for tool in tools {
@@ -94,11 +96,11 @@ fn reports_a_missing_prerequisite_in_one_line_before_building() {
         ),
     ];
     for (tools, arguments, failing, expected) in cases {
-        let workstation = Workstation::with(tools);
-        let error = workstation.deploy(arguments, failing).unwrap_err();
+        let tool_dir = ToolDir::with(tools);
+        let error = tool_dir.deploy(arguments, failing).unwrap_err();
         assert!(error.contains(expected), "{error}");
         assert_eq!(error.lines().count(), 1, "{error}");
-        assert!(!workstation.calls().contains(" build "));
+        assert!(!tool_dir.calls().contains(" build "));
     }
 }
 
@@ -110,10 +112,10 @@ fn installs_nothing_without_an_image() {
         (KIND, "docker save"),
         (KIND, "kind load"),
     ] {
-        let workstation = Workstation::with(&["kubectl", "docker", "kind"]);
-        let error = workstation.deploy(arguments, failing).unwrap_err();
+        let tool_dir = ToolDir::with(&["kubectl", "docker", "kind"]);
+        let error = tool_dir.deploy(arguments, failing).unwrap_err();
         assert!(error.contains(failing), "{error}");
-        assert!(!workstation.calls().contains(" apply "));
+        assert!(!tool_dir.calls().contains(" apply "));
     }
 }
 
@@ -130,7 +132,7 @@ fn installs_the_built_image_and_waits_for_the_rollout() {
         deployment["spec"]["template"]["spec"]["containers"][0].clone()
     };
 
-    let kind = Workstation::with(&["docker", "podman", "kind"]).connect(&cluster, "kind-dev");
+    let kind = ToolDir::with(&["docker", "podman", "kind"]).connect(&cluster, "kind-dev");
     kind.deploy(KIND, "docker info").unwrap();
     assert!(kind.calls().contains("podman save"));
     assert!(kind.calls().contains("kind load image-archive --name dev"));
@@ -140,7 +142,7 @@ fn installs_the_built_image_and_waits_for_the_rollout() {
         default_chart().container()["image"]
     );
 
-    let remote = Workstation::with(&["docker", "buildah"]).connect(&cluster, "remote");
+    let remote = ToolDir::with(&["docker", "buildah"]).connect(&cluster, "remote");
     remote.deploy(REMOTE, "").unwrap();
     assert!(
         remote

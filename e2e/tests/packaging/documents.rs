@@ -1,4 +1,4 @@
-//! Rendered documents, and the tools that render them.
+//! Renders the Helm chart and the kustomizations, and looks up objects in the result.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -46,6 +46,12 @@ impl Documents {
     pub fn webhook_configuration(&self, kind: &str) -> &Value {
         let name = format!("lws-{}-webhook-configuration", kind.to_lowercase());
         self.get(&format!("{kind}WebhookConfiguration"), &name)
+    }
+
+    /// Returns the webhooks of all webhook configurations.
+    pub fn webhooks(&self) -> impl Iterator<Item = &Value> {
+        let lists = self.0.iter().map(|document| &document["webhooks"]);
+        lists.filter_map(Value::as_array).flatten()
     }
 
     /// Returns `kind/namespace/name` for each document.

@@ -49,7 +49,8 @@ fn cargo_finds_the_binary_in_the_build_context() {
 
     let text = read("Dockerfile");
     let build = instructions(&text, "RUN cargo build")[0];
-    let named_by = |flag: &str, list: &Value| {
+    // Returns the entry of `list` whose name is the value of `flag` in the build command.
+    let find_by_flag = |flag: &str, list: &Value| {
         let name = build
             .split(' ')
             .skip_while(|word| *word != flag)
@@ -64,7 +65,7 @@ fn cargo_finds_the_binary_in_the_build_context() {
             .unwrap_or_else(|| panic!("{flag} {name} is not in the context"))
             .clone()
     };
-    let package = named_by("--package", &metadata["packages"]);
-    let binary = named_by("--bin", &package["targets"]);
+    let package = find_by_flag("--package", &metadata["packages"]);
+    let binary = find_by_flag("--bin", &package["targets"]);
     assert!(fs::exists(binary["src_path"].as_str().unwrap()).unwrap());
 }

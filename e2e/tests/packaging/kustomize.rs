@@ -336,6 +336,7 @@ fn user_facing_roles_are_aggregated() {
 
 #[test]
 fn webhooks_point_to_the_service() {
+    // The configuration, the webhook's name and path, its `group/resource`, and its operations.
     let table = [
         (
             "Mutating",
@@ -373,7 +374,7 @@ fn webhooks_point_to_the_service() {
             json!(["CREATE", "UPDATE"]),
         ),
     ];
-    let mut found = 0;
+    let expected_count = table.len();
     for (kind, name, path, resource, operations) in table {
         let configuration = default_overlay().webhook_configuration(kind);
         let hooks = configuration["webhooks"].as_array().unwrap();
@@ -398,17 +399,12 @@ fn webhooks_point_to_the_service() {
             hook.get("objectSelector").is_some(),
             is_optional || name == "mpod.kb.io"
         );
-        found += 1;
     }
-    let hooks = default_overlay()
-        .0
-        .iter()
-        .filter_map(|document| document["webhooks"].as_array());
-    let (eviction, others): (Vec<_>, Vec<_>) = hooks
-        .flatten()
+    let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()
+        .webhooks()
         .partition(|hook| hook["name"] == "veviction.kb.io");
-    assert_eq!(others.len(), found);
-    // A path in the manifest would overwrite the secret one on every apply.
+    assert_eq!(others.len(), expected_count);
+    // The manager adds a path with a secret token, which a path in the manifest would overwrite.
     let service = json!({"name": "lws-webhook-service", "namespace": "lws-system"});
     assert_eq!(eviction[0]["clientConfig"], json!({"service": service}));
     assert_eq!(eviction[0]["failurePolicy"], "Ignore");

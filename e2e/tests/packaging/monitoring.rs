@@ -27,7 +27,7 @@ fn tokenize(expression: &str) -> BTreeSet<String> {
         .step_by(2)
         .collect::<Vec<_>>()
         .join(" ");
-    let words = unquoted.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    let words = unquoted.split(|symbol: char| !symbol.is_alphanumeric() && symbol != '_');
     words
         .filter(|word| !word.is_empty())
         .map(str::to_owned)
@@ -183,7 +183,7 @@ fn alerts_and_dashboard_pass_promtool() {
     let mut rules = read_yaml("config/components/prometheus/rules.yaml")["spec"].clone();
     let groups = rules["groups"].as_array_mut().expect("groups");
     groups.push(json!({"name": "dashboard", "rules": recording_rules(&dashboard())}));
-    // JSON is YAML.
+    // promtool reads YAML, of which JSON is a subset.
     fs::write(dir.path().join("rules.json"), rules.to_string()).expect("a file");
     let tests = read("e2e/tests/packaging/alerts.yaml");
     fs::write(dir.path().join("alerts.yaml"), tests).expect("a file");

@@ -16,10 +16,11 @@ pub fn contains_certificate(bundle: &[u8], ca: &[u8]) -> bool {
     certificates(bundle).any(|found| found == ca)
 }
 
-/// Returns the bundle that should replace `injected`.
+/// Returns the bundle that should replace `injected`, the current `caBundle`.
 ///
-/// It contains `ca` and the CA of the certificate that this replica still serves. While `ca` is
-/// new, previous CAs are kept too, because other replicas may still serve certificates from them.
+/// It contains `ca` and `served`, the CA of the certificate that this replica still serves. While
+/// `ca` is new, previous CAs are kept too, because other replicas may still serve certificates from
+/// them.
 pub(super) fn desired_bundle(
     injected: &[u8],
     ca: &[u8],

@@ -34,8 +34,8 @@ pub(super) fn is_injected(configuration: &DynamicObject, ca: &[u8]) -> bool {
 /// second installation. Webhooks with a URL are used in development and do not count.
 pub(super) fn other_server(configuration: &DynamicObject, server: &str) -> Option<String> {
     webhooks(configuration)
-        .filter_map(destination)
-        .find(|destination| destination != server)
+        .filter_map(service_dns_name)
+        .find(|name| name != server)
 }
 
 /// Maps the `caBundle` of each webhook through `bundle`, except for webhooks that call another
@@ -51,7 +51,7 @@ pub(super) fn with_bundle(
     let mut changed = configuration.clone();
     let webhooks = changed.data.get_mut("webhooks")?.as_array_mut()?;
     for webhook in webhooks {
-        if destination(webhook).is_some_and(|destination| destination != server) {
+        if service_dns_name(webhook).is_some_and(|name| name != server) {
             continue;
         }
         let bundle = bundle(&current_bundle(webhook));
@@ -71,7 +71,7 @@ fn webhooks(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns the DNS name of the Service that a webhook calls.
-fn destination(webhook: &Value) -> Option<String> {
+fn service_dns_name(webhook: &Value) -> Option<String> {
     let service = webhook.pointer("/clientConfig/service")?;
     let field = |name| service.get(name).and_then(Value::as_str);
     Some(format!("{}.{}.svc", field("name")?, field("namespace")?))

@@ -75,14 +75,14 @@ pub(super) struct CertRotator<'a> {
     injected: Option<(Vec<u8>, Instant)>,
     is_injected: bool,
     /// The Service of another installation that was last logged.
-    other: Option<String>,
+    other_installation: Option<String>,
     failures: u32,
 }
 
 /// The last observed state of one watched object.
 #[derive(Debug)]
 struct Watched<K> {
-    /// The object in a LIST that has not completed.
+    /// The object from a LIST that is still in progress.
     listing: Option<K>,
     object: Option<K>,
     is_synced: bool,
@@ -139,7 +139,7 @@ impl<'a> CertRotator<'a> {
             served: None,
             injected: None,
             is_injected: false,
-            other: None,
+            other_installation: None,
             failures: 0,
         }
     }
@@ -239,6 +239,7 @@ impl<'a> CertRotator<'a> {
         self.record_injection(&certs);
         let lifetimes = &self.config.lifetimes;
         let next = Instant::now() + lifetimes.check_interval;
+        // Requeue earlier to start serving a new certificate or to remove the old CA.
         let propagated = self.propagated_at().filter(|at| *at > Instant::now());
         let overlap = overlap_end(&certs.ca, lifetimes)
             .filter(|end| *end > now)
@@ -350,14 +351,14 @@ impl<'a> CertRotator<'a> {
         outcome
     }
 
-    /// Logs a second installation once. This one stays unready, because its webhooks are not
-    /// called.
+    /// Logs once that the webhook configurations point to another installation of lws. This
+    /// installation stays unready, because its webhooks are not called.
     fn log_other_installation(&mut self) {
         let server = &self.config.server;
         let other = self
             .configurations()
             .find_map(|watched| other_server(watched.object.as_ref()?, server));
-        if other == self.other {
+        if other == self.other_installation {
             return;
         }
         if let Some(other) = &other {
@@ -367,7 +368,7 @@ impl<'a> CertRotator<'a> {
                  supports only one; uninstall one and reapply the manifests of the other"
             );
         }
-        self.other = other;
+        self.other_installation = other;
     }
 
     fn record_injection(&mut self, certs: &CertBundle) {

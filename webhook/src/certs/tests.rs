@@ -183,12 +183,12 @@ fn old_ca_stays_in_the_bundle_for_an_hour() {
     let build = |injected: &[u8], served: Option<&[u8]>, at| {
         desired_bundle(injected, &new, served, at, &lifetimes)
     };
-    assert_eq!(build(b"", None, now()), new, "the first ca");
+    assert_eq!(build(b"", None, now()), new, "the first CA");
     assert_eq!(build(b"no certificate", None, now()), new);
     assert_eq!(
         build(&upstream().server, None, now()),
         new,
-        "others are not kept"
+        "only CAs issued by lws are kept"
     );
 
     let both = build(&old, None, minutes(1));

@@ -2,7 +2,8 @@
 //!
 //! The API server presents no credentials to webhooks by default, and this one evicts pods with the
 //! manager's permissions. The manifests omit the path and the manager fills it in, like `caBundle`,
-//! so deployment tools see no drift. All replicas read the token from the webhook configuration.
+//! so tools such as Argo CD see no drift. All replicas read the token from the webhook
+//! configuration.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -33,7 +34,7 @@ impl Token {
         parse(presented).is_some_and(|presented| *self.0.lock() == Some(presented))
     }
 
-    /// Follows the webhook configuration indefinitely, and adds a token whenever it has none.
+    /// Watches the webhook configuration indefinitely, and adds a token whenever it has none.
     pub async fn maintain(&self, client: Client) {
         let [(kind, name), _] = CONFIGURATIONS;
         let api = Api::<DynamicObject>::all_with(client, &resource(kind));
@@ -49,7 +50,7 @@ impl Token {
                 let Some(update) = update else { continue };
                 match api.replace(name, &PostParams::default(), &update).await {
                     Ok(_) => {}
-                    // The watch delivers the version that won.
+                    // Another client updated it first, and the watch will deliver that version.
                     Err(kube::Error::Api(status)) if status.code == 409 => {}
                     Err(error) => {
                         warn!(%error, name, "failed to set the path of the eviction webhook");

@@ -1,4 +1,4 @@
-//! Oversized requests, and clients that hold on to connections or buffers.
+//! Tests of oversized requests, and of clients that hold on to connections or buffers.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ async fn size_limit_blocks_neither_deletion_nor_the_fail_open_webhook() {
 }
 
 #[tokio::test]
-async fn idle_connections_are_evicted_before_active_ones() {
+async fn connection_limit_closes_idle_connections_and_keeps_reused_ones() {
     let server = TestServer::start().await;
     let client = server.client();
     let mut active = client.http().await;
@@ -71,7 +71,7 @@ async fn idle_connections_are_evicted_before_active_ones() {
 }
 
 #[tokio::test]
-async fn unfinished_bodies_evict_only_their_own_namespace() {
+async fn buffer_limit_rejects_only_requests_of_the_busiest_namespace() {
     let server = TestServer::start().await;
     let (client, body) = (server.client(), create(&leader()));
     let other = PausedRequest::start(&client, MUTATE_POD, body.as_bytes()).await;

@@ -67,8 +67,8 @@ fn patched(response: &Value, object: &Value) -> Value {
 #[tokio::test]
 async fn allows_or_denies_by_path_and_operation() {
     let server = TestServer::start().await;
-    let (good, bad) = (lws(json!({})), lws(json!({"replicas": -1})));
-    let mut deleting = bad.clone();
+    let (valid, invalid) = (lws(json!({})), lws(json!({"replicas": -1})));
+    let mut deleting = invalid.clone();
     deleting["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
     let mut no_size = leader();
     no_size["metadata"]["annotations"] = json!({});
@@ -77,12 +77,12 @@ async fn allows_or_denies_by_path_and_operation() {
     let missing_spec = Some("spec.roles[0].spec: Required value: ");
     let missing_size = Some("annotation leaderworkerset.sigs.k8s.io/size is missing");
     for (path, operation, object, old, denial) in [
-        (VALIDATE_LWS, "CREATE", &good, &Value::Null, None),
-        (VALIDATE_LWS, "CREATE", &bad, &Value::Null, negative),
-        (VALIDATE_LWS, "UPDATE", &bad, &good, negative),
-        (VALIDATE_LWS, "UPDATE", &bad, &bad, None),
-        (VALIDATE_LWS, "UPDATE", &deleting, &good, None),
-        (VALIDATE_LWS, "DELETE", &Value::Null, &bad, None),
+        (VALIDATE_LWS, "CREATE", &valid, &Value::Null, None),
+        (VALIDATE_LWS, "CREATE", &invalid, &Value::Null, negative),
+        (VALIDATE_LWS, "UPDATE", &invalid, &valid, negative),
+        (VALIDATE_LWS, "UPDATE", &invalid, &invalid, None),
+        (VALIDATE_LWS, "UPDATE", &deleting, &valid, None),
+        (VALIDATE_LWS, "DELETE", &Value::Null, &invalid, None),
         (VALIDATE_DS, "CREATE", &roles, &Value::Null, missing_spec),
         (VALIDATE_DS, "UPDATE", &roles, &roles, None),
         (VALIDATE_DS, "DELETE", &Value::Null, &roles, None),
@@ -145,10 +145,10 @@ async fn warnings_reach_the_client() {
 async fn malformed_requests_are_denied() {
     let server = TestServer::start().await;
     let client = server.client();
-    let good = create(&lws(json!({})));
-    let other_version = good.replace("admission.k8s.io/v1", "admission.k8s.io/v1beta1");
+    let valid = create(&lws(json!({})));
+    let other_version = valid.replace("admission.k8s.io/v1", "admission.k8s.io/v1beta1");
     let no_object = create(&Value::Null);
-    let padded = |length: usize| good.clone() + &" ".repeat(length - good.len());
+    let padded = |length: usize| valid.clone() + &" ".repeat(length - valid.len());
     let limit = 7 * 1024 * 1024;
     for (content_type, body, code) in [
         ("application/json", String::new(), Some(400)),
@@ -160,8 +160,8 @@ async fn malformed_requests_are_denied() {
         ),
         ("application/json", other_version, Some(400)),
         ("application/json", no_object, Some(400)),
-        ("application/yaml", good.clone(), Some(400)),
-        ("application/json; charset=utf-8", good.clone(), Some(400)),
+        ("application/yaml", valid.clone(), Some(400)),
+        ("application/json; charset=utf-8", valid.clone(), Some(400)),
         ("application/json", padded(limit), Some(413)),
         ("application/json", padded(limit + 3_000_000), Some(413)),
         ("application/json", padded(limit - 1), None),

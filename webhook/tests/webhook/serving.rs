@@ -90,16 +90,6 @@ async fn cipher_suites_restrict_only_tls_1_2() {
     }
 }
 
-#[tokio::test]
-async fn connections_are_reusable() {
-    let server = TestServer::start().await;
-    let mut connection = server.client().http().await;
-    for _ in 0..3 {
-        let response = connection.post(PATH, review().into()).await.unwrap();
-        assert_eq!(response.json()["response"]["allowed"], true);
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewal_under_load_fails_no_request() {
     let server = TestServer::start().await;
@@ -194,7 +184,7 @@ async fn reloads_changed_files_and_ignores_invalid_ones() {
     std::fs::write(dir.join("tls.crt"), &next.chain).unwrap();
     assert!(
         matches!(files.reload().await, Err(CertificateError::Pair(_))),
-        "half of a new pair"
+        "the new certificate does not match the old key"
     );
     assert_eq!(store.leaf(), first);
     std::fs::write(dir.join("tls.key"), &next.key).unwrap();

@@ -10,8 +10,8 @@ use crate::repository;
 
 const EXAMPLE: &str = "examples/disaggregated/two-roles.yaml";
 /// The example, as kubectl names it.
-pub const SET: &str = "disaggregatedset/nginx-disagg";
-const CHILDREN: &str = "disaggregatedset.x-k8s.io/name=nginx-disagg";
+pub const RESOURCE: &str = "disaggregatedset/nginx-disagg";
+const CHILD_SELECTOR: &str = "disaggregatedset.x-k8s.io/name=nginx-disagg";
 const OLD_IMAGE: &str = "nginx:1.27";
 const NEW_IMAGE: &str = "nginx:1.28";
 
@@ -38,8 +38,8 @@ pub fn show(
             Ok(previous == complete)
         })?;
     }
-    target.kubectl(&["wait", "--for=condition=Available", SET])?;
-    show_status(target, plugin, SET)
+    target.kubectl(&["wait", "--for=condition=Available", RESOURCE])?;
+    show_status(target, plugin, RESOURCE)
 }
 
 /// Returns the role, image, and ready and desired groups of every child LeaderWorkerSet.
@@ -49,7 +49,7 @@ fn ready_groups(target: &Target) -> Result<String> {
         "{{(index .spec.leaderWorkerTemplate.workerTemplate.spec.containers 0).image}} ",
         "{{or .status.readyReplicas 0}}/{{.spec.replicas}}\n{{end}}",
     );
-    let output = target.kubectl(&["get", "lws", "--selector", CHILDREN, "-o", TEMPLATE])?;
+    let output = target.kubectl(&["get", "lws", "--selector", CHILD_SELECTOR, "-o", TEMPLATE])?;
     let mut children: Vec<&str> = output.lines().collect();
     children.sort_unstable();
     Ok(children.join("   "))

@@ -4,34 +4,33 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use anyhow::{Result, ensure};
+use k8s_openapi::api::core::v1::Pod;
+use lws_api::names::label;
 use lws_testenv::Target;
-use serde_json::Value;
 
-/// The label with a pod's group index.
-pub const GROUP_LABEL: &str = "leaderworkerset.sigs.k8s.io/group-index";
-const NAME_LABEL: &str = "leaderworkerset.sigs.k8s.io/name";
-
-/// UID by group and pod name.
+/// Pod UIDs by group index and pod name.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Uids(BTreeMap<(String, String), String>);
 
 impl Uids {
     /// Lists the pods of a LeaderWorkerSet that are not terminating.
-    pub fn read(target: &Target, set: &str) -> Result<Self> {
-        let selector = format!("{NAME_LABEL}={set}");
-        Ok(Self::from_list(
-            &target.kubectl_json(&["get", "pods", "-l", &selector])?,
-        ))
+    pub fn read(target: &Target, lws: &str) -> Result<Self> {
+        let selector = format!("{}={lws}", label::NAME);
+        let list = target.kubectl_json(&["get", "pods", "-l", &selector])?;
+        let items = list.get("items").cloned().unwrap_or_default();
+        Ok(Self::from_pods(serde_json::from_value(items)?))
     }
 
-    fn from_list(list: &Value) -> Self {
-        let pods = list
-            .get("items")
-            .and_then(Value::as_array)
+    fn from_pods(pods: Vec<Pod>) -> Self {
+        let running = pods
             .into_iter()
-            .flatten();
-        let rows = pods.filter(|pod| pod.pointer("/metadata/deletionTimestamp").is_none());
-        Self(rows.filter_map(row).collect())
+            .map(|pod| pod.metadata)
+            .filter(|metadata| metadata.deletion_timestamp.is_none());
+        let rows = running.filter_map(|metadata| {
+            let group = metadata.labels?.remove(label::GROUP_INDEX)?;
+            Some(((group, metadata.name?), metadata.uid?))
+        });
+        Self(rows.collect())
     }
 
     /// Returns whether every pod of group 0 has a replacement in `after`.
@@ -79,32 +78,24 @@ impl Uids {
     }
 }
 
-fn row(pod: &Value) -> Option<((String, String), String)> {
-    let metadata = pod.get("metadata")?;
-    let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
-    let group = text(metadata.get("labels")?.get(GROUP_LABEL))?;
-    Some((
-        (group, text(metadata.get("name"))?),
-        text(metadata.get("uid"))?,
-    ))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use lws_api::names::label::GROUP_INDEX;
     use serde_json::json;
+
+    use super::*;
 
     /// Returns the pods with these UIDs: the leader and worker of group 0, and the leader of
     /// group 1. An empty UID omits the pod.
     fn uids(leader: &str, worker: &str, other_leader: &str) -> Uids {
-        let pod = |name: &str, group: &str, uid: &str| json!({"metadata": {"name": name, "uid": uid, "labels": {GROUP_LABEL: group}}});
+        let pod = |name: &str, group: &str, uid: &str| json!({"metadata": {"name": name, "uid": uid, "labels": {GROUP_INDEX: group}}});
         let mut items = vec![
             pod("llm-0", "0", leader),
             pod("llm-0-1", "0", worker),
             pod("llm-1", "1", other_leader),
         ];
         items.retain(|pod| pod["metadata"]["uid"] != "");
-        Uids::from_list(&json!({"items": items}))
+        Uids::from_pods(serde_json::from_value(json!(items)).unwrap())
     }
 
     #[test]
@@ -123,10 +114,12 @@ mod tests {
 
     #[test]
     fn pods_being_deleted_do_not_count() {
-        let list = json!({"items": [{"metadata": {
-            "name": "s-0", "uid": "a", "labels": {GROUP_LABEL: "0"}, "deletionTimestamp": "now",
-        }}]});
-        assert!(Uids::from_list(&list).0.is_empty());
+        let pods = json!([{"metadata": {
+            "name": "llm-0", "uid": "a", "labels": {GROUP_INDEX: "0"},
+            "deletionTimestamp": "2026-01-01T00:00:00Z",
+        }}]);
+        let uids = Uids::from_pods(serde_json::from_value(pods).unwrap());
+        assert!(uids.0.is_empty());
     }
 
     #[test]

@@ -70,9 +70,9 @@ fn write_fields(path: &str, schema: &Value, page: &mut String) {
     let properties = schema["properties"].as_object();
     for (name, field) in properties.into_iter().flatten() {
         let path = format!("{path}.{name}");
-        let elsewhere = OPAQUE_FIELDS
+        let opaque_type = OPAQUE_FIELDS
             .iter()
-            .find(|(end, _)| *name == *end || path == *end)
+            .find(|(opaque, _)| *name == *opaque || path == *opaque)
             .map(|(_, description)| *description);
         let is_required = required.is_some_and(|names| names.contains(&Value::from(name.as_str())));
         let shown = if is_required {
@@ -80,9 +80,12 @@ fn write_fields(path: &str, schema: &Value, page: &mut String) {
         } else {
             format!("`{path}`")
         };
-        let kind = elsewhere.map_or_else(|| kind(field), str::to_owned);
-        page.push_str(&format!("| {shown} | {kind} | {} |\n", describe(field)));
-        if elsewhere.is_some() {
+        let field_type = opaque_type.map_or_else(|| type_name(field), str::to_owned);
+        page.push_str(&format!(
+            "| {shown} | {field_type} | {} |\n",
+            describe(field)
+        ));
+        if opaque_type.is_some() {
             continue;
         }
         write_fields(&path, field, page);
@@ -93,16 +96,16 @@ fn write_fields(path: &str, schema: &Value, page: &mut String) {
     }
 }
 
-fn kind(schema: &Value) -> String {
+fn type_name(schema: &Value) -> String {
     if schema["x-kubernetes-int-or-string"] == true {
         return "integer or percentage".to_owned();
     }
     if schema["additionalProperties"].is_object() {
-        return format!("map of {}", kind(&schema["additionalProperties"]));
+        return format!("map of {}", type_name(&schema["additionalProperties"]));
     }
     match text(&schema["type"]) {
-        "array" => format!("list of {}", kind(&schema["items"])),
-        kind => kind.to_owned(),
+        "array" => format!("list of {}", type_name(&schema["items"])),
+        other => other.to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Draws the ownership tree of a LeaderWorkerSet that runs in the simulator.
+//! Draws the ownership tree of a LeaderWorkerSet that runs in the cluster simulator, `crates/sim`.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -47,6 +47,7 @@ impl Node {
             other["kind"] != "ControllerRevision" || object["kind"] == "LeaderWorkerSet"
         };
         let is_child = |other: &&Value| {
+            // The kind and name of the first owner reference.
             let owner = &other["owner"];
             owner[0] == object["kind"] && owner[1] == object["name"] && is_shown(other)
         };

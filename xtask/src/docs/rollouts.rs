@@ -1,4 +1,5 @@
-//! Draws rollouts from the output of `kubectl lws preview`, which runs the real planners.
+//! Draws rollouts from the output of `kubectl lws preview`, which runs the controllers' own rollout
+//! logic.
 
 use std::fs;
 use std::path::Path;
@@ -14,10 +15,10 @@ use crate::repository;
 const CELL: u32 = 34;
 const ROW_HEIGHT: u32 = CELL - 8;
 const COLUMN_WIDTH: u32 = CELL + 24;
-/// The left edge of the bar chart, in pixels.
-const LEFT: u32 = 96;
+/// The left edge of the bar chart.
+const BARS_LEFT: u32 = 96;
 /// The left edge of a timeline, whose row labels are longer.
-const LABELS: u32 = 140;
+const TIMELINE_LEFT: u32 = 140;
 
 /// Renders a LeaderWorkerSet rollout for three settings of `maxSurge` and `maxUnavailable`.
 pub fn rollout() -> Result<String> {
@@ -64,7 +65,7 @@ pub fn roles() -> Result<String> {
     Ok(svg.finish())
 }
 
-/// Old and new groups of each role, by step.
+/// A bar chart of the old and new groups of each role, with one column per rollout step.
 struct Bars {
     roles: Vec<String>,
     columns: Vec<Vec<(u32, u32)>>,
@@ -93,7 +94,7 @@ impl Bars {
     }
 
     fn x(column: u32) -> u32 {
-        LEFT + column * (Self::WIDTH + Self::GAP)
+        BARS_LEFT + column * (Self::WIDTH + Self::GAP)
     }
 
     fn right(&self) -> u32 {
@@ -112,12 +113,12 @@ impl Bars {
     }
 
     fn draw(&self, svg: &mut Svg) {
-        let mut base = 40;
+        let mut baseline = 40;
         for (role, name) in self.roles.iter().enumerate() {
-            base += self.peak(role) * Self::GROUP_HEIGHT + 20;
-            svg.text(16, base - 6, name, "head");
-            svg.line(LEFT - 6, base, self.right());
-            for (at, column) in (0..).zip(&self.columns) {
+            baseline += self.peak(role) * Self::GROUP_HEIGHT + 20;
+            svg.text(16, baseline - 6, name, "heading");
+            svg.line(BARS_LEFT - 6, baseline, self.right());
+            for (step, column) in (0..).zip(&self.columns) {
                 let (old, new) = column.get(role).copied().unwrap_or_default();
                 for level in 0..old + new {
                     let state = if level < old {
@@ -125,18 +126,18 @@ impl Bars {
                     } else {
                         CellState::New
                     };
-                    let y = base - (level + 1) * Self::GROUP_HEIGHT;
-                    svg.cell(Self::x(at), y, Self::WIDTH, Self::GROUP_HEIGHT - 2, state);
+                    let y = baseline - (level + 1) * Self::GROUP_HEIGHT;
+                    svg.cell(Self::x(step), y, Self::WIDTH, Self::GROUP_HEIGHT - 2, state);
                 }
             }
-            base += 20;
+            baseline += 20;
         }
-        for (at, _) in (0..).zip(&self.columns) {
-            let label = match at {
+        for (index, _) in (0..).zip(&self.columns) {
+            let label = match index {
                 0 => "start".to_owned(),
                 step => step.to_string(),
             };
-            svg.centered(Self::x(at) + Self::WIDTH / 2, base + 4, &label);
+            svg.centered(Self::x(index) + Self::WIDTH / 2, baseline + 4, &label);
         }
     }
 }
@@ -191,7 +192,7 @@ fn ds_manifest(image: &str) -> String {
     )
 }
 
-/// The state of each group at each step.
+/// A grid with one row per group and one column per rollout step.
 struct Timeline {
     groups: u32,
     columns: Vec<Column>,
@@ -212,18 +213,18 @@ impl Timeline {
         let peak = peak.unwrap_or_default().max(number(&groups["desired"]));
         let start = number(&groups["ready"]);
         let mut updated: Vec<u32> = Vec::new();
-        let whole = (0..peak).map(|group| (group < start).then_some(CellState::Old));
+        let cells = (0..peak).map(|group| (group < start).then_some(CellState::Old));
         let mut columns = vec![Column {
             label: "start".to_owned(),
             ready: start,
-            cells: whole.collect(),
+            cells: cells.collect(),
         }];
         for step in steps {
             updated.extend(numbers(&step["replaced"]));
             updated.extend(numbers(&step["created"]));
-            let waiting = numbers(&step["notReady"]);
+            let not_ready = numbers(&step["notReady"]);
             let cell = |group: u32| {
-                let state = match (updated.contains(&group), waiting.contains(&group)) {
+                let state = match (updated.contains(&group), not_ready.contains(&group)) {
                     (true, true) => CellState::Unready,
                     (true, false) => CellState::New,
                     (false, _) => CellState::Old,
@@ -237,11 +238,11 @@ impl Timeline {
             });
         }
         let desired = number(&groups["desired"]);
-        let whole = (0..peak).map(|group| (group < desired).then_some(CellState::New));
+        let cells = (0..peak).map(|group| (group < desired).then_some(CellState::New));
         columns.push(Column {
             label: "end".to_owned(),
             ready: desired,
-            cells: whole.collect(),
+            cells: cells.collect(),
         });
         Ok(Self {
             groups: peak,
@@ -251,7 +252,7 @@ impl Timeline {
 
     fn width(&self) -> u32 {
         let columns = u32::try_from(self.columns.len()).unwrap_or_default();
-        LABELS + columns * COLUMN_WIDTH + 16
+        TIMELINE_LEFT + columns * COLUMN_WIDTH + 16
     }
 
     fn height(&self) -> u32 {
@@ -259,7 +260,7 @@ impl Timeline {
     }
 
     fn draw(&self, title: &str, top: u32, svg: &mut Svg) {
-        svg.text(16, top + 16, title, "head");
+        svg.text(16, top + 16, title, "heading");
         let rows = top + 44;
         for group in 0..self.groups {
             let label = format!("group {group}");
@@ -268,8 +269,8 @@ impl Timeline {
         let below = rows + self.groups * ROW_HEIGHT;
         svg.text(16, below + 18, "minimum ready", "small");
         svg.text(16, rows - 8, "replicas, partition", "small");
-        for (at, column) in (0..).zip(&self.columns) {
-            let x = LABELS + at * COLUMN_WIDTH;
+        for (index, column) in (0..).zip(&self.columns) {
+            let x = TIMELINE_LEFT + index * COLUMN_WIDTH;
             svg.centered(x + CELL / 2, rows - 8, &column.label);
             for (group, state) in (0..).zip(&column.cells) {
                 if let Some(state) = state {

@@ -1,24 +1,24 @@
 //! A minimal SVG writer whose output follows the reader's light or dark color scheme.
 
 const STYLE: &str = "  <style>
-    .paper { fill: #ffffff; }
-    .head { font-weight: bold; fill: #1f2937; }
+    .background { fill: #ffffff; }
+    .heading { font-weight: bold; fill: #1f2937; }
     .small { font-size: 12px; fill: #4a5568; }
     .line { stroke: #9aa5b8; fill: none; }
     .frame { stroke: #9aa5b8; fill: none; stroke-dasharray: 5 4; }
     .card { fill: #eef2f8; stroke: #9aa5b8; }
     .old { fill: #b8c4d8; }
     .new { fill: #2d8a5f; }
-    .waits { fill: #ffffff; stroke: #2d8a5f; stroke-width: 1.5; stroke-dasharray: 4 3; }
+    .unready { fill: #ffffff; stroke: #2d8a5f; stroke-width: 1.5; stroke-dasharray: 4 3; }
     @media (prefers-color-scheme: dark) {
-      .paper { fill: #0d1117; }
-      .head { fill: #e6edf3; }
+      .background { fill: #0d1117; }
+      .heading { fill: #e6edf3; }
       .small { fill: #9da7b3; }
       .line, .frame { stroke: #484f58; }
       .card { fill: #1c2430; stroke: #484f58; }
       .old { fill: #56657f; }
       .new { fill: #3fb27f; }
-      .waits { fill: #0d1117; stroke: #3fb27f; }
+      .unready { fill: #0d1117; stroke: #3fb27f; }
     }
   </style>
 ";
@@ -36,7 +36,7 @@ impl CellState {
         match self {
             Self::Old => "old",
             Self::New => "new",
-            Self::Unready => "waits",
+            Self::Unready => "unready",
         }
     }
 }
@@ -50,7 +50,7 @@ impl Svg {
         Self(format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" font-family=\"Helvetica, Arial, sans-serif\" font-size=\"14\" role=\"img\" aria-labelledby=\"title\">
   <title id=\"title\">{title}</title>
-{STYLE}  <rect class=\"paper\" width=\"{width}\" height=\"{height}\"/>
+{STYLE}  <rect class=\"background\" width=\"{width}\" height=\"{height}\"/>
 "
         ))
     }
@@ -87,9 +87,9 @@ impl Svg {
         self.rectangle("card", x, y, width, height);
         self.centered(x + width / 2, y + height / 2 - 4, kind);
         let middle = x + width / 2;
-        let base = y + height - 7;
+        let baseline = y + height - 7;
         self.0.push_str(&format!(
-            "  <text class=\"head\" x=\"{middle}\" y=\"{base}\" text-anchor=\"middle\">{name}</text>\n"
+            "  <text class=\"heading\" x=\"{middle}\" y=\"{baseline}\" text-anchor=\"middle\">{name}</text>\n"
         ));
     }
 

@@ -19,7 +19,7 @@ impl FromStr for Version {
     fn from_str(text: &str) -> Result<Self, String> {
         let (numbers, prerelease) = text
             .split_once('-')
-            .map_or((text, None), |(a, b)| (a, Some(b)));
+            .map_or((text, None), |(numbers, suffix)| (numbers, Some(suffix)));
         let parts: Vec<_> = numbers.split('.').collect();
         let is_number = |part: &&str| {
             let leads_with_zero = part.len() > 1 && part.starts_with('0');

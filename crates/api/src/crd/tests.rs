@@ -202,7 +202,7 @@ fn template_lists_keep_their_map_keys() {
     assert_eq!(tolerations["x-kubernetes-list-type"], "atomic");
 }
 
-/// The API server rejects the CRD otherwise.
+/// The API server rejects a CRD with a list map key that is neither required nor defaulted.
 #[test]
 fn map_keys_are_required_or_defaulted() {
     for file in [LWS, DS, SCALER] {
@@ -346,7 +346,7 @@ fn no_placeholder_or_derived_default_object_is_left() {
 
 #[test]
 fn embedded_schemas_have_every_field_of_k8s_openapi() {
-    fn library<T: JsonSchema>() -> Value {
+    fn derived<T: JsonSchema>() -> Value {
         let settings = schemars::generate::SchemaSettings::openapi3()
             .with(|settings| settings.inline_subschemas = true);
         settings
@@ -354,29 +354,29 @@ fn embedded_schemas_have_every_field_of_k8s_openapi() {
             .into_root_schema_for::<T>()
             .to_value()
     }
-    let fragments = Fragments::read().unwrap();
-    for (library, fragment) in [
+    let schemas = EmbeddedSchemas::read().unwrap();
+    for (derived, embedded) in [
         (
-            library::<PodSpec>(),
-            &fragments.pod_template["properties"]["spec"],
+            derived::<PodSpec>(),
+            &schemas.pod_template["properties"]["spec"],
         ),
         (
-            library::<PersistentVolumeClaimSpec>(),
-            &fragments.claim_template["properties"]["spec"],
+            derived::<PersistentVolumeClaimSpec>(),
+            &schemas.claim_template["properties"]["spec"],
         ),
     ] {
         let mut known = Vec::new();
-        walk(fragment, "", &mut |path, _| known.push(path.to_string()));
+        walk(embedded, "", &mut |path, _| known.push(path.to_string()));
         let mut count = 0;
-        walk(&library, "", &mut |path, _| {
+        walk(&derived, "", &mut |path, _| {
             count += 1;
             let in_metadata = path.contains(".metadata.");
             assert!(
                 in_metadata || known.iter().any(|known| known == path),
-                "the fragment lacks {path}"
+                "the embedded schema lacks {path}"
             );
         });
-        assert!(count > 15, "the library's schema was not walked");
+        assert!(count > 15, "the k8s-openapi schema was not walked");
     }
 }
 

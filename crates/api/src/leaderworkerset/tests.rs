@@ -61,19 +61,14 @@ fn explicit_fields_override_defaults() {
 }
 
 #[test]
-fn empty_enum_value_reads_as_absent() {
-    let spec =
-        spec(json!({"groupIdentity": "", "startupPolicy": "", "rolloutStrategy": {"type": ""}}));
-    assert_eq!((spec.group_identity, spec.startup_policy), (None, None));
-    assert_eq!(spec.rollout_strategy.unwrap().type_, None);
-}
-
-#[test]
-fn unknown_enum_value_reads_as_absent() {
-    assert_eq!(
-        spec(json!({"groupIdentity": "Numbered"})).group_identity,
-        None
-    );
+fn empty_or_unknown_enum_value_reads_as_absent() {
+    for value in ["", "Unknown"] {
+        let spec = spec(
+            json!({"groupIdentity": value, "startupPolicy": value, "rolloutStrategy": {"type": value}}),
+        );
+        assert_eq!((spec.group_identity, spec.startup_policy), (None, None));
+        assert_eq!(spec.rollout_strategy.unwrap().type_, None);
+    }
 }
 
 #[test]

@@ -3,15 +3,14 @@
 //! Most LeaderWorkerSet rules are attached to the root schema rather than to the spec type, because
 //! DisaggregatedSet roles embed that type and must stay mutable.
 //!
-//! Rules compare only presence, numbers and literals with the old object. Comparing objects, lists
-//! or unbounded strings exceeds the API server's cost budget.
+//! Rules that read `oldSelf` compare only the presence of fields, numbers and enum values.
+//! Comparing objects, lists or unbounded strings exceeds the API server's cost budget.
 
 use kube::core::{Reason, Rule};
-use serde_json::{Value, json};
 
 use crate::messages;
 
-/// Field paths that violations are reported at.
+// Field paths that violations are reported at.
 const SUBGROUP_FIELD: &str = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
 const MAX_RESTARTS_FIELD: &str = ".spec.leaderWorkerTemplate.maxGroupRestarts";
 const BACKOFF_FIELD: &str = ".spec.leaderWorkerTemplate.restartBackoff";
@@ -21,7 +20,7 @@ const TERMINATION_FIELD: &str = ".spec.podTerminationPolicy";
 const IDENTITY_FIELD: &str = ".spec.groupIdentity";
 const REPLACEMENT_FIELD: &str = ".spec.groupReplacementPolicy";
 
-/// Expressions on `self` or `oldSelf`. They use optional chaining because any field may be absent.
+// Expressions on `self` or `oldSelf`. They use optional chaining because any field may be absent.
 const POLICY: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy";
 const SUBGROUP: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize";
 const EXCLUDED: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'";
@@ -64,24 +63,24 @@ fn subgroup_rules() -> Vec<Rule> {
         "oldSelf.{SUBGROUP}.hasValue() && oldSelf.{SUBGROUP}.orValue(1) == {subgroup} \
          && oldSelf.{SIZE} == self.{SIZE} && (oldSelf.{EXCLUDED}) == (self.{EXCLUDED})"
     );
-    let part = |message, condition: String| {
+    let size_rule = |message, condition: String| {
         let holds = format!("!self.{SUBGROUP}.hasValue() || {condition}");
         ratcheting(message, SUBGROUP_FIELD, holds, unchanged.clone())
     };
     vec![
         required,
-        part(messages::SUBGROUP_SIZE_POSITIVE, format!("{subgroup} >= 1")),
-        part(
+        size_rule(messages::SUBGROUP_SIZE_POSITIVE, format!("{subgroup} >= 1")),
+        size_rule(
             messages::SUBGROUP_SIZE_DIVIDES,
             format!(
                 "{subgroup} < 1 || self.{SIZE} % {subgroup} == 0 || (self.{SIZE} - 1) % {subgroup} == 0"
             ),
         ),
-        part(
+        size_rule(
             messages::SUBGROUP_SIZE_FITS,
             format!("{subgroup} < 1 || {subgroup} <= self.{SIZE}"),
         ),
-        part(
+        size_rule(
             messages::SUBGROUP_SIZE_EXCLUDED,
             format!("{subgroup} < 1 || !(self.{EXCLUDED}) || (self.{SIZE} - 1) % {subgroup} == 0"),
         ),
@@ -90,12 +89,12 @@ fn subgroup_rules() -> Vec<Rule> {
 
 /// Returns the rules for `maxGroupRestarts` and the backoff. Their minimums are in the schema.
 fn restart_rules() -> Vec<Rule> {
-    let needs_recreation = |message, field, field_name: &str| {
+    let needs_recreation = |message, field, expression: &str| {
         ratcheting(
             message,
             field,
-            format!("!self.{field_name}.hasValue() || self.{RECREATES}"),
-            format!("oldSelf.{field_name}.hasValue() && !(oldSelf.{RECREATES})"),
+            format!("!self.{expression}.hasValue() || self.{RECREATES}"),
+            format!("oldSelf.{expression}.hasValue() && !(oldSelf.{RECREATES})"),
         )
     };
     vec![
@@ -172,24 +171,24 @@ fn transition_rules() -> Vec<Rule> {
 }
 
 /// Returns the rules of a group or subgroup placement: only an exclusive one has a topology key.
-pub(crate) fn placement() -> Value {
+pub(crate) fn placement() -> Vec<Rule> {
     let has_key = "(has(self.topology) && size(self.topology) > 0)";
-    json!([
+    vec![
         rule(
             messages::TOPOLOGY_REQUIRED,
             ".topology",
-            format!("self.type != 'ExclusiveTopology' || {has_key}")
+            format!("self.type != 'ExclusiveTopology' || {has_key}"),
         ),
         rule(
             messages::TOPOLOGY_UNUSED,
             ".topology",
-            format!("self.type != 'None' || !{has_key}")
+            format!("self.type != 'None' || !{has_key}"),
         ),
-    ])
+    ]
 }
 
-/// Builds a ratcheting rule: an object that already violates it can still be updated, as long as
-/// the fields involved are `unchanged`.
+/// Builds a ratcheting rule from the CEL expression `holds`. An object that already violates it can
+/// still be updated, as long as the expression `unchanged` is true.
 fn ratcheting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
     rule(message, field, format!("{holds} || ({unchanged})")).optional_old_self(true)
 }
@@ -198,23 +197,20 @@ fn rule(message: &str, field: &str, rule: String) -> Rule {
     Rule::new(rule).message(message).field_path(field)
 }
 
-/// Returns the rule that static roles without sub-roles are scaled to zero together or not at all.
-pub(crate) fn roles() -> Value {
+/// Returns the rule that either all or none of the roles without external scaling or sub-roles have
+/// 0 replicas.
+pub(crate) fn roles() -> Vec<Rule> {
     let static_roles = "self.roles.filter(x, (!has(x.subRoles) || x.subRoles.size() == 0) \
                     && (!has(x.scaling) || x.scaling.mode != 'External'))";
-    json!([{
-        "message": messages::ROLES_ZERO_OR_NOT,
-        "rule": format!(
-            "{static_roles}.all(x, !has(x.spec) || !has(x.spec.replicas) || x.spec.replicas == 0) \
-             || {static_roles}.all(x, !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))"
-        ),
-    }])
+    let rule = format!(
+        "{static_roles}.all(x, !has(x.spec) || !has(x.spec.replicas) || x.spec.replicas == 0) \
+         || {static_roles}.all(x, !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))"
+    );
+    vec![Rule::new(rule).message(messages::ROLES_ZERO_OR_NOT)]
 }
 
 /// Returns the rule that an External sub-role does not set `replicas`.
-pub(crate) fn sub_roles() -> Value {
-    json!([{
-        "message": messages::EXTERNAL_WITHOUT_REPLICAS,
-        "rule": "!has(self.scaling) || self.scaling.mode != 'External' || !has(self.replicas)",
-    }])
+pub(crate) fn sub_roles() -> Vec<Rule> {
+    let rule = "!has(self.scaling) || self.scaling.mode != 'External' || !has(self.replicas)";
+    vec![Rule::new(rule).message(messages::EXTERNAL_WITHOUT_REPLICAS)]
 }

@@ -85,7 +85,8 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     errors
 }
 
-/// Repeats the limits of the schema, which bounds the work for a request that bypasses it.
+/// Enforces the list limits of the CRD schema again, to bound the work for a request that was not
+/// validated against that schema.
 fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
     errors.limit_items("spec.roles", spec.roles.len(), MAX_ROLES);
     for (index, role) in spec.roles.iter().enumerate() {
@@ -143,7 +144,8 @@ fn check_role(
     }
 }
 
-/// Returns the metadata of the role's LeaderWorkerSets, to the extent that it is known.
+/// Returns the labels, annotations and controller reference of the role's LeaderWorkerSets. Their
+/// names are generated later, so the name is empty.
 fn child_metadata(view: &RoleView<'_>) -> Metadata {
     let metadata = view.role.metadata.clone().unwrap_or_default();
     Metadata {
@@ -171,6 +173,8 @@ fn check_strategy(view: &RoleView<'_>, errors: &mut ErrorList) {
     }
 }
 
+/// Denies several slices (independent copies of all roles) if a DisaggregatedSetRoleScaler sets the
+/// replicas of any role or sub-role.
 fn check_slices(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
     let mut sub_roles = spec.roles.iter().flat_map(|role| role.sub_roles());
     let has_scaler = roles.iter().any(RoleView::is_external)

@@ -12,7 +12,8 @@ use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{Kind, Lws, ObjectKey, Pod, Uid, membership};
 
-/// The age up to which a replacement can be hit by a retry. `kubectl drain` retries every 5 s.
+/// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
+/// same name. `kubectl drain` retries every 5 s.
 const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
 /// The time past its grace period after which a terminating pod counts as stuck.
 const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
@@ -29,7 +30,8 @@ pub struct Request {
     pub pod: ObjectKey,
     /// The preconditions of the eviction.
     pub preconditions: Preconditions,
-    /// The result of [`is_draining`], after [`Decision::Replaced`] has asked for it.
+    /// Whether the pod's node is being drained. The caller starts with `false`, and looks the node
+    /// up with [`is_draining`] only after a [`Decision::Replaced`].
     pub is_node_draining: bool,
 }
 
@@ -42,7 +44,8 @@ pub enum Decision {
     Wait,
     /// Respond with 409, because a precondition does not match.
     Conflict,
-    /// Look the pod up. Allowing the eviction could hit a replacement that is created meanwhile.
+    /// Read the pod from the API server, because it is not cached. Allowing the eviction could
+    /// evict a replacement pod that is created meanwhile.
     Uncached,
     /// Respond with 404 unless the node is being drained. The pod has just replaced an evicted one,
     /// and clients that retry by name would otherwise evict the group again and again.
@@ -56,7 +59,8 @@ pub enum Decision {
     EvictLeader(ObjectKey, Uid),
 }
 
-/// Decides an eviction. Pods outside of sets with a disruption policy are always allowed.
+/// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
+/// disruption policy.
 pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
     let Some(pod) = cache.pod(&request.pod) else {
         return if has_member_name(&request.pod, cache) {
@@ -65,7 +69,10 @@ pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
             Decision::Allow
         };
     };
-    let lws = pod.meta.lws_key().and_then(|key| protected(&key, cache));
+    let lws = pod
+        .meta
+        .lws_key()
+        .and_then(|key| protected_lws(&key, cache));
     let Some(lws) = lws.filter(|lws| cache.is_member(lws, pod)) else {
         return Decision::Allow;
     };
@@ -77,7 +84,8 @@ pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
         return Decision::Conflict;
     }
     if pod.meta.is_terminating() {
-        // Without a UID, the eviction could reach the API server's storage after the replacement.
+        // Without a UID precondition, the API server could apply the eviction to the replacement
+        // pod.
         return if uid.is_some() {
             Decision::Allow
         } else {
@@ -109,7 +117,7 @@ pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
     }
 }
 
-/// Returns whether a drain of the node concerns a pod that was created at `created`. A pod that is
+/// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
 /// younger than the drain's taint tolerates it, and would return to the node after each eviction.
 pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
     let mut taints = node.taints.iter().flatten();
@@ -122,8 +130,8 @@ pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
     }
 }
 
-/// Returns the LeaderWorkerSet if evictions move its groups as a whole.
-fn protected<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
+/// Returns the LeaderWorkerSet if it has a disruption policy and recreates its groups as a whole.
+fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     let lws = cache.lws(key)?;
     let is_protected = cache.has_disruption_policy(lws)
         && lws.spec.leader_worker_template.recreates_groups()
@@ -131,23 +139,26 @@ fn protected<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     is_protected.then_some(lws)
 }
 
-/// Returns whether a [`protected`] set with `groupIdentity: Ordinal` names its pods like this.
+/// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
+/// `groupIdentity: Ordinal`.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
         parse_ordinal(parent)
     });
     parents
         .take(2)
-        .filter_map(|(parent, _)| protected(&pod.sibling(parent), cache))
+        .filter_map(|(parent, _)| protected_lws(&pod.sibling(parent), cache))
         .any(|lws| lws.spec.group_identity() == GroupIdentity::Ordinal)
 }
 
-/// Returns the leader whose deletion removes `pod`, or else the decision for that pod.
+/// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
+/// leader.
 fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, Decision> {
     if pod.is_leader() {
         return Ok(pod);
     }
-    // The garbage collector is about to delete a pod whose owner is missing, but not an orphan.
+    // A pod whose owner no longer exists is about to be garbage collected, so its eviction waits.
+    // Nothing deletes a pod without an owner reference, so its eviction is allowed.
     let mut owner = pod.meta.controller_ref.as_ref().ok_or(Decision::Allow)?;
     let sts = cache.stateful_set_by_uid(&owner.uid).map(|sts| &**sts);
     if owner.kind == Kind::StatefulSet.name() {

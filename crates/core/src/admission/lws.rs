@@ -163,7 +163,8 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     claims::check(lws, None, &mut errors);
     restarts::check(lws.template(), &mut errors);
     identity::check(lws, &mut errors);
-    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule.
+    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. A role
+    // that is only scaled is compared with itself, which keeps just the warnings.
     errors.ratchet(lws, context.is_only_scaled.then_some(lws), check_pods);
     scheduling::check_spec(
         lws,

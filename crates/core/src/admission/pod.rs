@@ -1,5 +1,6 @@
 //! Mutates a new pod of a LeaderWorkerSet, using only the pod itself. Its group is identified by an
-//! index (Ordinal) or by a generated key (Hash); see [`crate::model::identity`].
+//! index (`groupIdentity: Ordinal`) or by a generated key (`groupIdentity: Hash`); see
+//! [`crate::model::identity`].
 //!
 //! Admission edits a copy of the pod and returns the difference as a JSON patch.
 
@@ -10,6 +11,7 @@ mod placement;
 mod tpu;
 
 use json_patch::Patch;
+use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use object::{Pod, Role, list_at, str_at};
 use placement::{Level, add_exclusive_terms};
@@ -122,12 +124,12 @@ fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
         name_ordinal_leader(pod)?
     };
     if pod.annotation(annotation::SUBDOMAIN_POLICY) == Some("UniquePerReplica") {
-        let own = if pod.is_hash() {
+        let subdomain = if pod.is_hash() {
             pod.hostname()
         } else {
             pod.name
         };
-        pod.set(&["spec", "subdomain"], own.into());
+        pod.set(&["spec", "subdomain"], subdomain.into());
     }
     add_exclusive_terms(pod, Level::Group, &key);
     if needs_subgroup(pod) && !pod.excludes_leader() {
@@ -162,6 +164,7 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
             format!("{lws_name}-{}", short_key(&key)).into(),
         );
     }
+    // When the ReplicaSet scales down, it should delete gated leaders before running ones.
     if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
         pod.set_annotation(annotation::POD_DELETION_COST, COST_WHILE_GATED.to_owned());
     }
@@ -197,13 +200,15 @@ fn join_subgroup(pod: &mut Pod<'_>, group: &str, index: i64) {
     add_exclusive_terms(pod, Level::Subgroup, &key);
 }
 
-/// Keeps the pod from being scheduled until the group controller removes the gate.
+/// Adds the scheduling gate that keeps a leader from being scheduled until a controller removes it,
+/// for example once the pods of the previous group are gone.
 fn add_gate(pod: &mut Pod<'_>) {
     let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
     if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
+        let name = REPLACEMENT_GATE.to_owned();
         pod.push(
             &["spec", "schedulingGates"],
-            json!({"name": REPLACEMENT_GATE}),
+            json!(PodSchedulingGate { name }),
         );
     }
 }

@@ -1,34 +1,39 @@
-//! Keeps `kubectl rollout restart` of a set's StatefulSets within the rollout budget.
+//! Keeps `kubectl rollout restart` of a LeaderWorkerSet's StatefulSets within its `maxUnavailable`
+//! and `maxSurge`.
 //!
 //! The StatefulSet controller knows nothing about groups. It would delete leaders regardless of
 //! their workers and of `maxUnavailable: 0`, and a worker of every group at the same time.
 
-use json_patch::Patch;
+use json_patch::jsonptr::Pointer;
+use json_patch::{Patch, PatchOperation, ReplaceOperation};
 use lws_api::names::{annotation, label};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::model::Kind;
 
 const PARTITION: &str = "/spec/updateStrategy/rollingUpdate/partition";
 
-/// Returns the denial message if the update restarts a worker StatefulSet.
+/// Admits an update of a StatefulSet. Returns the patch to apply, or `None` if nothing changes.
 ///
-/// Such a restart cannot be held back with a partition, because a group is unready while its
-/// StatefulSet has an update pending.
-pub fn validate(new: &Value, old: &Value) -> Option<String> {
-    let leader = controller_name(old, Kind::Pod)?;
-    (restarted_at(new) != restarted_at(old)).then(|| {
-        format!(
+/// # Errors
+/// Returns the denial message if the update restarts a worker StatefulSet. A partition cannot delay
+/// such a restart, because a group is unready while its StatefulSet has an update pending.
+pub fn admit_update(new: &Value, old: &Value) -> Result<Option<Patch>, String> {
+    if let Some(leader) = controller_name(old, Kind::Pod)
+        && restarted_at(new) != restarted_at(old)
+    {
+        return Err(format!(
             "restarting a worker StatefulSet would bypass the rollout budget; restart the leader \
              StatefulSet or Deployment to replace all groups, or delete pod {leader} to replace \
              this one"
-        )
-    })
+        ));
+    }
+    Ok(raise_partition(new, old))
 }
 
-/// Raises the partition above all leaders if the template changes without a new revision. The
-/// controller then lowers it group by group.
-pub fn mutate(new: &Value, old: &Value) -> Option<Patch> {
+/// Raises the partition of a leader StatefulSet above all its pods if the template changes but the
+/// revision label does not. The LeaderWorkerSet controller then lowers it group by group.
+fn raise_partition(new: &Value, old: &Value) -> Option<Patch> {
     controller_name(new, Kind::LeaderWorkerSet)?;
     let is_edited = revision(new) == revision(old)
         && new.pointer("/spec/template") != old.pointer("/spec/template");
@@ -36,7 +41,10 @@ pub fn mutate(new: &Value, old: &Value) -> Option<Patch> {
     if !is_edited || new.pointer(PARTITION)?.as_i64()? >= replicas {
         return None;
     }
-    serde_json::from_value(json!([{"op": "replace", "path": PARTITION, "value": replicas}])).ok()
+    Some(Patch(vec![PatchOperation::Replace(ReplaceOperation {
+        path: Pointer::from_static(PARTITION).to_buf(),
+        value: replicas.into(),
+    })]))
 }
 
 /// Returns the name of the StatefulSet's controller, if it is of this kind.
@@ -59,6 +67,8 @@ fn revision(sts: &Value) -> Option<&Value> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -72,11 +82,11 @@ mod tests {
             let old = json!({"metadata": {"ownerReferences": owners}});
             let mut new = old.clone();
             new["spec"]["template"]["metadata"]["annotations"][key] = json!("now");
-            let denial = validate(&new, &old);
+            let denial = admit_update(&new, &old).err();
             assert_eq!(denial.is_some(), is_denied, "{owner} {key}");
             assert!(denial.is_none_or(|message| message.contains("delete pod llm-0 ")));
             // Workers inherit the annotation from `kubectl lws rollout restart`.
-            assert_eq!(validate(&new, &new), None);
+            assert_eq!(admit_update(&new, &new), Ok(None));
         }
     }
 
@@ -104,7 +114,7 @@ mod tests {
             let mut new = old.clone();
             new["spec"]["template"] = json!({"metadata": {"annotations": {"restartedAt": "now"}}});
             json_patch::merge(&mut new, &change);
-            let patch = mutate(&new, &old).unwrap_or_default();
+            let patch = admit_update(&new, &old).unwrap().unwrap_or_default();
             json_patch::patch(&mut new, &patch).unwrap();
             assert_eq!(
                 new.pointer(PARTITION).and_then(Value::as_i64),

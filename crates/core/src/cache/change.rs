@@ -43,7 +43,8 @@ pub trait Object: PartialEq + Sized {
     /// Returns the metadata.
     fn meta(&self) -> &Meta;
 
-    /// Returns the cached version of this object. Only kinds that dominate memory implement it.
+    /// Returns the cached version of this object. Only the kinds that use the most memory implement
+    /// it.
     fn cached<'a>(&self, _cache: &'a Cache) -> Option<&'a Arc<Self>> {
         None
     }

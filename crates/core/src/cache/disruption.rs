@@ -16,7 +16,8 @@ const EVICTED: &str = "EvictionByEvictionAPI";
 pub(super) struct Disruptions {
     pub pdbs: Objects<Pdb>,
     by_controller: Index<Uid>,
-    /// The names of Ordinal leaders whose previous pod was evicted, by LeaderWorkerSet.
+    /// The names of leaders whose previous pod was evicted, by LeaderWorkerSet. Only
+    /// `groupIdentity: Ordinal` reuses these names.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
 
@@ -67,7 +68,8 @@ impl Cache {
                 namespaces.insert(pdb.meta.key.namespace.clone());
             }
         }
-        // A budget can select the leaders of any set in its namespace, or occupy a needed name.
+        // A PodDisruptionBudget can select the leaders of any LeaderWorkerSet in its namespace, or
+        // have the name that the controller needs for its own.
         for lws in namespaces
             .iter()
             .flat_map(|name| in_namespace(&self.leader_worker_sets, name))
@@ -80,7 +82,7 @@ impl Cache {
         triggers
     }
 
-    /// Records whether a deleted Ordinal leader was evicted.
+    /// Records whether a deleted leader with `groupIdentity: Ordinal` was evicted.
     pub(super) fn record_eviction(&mut self, delta: &Delta<Pod>) {
         if let (Some(pod), None) = (&delta.old, &delta.new)
             && pod.is_leader()

@@ -15,8 +15,9 @@ pub(super) enum Edit {
 /// A sorted set of keys with reference counts, because several pods can add the key of the same
 /// group.
 ///
-/// There are sets for every group, and most hold only a few keys. A B-tree would allocate room for
-/// 11 in each. A relist adds and removes keys in name order, which a deque does without shifting.
+/// The cache has several of these sets per group, and most hold only a few keys. A `BTreeSet` would
+/// allocate room for 11 keys in each. A relist adds and removes keys in name order, which a deque
+/// does without shifting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KeySet(VecDeque<(ObjectKey, usize)>);
 

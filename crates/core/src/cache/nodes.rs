@@ -120,13 +120,15 @@ impl Cache {
         }
     }
 
-    /// Triggers the owners of a pod on a lost node, and of a leader that may be waiting for one.
+    /// Enqueues the group and LeaderWorkerSet of a pod on a lost node, and of a deleted leader
+    /// whose finalizers may be waiting for such a pod.
     pub(super) fn trigger_for_lost_pod(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if self.lost_nodes.states.is_empty() {
             return;
         }
         for pod in delta.versions() {
-            if self.lost_nodes.get(pod).is_some() || (pod.is_leader() && pod.is_released) {
+            if self.lost_nodes.get(pod).is_some() || (pod.is_leader() && pod.awaits_only_finalizers)
+            {
                 triggers.add_owners(pod);
             }
         }
@@ -140,7 +142,8 @@ impl Cache {
         self.pods.by_node.lookup(&node.into(), &self.pods.objects)
     }
 
-    /// Returns whether the pod's group has a failure policy or a readiness gate.
+    /// Returns whether the deletion of the pod's node affects its group, which requires a failure
+    /// policy or the `group-ready` readiness gate.
     fn depends_on_node_existence(&self, pod: &Pod) -> bool {
         let lws = pod.meta.lws_key().and_then(|key| self.lws(&key));
         if lws.is_some_and(|lws| lws.spec.failure_policy.is_some()) {

@@ -1,5 +1,5 @@
 //! Indexes the objects whose owner references the controllers maintain: PersistentVolumeClaims and
-//! orphans. An object's *name label* names its LeaderWorkerSet or DisaggregatedSet.
+//! orphans, which have no controller reference.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ impl Cache {
         self.claims_by_lws.lookup(lws_key, &self.claims)
     }
 
-    /// Returns the claims that have the name label of the DisaggregatedSet `ds`.
+    /// Returns the claims labeled with the name of a DisaggregatedSet.
     pub fn disaggregated_claims<'a>(
         &'a self,
         ds: &ObjectKey,
@@ -25,8 +25,8 @@ impl Cache {
         self.claims_by_ds.lookup(ds, &self.claims)
     }
 
-    /// Enqueues the LeaderWorkerSets of changed DisaggregatedSets that have claims, because they
-    /// follow the retention policy of their role.
+    /// Enqueues the LeaderWorkerSets that have claims if the spec of their DisaggregatedSet
+    /// changed, because the claims follow the retention policy in that spec.
     pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
         let changed = triggers.ds_spec_changed.iter();
         let children = changed.flat_map(|ds| self.children_of(ds));
@@ -45,7 +45,8 @@ impl Cache {
             || owned.any(|claim| claim.origin().is_some() && !claim.meta.is_terminating())
     }
 
-    /// Returns the keys of the objects that have a LeaderWorkerSet's name label and no controller.
+    /// Returns the keys of the objects that are labeled with the name of a LeaderWorkerSet and have
+    /// no controller.
     ///
     /// Pods, Services, ControllerRevisions and Workloads are indexed.
     pub fn orphans_of<'a>(

@@ -13,7 +13,7 @@ use crate::model::identity::parse_ordinal;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::{ControllerRef, ObjectKey, Pod, Uid};
 
-/// The time for which a standby replica keeps a tombstone. It must outlast a leader election.
+/// The time for which a standby manager keeps a tombstone. It must outlast a leader election.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
 /// The record of a deleted worker pod.
@@ -74,8 +74,9 @@ pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
     }
 }
 
-/// Returns whether the pod is a leader that waits at [our scheduling gate](Pod::is_gated).
-pub(super) fn is_gated(pod: &Pod) -> bool {
+/// Returns whether the pod is a leader with the [`group-replacement` scheduling
+/// gate](Pod::is_gated).
+pub(super) fn is_gated_leader(pod: &Pod) -> bool {
     pod.is_leader() && pod.is_gated()
 }
 
@@ -100,11 +101,12 @@ pub(super) struct Pods {
     pub(super) by_group_index: Index<(ObjectKey, Box<str>)>,
     /// Groups with at least one pod, by LeaderWorkerSet.
     pub(super) groups_by_lws: Index<ObjectKey>,
-    /// Groups with a gated leader, by LeaderWorkerSet.
+    /// Groups whose leader has the `group-replacement` scheduling gate, by LeaderWorkerSet.
     pub(super) gated: Index<ObjectKey>,
     /// Groups in restart backoff, by LeaderWorkerSet.
     pub(super) in_backoff: Index<ObjectKey>,
-    /// Groups with a pod that a finalizer keeps after `maxGroupRestarts`, by LeaderWorkerSet.
+    /// Groups that exceeded `maxGroupRestarts` and have a pod that a finalizer keeps, by
+    /// LeaderWorkerSet.
     pub(super) retained: Index<ObjectKey>,
     /// Pods by node name.
     pub(super) by_node: Index<Box<str>>,
@@ -167,7 +169,7 @@ impl Pods {
         if pod.is_leader() {
             self.leaders.edit(edit, &lws_key, pod.key());
         }
-        if is_gated(pod) {
+        if is_gated_leader(pod) {
             self.gated.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() && pod.is_recreate_pending() {

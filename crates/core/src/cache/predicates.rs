@@ -1,4 +1,4 @@
-//! Filters out the updates that cannot change a plan.
+//! Filters out the watch events that need no reconcile, like controller-runtime's predicates.
 //!
 //! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
 
@@ -74,8 +74,8 @@ impl Cache {
     }
 }
 
-/// Returns the inputs of the `group-ready` readiness gate that the index of `Ready` workers does
-/// not cover.
+/// Returns whether a pod with the `group-ready` readiness gate has ready containers, and the status
+/// of that condition. Changes of `Ready` are handled in `ready_workers.rs`.
 fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
     let is_up = pod.phase == Phase::Running && pod.containers_ready;
     (pod.has_group_gate && is_up, pod.group_ready)

@@ -1,8 +1,8 @@
 //! Counts the ready pods of worker StatefulSets.
 //!
 //! The StatefulSet controller has little concurrency and writes a status only after it has created
-//! the pods of earlier queue items. While many groups start, that status trails the pods by many
-//! seconds, so group readiness is derived from the pods.
+//! the pods of earlier queue items. While many groups start, that status lags behind the pods by
+//! many seconds, so group readiness is derived from the pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -29,7 +29,7 @@ pub(super) struct Gangs {
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodGroups<T> {
     objects: Objects<T>,
-    /// PodGroups by LeaderWorkerSet name label.
+    /// PodGroups by the LeaderWorkerSet in their labels.
     by_lws: Index<ObjectKey>,
     /// Pods by the PodGroup that they reference.
     members: Index<ObjectKey>,
@@ -73,9 +73,9 @@ impl<T> PodGroups<T> {
         (actual == uid).then_some(*since)
     }
 
-    fn index_member(&mut self, delta: &Delta<Pod>, named: fn(&Pod) -> &str) {
+    fn index_member(&mut self, delta: &Delta<Pod>, pod_group_name: fn(&Pod) -> &str) {
         for (pod, edit) in delta.edits() {
-            let name = named(pod);
+            let name = pod_group_name(pod);
             if name.is_empty() {
                 continue;
             }

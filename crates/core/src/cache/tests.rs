@@ -27,8 +27,8 @@ pub(crate) type Edit<'a> = (&'a str, Value);
 fn edited(mut object: Value, edits: &[Edit<'_>]) -> Value {
     for (pointer, value) in edits {
         let parent = pointer.rsplit_once('/').unwrap();
-        let place = object.pointer_mut(parent.0).unwrap();
-        place[parent.1.replace("~1", "/")] = value.clone();
+        let target = object.pointer_mut(parent.0).unwrap();
+        target[parent.1.replace("~1", "/")] = value.clone();
     }
     object
 }
@@ -152,7 +152,7 @@ pub(crate) fn terminating() -> Edit<'static> {
     ("/metadata/deletionTimestamp", "2026-01-01T00:00:00Z".into())
 }
 
-/// Adds the scheduling gate at which a new leader waits.
+/// Adds the scheduling gate that holds back a new leader.
 fn gated() -> Edit<'static> {
     ("/spec/schedulingGates", json!([{"name": REPLACEMENT_GATE}]))
 }

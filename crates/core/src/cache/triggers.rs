@@ -1,8 +1,8 @@
 //! Maps a change of an object to the keys that must be reconciled.
 //!
 //! Triggers are computed from both versions of the object, after the indexes are updated. Each kind
-//! has its own watch, so events can arrive in any order: every input of a plan must trigger that
-//! plan's key, in case it arrives last.
+//! has its own watch, so events can arrive in any order: every object that a reconcile reads must
+//! trigger it, in case that object arrives last. Hash is a value of `groupIdentity`.
 //!
 //! Three classes of groups wait for changes outside of the group:
 //!
@@ -17,7 +17,7 @@ use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
 
 use super::Cache;
 use super::change::{Delta, Object, in_namespace};
-use super::pods::{group_of, is_gated};
+use super::pods::{group_of, is_gated_leader};
 use super::predicates::is_routine_status_update;
 use crate::model::{
     ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
@@ -70,8 +70,8 @@ impl Triggers {
         self.ds.insert(ds_key);
     }
 
-    /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one in its
-    /// name label, which may be waiting for an object of another owner to release a name.
+    /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one that it
+    /// is labeled with, which may be waiting for an object of another owner to release a name.
     pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
         for version in delta.versions() {
             let meta = version.meta();
@@ -149,7 +149,7 @@ impl Cache {
             let meta = &version.meta;
             triggers.lws.extend(meta.lws_key());
             triggers.lws.extend(controlling_lws(meta));
-            // Without the name label, the StatefulSet does not belong to a group.
+            // A StatefulSet that is not labeled with a LeaderWorkerSet does not belong to a group.
             if meta.labels.get(label::NAME).is_none() {
                 continue;
             }
@@ -170,7 +170,8 @@ impl Cache {
         }
     }
 
-    /// Skips gated groups, because the LeaderWorkerSet controller ungates Hash leaders.
+    /// Triggers the LeaderWorkerSet and its retained groups. Gated groups are skipped, because the
+    /// LeaderWorkerSet controller removes the gates of Hash leaders.
     pub(super) fn trigger_for_deployment(
         &self,
         delta: &Delta<Deployment>,
@@ -225,7 +226,7 @@ impl Cache {
             triggers.lws.extend(controlling_lws(&version.meta));
             let group = controlling_pod(&version.meta);
             let leader = group.as_ref().and_then(|group| self.pod(group));
-            let waiting = leader.filter(|leader| is_gated(leader) && leader.is_hash());
+            let waiting = leader.filter(|leader| is_gated_leader(leader) && leader.is_hash());
             triggers
                 .lws
                 .extend(waiting.and_then(|leader| leader.meta.lws_key()));
@@ -240,7 +241,7 @@ impl Cache {
         waiting: &mut WaitingGroups,
     ) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
-        // The predicate scans the group, so a batch evaluates it only once for each group.
+        // `is_routine_update` scans the group, so a relist calls it only once for each group.
         let is_repeated = new.is_some_and(|pod| !waiting.changed.insert(group_of(pod)));
         if is_repeated || !self.is_routine_update(delta) {
             triggers
@@ -261,15 +262,15 @@ impl Cache {
         {
             waiting.retained.extend(pod.meta.lws_key());
         }
-        let left = old.and_then(|pod| pod.meta.lws_key());
-        let joined = new.and_then(|pod| pod.meta.lws_key());
+        let old_lws = old.and_then(|pod| pod.meta.lws_key());
+        let new_lws = new.and_then(|pod| pod.meta.lws_key());
         // Only Hash leaders compete with each other for the removal of their gates.
         let gated_leader_added =
-            old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
+            old.is_none() && new.is_some_and(|pod| is_gated_leader(pod) && pod.is_hash());
         waiting
             .gated
-            .extend(left.filter(|lws_key| Some(lws_key) != joined.as_ref()));
-        waiting.gated.extend(joined.filter(|_| gated_leader_added));
+            .extend(old_lws.filter(|lws_key| Some(lws_key) != new_lws.as_ref()));
+        waiting.gated.extend(new_lws.filter(|_| gated_leader_added));
     }
 
     /// Enqueues the groups that wait for the pods that changed.
@@ -313,7 +314,8 @@ impl Cache {
         }
     }
 
-    /// Returns the LeaderWorkerSets in a namespace that use the Workload of an owner.
+    /// Returns the LeaderWorkerSets in a namespace that delegate gang scheduling to the Workload of
+    /// one of their owners.
     fn delegated<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
         in_namespace(&self.leader_worker_sets, namespace)
             .filter(|lws| {
@@ -380,8 +382,8 @@ impl Cache {
 
 /// The fields of a leader pod that the LeaderWorkerSet controller reads.
 ///
-/// Readiness also changes the status of the leader workload, but that event may arrive before the
-/// pod is updated in the cache.
+/// Readiness also changes the status of the pod's StatefulSet or Deployment, but that event may
+/// arrive before the pod is updated in the cache.
 #[derive(PartialEq, Eq)]
 struct LeaderView<'a> {
     lws_key: Option<ObjectKey>,

@@ -1,8 +1,9 @@
-//! Reconciles the PodDisruptionBudgets of `disruptionPolicy`, for a *set*: a LeaderWorkerSet or a
-//! DisaggregatedSet.
+//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`. Their *owner* is a
+//! LeaderWorkerSet or a DisaggregatedSet.
 //!
-//! A *scope* is the set of leaders that one budget counts: those of a LeaderWorkerSet, or those of
-//! one role in one slice of a DisaggregatedSet, across revisions. See `docs/design/evictions.md`.
+//! A *scope* is the leader pods that one budget selects: those of a LeaderWorkerSet, or those of
+//! one role in one slice (one copy of all roles) of a DisaggregatedSet, across revisions. See
+//! `docs/design/evictions.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,14 +31,14 @@ pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
 /// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
 pub const BUDGET_MANAGED: &str = "BudgetManaged";
 
-/// The scopes of a set and the PodDisruptionBudgets that may concern them.
+/// The scopes of an owner, and the PodDisruptionBudgets that may select their pods.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Budgets {
     owner_kind: Kind,
     owner: Meta,
     /// Scopes by the name of their budget.
     scopes: BTreeMap<String, Scope>,
-    /// The budgets that the set controls, by name.
+    /// The budgets that the owner controls, by name.
     owned: BTreeMap<Arc<str>, Arc<Pdb>>,
     /// The other budgets of the namespace. Empty if there is no scope.
     others: Vec<Arc<Pdb>>,
@@ -49,8 +50,7 @@ struct Scope {
     role: String,
     policy: DisruptionPolicy,
     selector: BTreeMap<String, String>,
-    /// The LeaderWorkerSets with their leaders.
-    sets: Vec<(Arc<Lws>, Vec<Arc<Pod>>)>,
+    leaders_by_lws: Vec<(Arc<Lws>, Vec<Arc<Pod>>)>,
 }
 
 /// The budget that a scope currently has.
@@ -59,9 +59,10 @@ enum Coverage<'a> {
     Owned(&'a Pdb),
     /// A restore or an orphaning deletion left the budget without an owner.
     Orphaned(&'a Pdb),
-    /// The budget of a deleted set with the same name awaits garbage collection.
+    /// The budget of a deleted owner with the same name awaits garbage collection.
     Leftover,
-    /// A user's budget selects leaders. Evictions fail for a pod with two, so it takes precedence.
+    /// A user's budget selects leaders. It takes precedence, because the API server refuses to
+    /// evict a pod that two budgets select.
     UserProvided(&'a Pdb),
     /// An unrelated budget has the name.
     NameConflict,
@@ -69,14 +70,14 @@ enum Coverage<'a> {
 
 impl Scope {
     fn add(&mut self, lws: &Arc<Lws>, cache: &Cache) {
-        self.sets
+        self.leaders_by_lws
             .push((lws.clone(), cache.leaders_of(lws.key()).cloned().collect()));
     }
 
     /// Returns whether `pdb` selects a leader. Cached pods lack the user's labels, so those are
     /// taken from the template.
     fn overlaps(&self, pdb: &Pdb) -> bool {
-        self.sets.iter().any(|(lws, leaders)| {
+        self.leaders_by_lws.iter().any(|(lws, leaders)| {
             let template = lws.spec.leader_worker_template.leader_template();
             let common = |key: &str| {
                 self.selector
@@ -105,7 +106,7 @@ impl Budgets {
                 role: String::new(),
                 policy,
                 selector: leader_selector(lws.key()),
-                sets: Vec::new(),
+                leaders_by_lws: Vec::new(),
             };
             scope.add(lws, cache);
             scopes.insert(format!("{}-groups", lws.key().name), scope);
@@ -136,7 +137,7 @@ impl Budgets {
                         (ds_label::ROLE, role),
                         (label::WORKER_INDEX, "0"),
                     ]),
-                    sets: Vec::new(),
+                    leaders_by_lws: Vec::new(),
                 });
             scope.add(lws, cache);
         }
@@ -179,10 +180,7 @@ impl Budgets {
 
     fn reference(&self) -> Reference {
         Reference {
-            target: Target {
-                kind: self.owner_kind,
-                key: self.owner.key.clone(),
-            },
+            target: Target::new(self.owner_kind, self.owner.key.clone()),
             uid: self.owner.uid.clone(),
         }
     }
@@ -237,24 +235,21 @@ impl Budgets {
                 Coverage::Leftover | Coverage::UserProvided(_) | Coverage::NameConflict => {}
             }
         }
-        // Another controller may attach its own budget to the set, under another name.
+        // Another controller may give its own budget the same owner, so check the name and label.
         let obsolete = self.owned.iter().filter(|(name, pdb)| {
             !needed.contains(&***name)
                 && name.ends_with("-groups")
                 && pdb.meta.label(label::WORKER_INDEX) == "0"
         });
         steps.extend(obsolete.filter_map(|(_, pdb)| self.delete(pdb)));
-        // The watch events of this batch trigger the next one.
+        // The watch events of these writes trigger the reconcile that does the rest.
         steps.truncate(BATCH_SIZE);
         steps
     }
 
     fn create(&self, name: &str, spec: PodDisruptionBudgetSpec) -> Step {
         let intent = Intent::Create {
-            target: Target {
-                kind: Kind::PodDisruptionBudget,
-                key: self.owner.key.sibling(name),
-            },
+            target: Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name)),
             body: Arc::new(disruption_budget::budget(
                 name,
                 spec,
@@ -304,20 +299,33 @@ impl Budgets {
             .on_error(OnError::Continue)
     }
 
-    /// Returns the protection of the least protected scope, or `None` if there is no scope.
+    /// Returns the condition reason and message of the least protected scope, or `None` if there is
+    /// no scope.
     fn protection(&self) -> Option<(Protection, String)> {
-        let scopes = self.scopes.iter().map(|(name, scope)| match self.coverage(name, scope) {
-            _ if disruption_budget::min_available(&scope.policy, 0).is_none() => (
-                Protection::InvalidPolicy,
-                "disruptionPolicy needs a number or percentage in exactly one field".to_owned(),
-            ),
-            Coverage::NameConflict => (Protection::NameConflict, name_conflict(name)),
-            Coverage::Missing | Coverage::Leftover => (Protection::BudgetPending, format!("PodDisruptionBudget {name} is not created yet")),
-            Coverage::UserProvided(pdb) => (
-                Protection::BudgetUserProvided,
-                format!("PodDisruptionBudget {} selects leaders, so its limit applies instead of disruptionPolicy", pdb.meta.key.name),
-            ),
-            Coverage::Owned(_) | Coverage::Orphaned(_) => (Protection::BudgetManaged, "Evictions are limited by disruptionPolicy".to_owned()),
+        let scopes = self.scopes.iter().map(|(name, scope)| {
+            if disruption_budget::min_available(&scope.policy, 0).is_none() {
+                let message = "disruptionPolicy needs a number or percentage in exactly one field";
+                return (Protection::InvalidPolicy, message.to_owned());
+            }
+            match self.coverage(name, scope) {
+                Coverage::NameConflict => (Protection::NameConflict, name_conflict(name)),
+                Coverage::Missing | Coverage::Leftover => (
+                    Protection::BudgetPending,
+                    format!("PodDisruptionBudget {name} is not created yet"),
+                ),
+                Coverage::UserProvided(pdb) => (
+                    Protection::BudgetUserProvided,
+                    format!(
+                        "PodDisruptionBudget {} selects leaders, so its limit applies instead of \
+                         disruptionPolicy",
+                        pdb.meta.key.name
+                    ),
+                ),
+                Coverage::Owned(_) | Coverage::Orphaned(_) => (
+                    Protection::BudgetManaged,
+                    "Evictions are limited by disruptionPolicy".to_owned(),
+                ),
+            }
         });
         scopes.min()
     }

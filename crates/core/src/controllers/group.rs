@@ -49,7 +49,7 @@ use crate::plan::ownership::ExpectedController;
 use crate::plan::{Plan, PlanError};
 use crate::resources::group_size;
 
-/// The bound on timers, whose deadlines come from stored timestamps.
+/// The maximum requeue delay. Deadlines derive from stored timestamps, which can be arbitrary.
 const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
@@ -57,7 +57,8 @@ struct Group<'a> {
     snapshot: &'a GroupSnapshot,
     leader: &'a Arc<Pod>,
     lws: &'a Arc<Lws>,
-    /// The spec at the leader's revision, or the live spec if that revision is not cached.
+    /// The spec at the leader's revision, or the LeaderWorkerSet's current (*live*) spec if that
+    /// revision is not cached.
     spec: Cow<'a, LeaderWorkerSetSpec>,
 }
 
@@ -72,7 +73,8 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Returns the live failure policy, unless the group's revision never recreates it.
+    /// Returns the live failure policy, or `None` if the restart policy of the group's revision
+    /// never recreates groups.
     fn policy(&self) -> Option<&FailurePolicy> {
         let policy = self.lws.spec.failure_policy.as_ref();
         policy.filter(|_| self.spec.leader_worker_template.recreates_groups())
@@ -100,7 +102,7 @@ impl<'a> Group<'a> {
         pods.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }
 
-    /// Returns the group index label: an ordinal, or the group key with Hash identity.
+    /// Returns the group index label: an ordinal, or a generated key with `groupIdentity: Hash`.
     fn index(&self) -> &str {
         self.leader.meta.label(label::GROUP_INDEX)
     }
@@ -114,7 +116,10 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Stops unless `name`, which the creator of the leader pod chose, is the group's own name.
+    /// Returns `Break` and emits a warning unless `name` is `<LeaderWorkerSet>-<group index>`.
+    ///
+    /// `name` is the leader's hostname or subdomain, after which the worker StatefulSet or the
+    /// Service is named. Without this check, anyone who can create a pod could choose those names.
     fn check_child_name(&self, field: &str, name: &str, plan: &mut Plan) -> ControlFlow<()> {
         if is_group_name(name, &self.leader.meta) {
             return ControlFlow::Continue(());

@@ -3,9 +3,10 @@
 //! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
 //! returns the writes, and [`plan_status`] derives the status and cleanup from their outcome.
 //!
-//! The controller manages revisions, the shared Service and the *leader workload*: a StatefulSet
-//! with Ordinal identity (`ordinal`, `rollout`), or a Deployment with Hash identity (`hash`). The
-//! group controller creates the workers of each leader. See `docs/design/rollouts.md`.
+//! The controller manages revisions, the shared Service and the *leader workload*, which runs the
+//! leader pods: a StatefulSet for `groupIdentity: Ordinal` (modules `ordinal` and `rollout`), or a
+//! Deployment for `groupIdentity: Hash` (module `hash`). The group controller creates the workers
+//! of each leader. See `docs/design/rollouts.md`.
 
 mod adoption;
 mod availability;

@@ -1,4 +1,5 @@
-//! Tests of how the controllers handle unsupported fields in a stored spec.
+//! Tests of how the controllers handle unsupported fields in a stored spec. `future` and `Future`
+//! stand for a field and an enum value that a later version of the API adds.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
@@ -9,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::controllers::disaggregatedset;
 use crate::controllers::disaggregatedset::tests::fixture as ds;
 use crate::controllers::leaderworkerset::tests::fixture::{
     converged, default_lws, demo_with, reconcile, two_ready_groups, without_children,
@@ -23,14 +25,14 @@ fn find<S: DeserializeOwned + Serialize>(spec: &Value) -> Unsupported {
 }
 
 #[test]
-fn lists_only_what_decoding_drops() {
+fn reports_only_the_fields_and_values_that_decoding_drops() {
     let template = json!({"workerTemplate": {"spec": {"future": 1}}});
     let spec = json!({
         "future": {}, "groupIdentity": "", "leaderWorkerTemplate": template,
-        "podTerminationPolicy": "Default", "startupPolicy": "Soon",
+        "podTerminationPolicy": "Default", "startupPolicy": "Future",
     });
     let found = find::<DisaggregatedSetSpec>(&json!({"roles": [{"name": "a", "spec": spec}]}));
-    let list = r#": spec.roles[0].spec.future, spec.roles[0].spec.startupPolicy="Soon""#;
+    let list = r#": spec.roles[0].spec.future, spec.roles[0].spec.startupPolicy="Future""#;
     assert!(found.message().ends_with(list), "{found:?}");
     assert!(!found.blocks_rollout());
 }
@@ -50,8 +52,8 @@ fn reports_once_and_clears_the_condition() {
 }
 
 #[test]
-fn lws_scales_but_rolls_only_if_its_template_is_supported() {
-    for (spec, rolls) in [
+fn lws_scales_but_rolls_out_only_if_its_template_is_supported() {
+    for (spec, rolls_out) in [
         (json!({"future": 1}), true),
         (json!({"podTerminationPolicy": "Future"}), true),
         (json!({"groupIdentity": "Future"}), false),
@@ -68,14 +70,14 @@ fn lws_scales_but_rolls_only_if_its_template_is_supported() {
         let writes = reconcile(&without_children(object.clone()))
             .writes()
             .join(",");
-        assert_eq!(writes.contains("StatefulSet"), rolls, "{spec}");
+        assert_eq!(writes.contains("StatefulSet"), rolls_out, "{spec}");
         let mut snapshot = converged(two_ready_groups(default_lws()));
         snapshot.lws = object.into();
         let written = reconcile(&snapshot).body("StatefulSet")["spec"].take();
         let size =
             &written["template"]["metadata"]["annotations"][lws_api::names::annotation::SIZE];
-        assert_eq!(size == "9", rolls, "{spec}");
-        assert!(rolls || written["replicas"] == 3, "{spec}");
+        assert_eq!(size == "9", rolls_out, "{spec}");
+        assert!(rolls_out || written["replicas"] == 3, "{spec}");
     }
 }
 
@@ -103,13 +105,13 @@ fn undecodable_spec_changes_only_the_status() {
     let with_bad_child = ds::snapshot(object.clone(), vec![child]);
     object.unsupported = undecodable;
     for snapshot in [with_bad_child, ds::snapshot(object, Vec::new())] {
-        let planned = crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH);
+        let planned = disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH);
         assert_eq!(planned.plan.steps, []);
     }
 }
 
 #[test]
-fn disaggregated_set_acts_only_on_what_it_understands() {
+fn unsupported_values_block_creation_or_scaling_of_disaggregated_set_children() {
     for (role, creates, scales) in [
         (json!({"future": 1}), true, true),
         (json!({"spec": {"groupIdentity": "Future"}}), false, true),
@@ -122,7 +124,7 @@ fn disaggregated_set_acts_only_on_what_it_understands() {
         object.unsupported = find::<DisaggregatedSetSpec>(&json!({"roles": [role]}));
         let writes = [Vec::new(), children.to_vec()].map(|children| {
             let snapshot = ds::snapshot(object.clone(), children);
-            !crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH)
+            !disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH)
                 .plan
                 .steps
                 .is_empty()

@@ -1,7 +1,7 @@
 //! Applies `minReadySeconds` to a group.
 //!
-//! The clock is the transition time of each pod's `Ready` condition, so it survives a restart of
-//! the manager and starts again whenever a member was unready.
+//! The time is measured from the last transition of each pod's `Ready` condition, so it survives a
+//! restart of the manager and starts again whenever a pod of the group was unready.
 
 use std::time::Duration;
 

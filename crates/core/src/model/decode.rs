@@ -23,14 +23,15 @@ use serde_path_to_error::Segment;
 
 use crate::model::unsupported::Unsupported;
 
-/// Nesting that is kept of an object that serde_json rejects. Real objects need about 20 levels.
+/// The depth at which an object is truncated if serde_json rejects it. Real objects need about 20
+/// levels.
 const MAX_DEPTH: usize = 32;
-/// Values that are dropped one by one. Each costs a decoding attempt, so later attempts drop a
-/// whole second-level field, such as `status.conditions`.
+/// The number of invalid values that are dropped individually. Each costs a decoding attempt, so
+/// later attempts drop a whole second-level field, such as `status.conditions`.
 const PRECISE_ATTEMPTS: usize = 8;
-/// More attempts than any kind has second-level fields.
+/// The limit on decoding attempts. It exceeds the number of second-level fields of any kind.
 const MAX_ATTEMPTS: usize = 128;
-/// Characters that are kept of an error, which can quote the value.
+/// The maximum length of an error message, which can quote an arbitrarily long value.
 const MAX_ERROR_LEN: usize = 256;
 /// Prefix of the map keys whose string value `Value` parses as JSON, with a new recursion limit.
 /// Nesting such strings would overflow the stack.
@@ -170,6 +171,7 @@ fn parse_object(json: &str, errors: &mut DecodeErrors) -> serde_json::Result<Val
     Ok(object)
 }
 
+/// Decodes `json` without loss. Returns `None` if that fails or `json` may have a reserved key.
 fn decode_exactly<K: DeserializeOwned>(json: &str) -> Option<K> {
     // Any escape other than those that Go writes for `&`, `<` and `>` could spell a reserved key.
     let mut escapes = json
@@ -223,7 +225,8 @@ fn parse_truncating(
     })
 }
 
-/// Clamps instead of dropping, because a `deletionTimestamp` matters whatever its value.
+/// Replaces out-of-range timestamps with valid ones. They are not dropped, because a
+/// `deletionTimestamp` matters whatever its value.
 fn clamp_timestamps(value: &mut Value, section: &str, name: &str, errors: &mut DecodeErrors) {
     let is_timestamp = || {
         ["time", "Time", "Timestamp", "At"]

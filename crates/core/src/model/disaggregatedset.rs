@@ -22,7 +22,8 @@ pub struct Ds {
 }
 
 impl Ds {
-    /// Returns the disruption policy of the role that `child` runs, if this set controls it.
+    /// Returns the disruption policy of the role that `child` runs, if this DisaggregatedSet
+    /// controls it.
     pub fn disruption_policy_of(&self, child: &super::Lws) -> Option<&DisruptionPolicy> {
         let name = child.meta.label(ds_label::ROLE);
         let role = self.spec.roles.iter().find(|role| role.name == name)?;

@@ -5,8 +5,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::Meta;
 
-/// The most requirements and values in a cached selector. Kubernetes accepts hundreds of thousands,
-/// which would take over 10 MiB per budget and be compared with every leader of the namespace.
+/// The maximum number of requirements and values in a cached selector. Kubernetes accepts hundreds
+/// of thousands, which would take over 10 MiB per budget and be compared with every leader of the
+/// namespace.
 const MAX_SELECTOR_TERMS: usize = 1000;
 
 /// A cached PodDisruptionBudget, without its status.
@@ -19,8 +20,8 @@ pub struct Pdb {
 }
 
 impl Pdb {
-    /// Returns whether the selector matches a pod, whose labels `label` looks up. As in `policy/v1`,
-    /// an empty selector matches all pods and an absent one matches none.
+    /// Returns whether the selector matches a pod. `label` looks up a label of that pod. As in
+    /// `policy/v1`, an empty selector matches all pods and an absent one matches none.
     pub fn selects<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let Some(selector) = &self.spec.selector else {
             return false;

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::{Capabilities, Ds, Pod, SchedulerProvider, ServedKinds, wire};
 
-/// Builds a DisaggregatedSet that uses the current revision hash version.
+/// Builds a DisaggregatedSet that is annotated with the current version of the revision hash
+/// algorithm.
 pub(crate) fn ds(name: &str, spec: Value) -> Ds {
     ds_with(name, spec, json!({}))
 }

@@ -1,4 +1,4 @@
-//! The granularity of gang scheduling.
+//! The granularity of gang scheduling. A group, or replica, is one leader pod with its workers.
 
 use lws_api::scheduling::Scheduling;
 
@@ -19,7 +19,7 @@ impl Level {
     /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
     pub fn from_spec(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
-        let for_set = scheduling.scheduling_policy.is_some()
+        let for_lws = scheduling.scheduling_policy.is_some()
             || scheduling.scheduling_constraints.is_some()
             || scheduling.disruption_mode.is_some();
         let role = replica.is_some_and(|fields| fields.leader.is_some() || fields.worker.is_some());
@@ -29,7 +29,7 @@ impl Level {
                 || fields.disruption_mode.is_some()
         });
         let group = has_replica_fields || (replica.is_some() && !role);
-        match (for_set, group, role) {
+        match (for_lws, group, role) {
             (true, false, false) => Some(Self::Set),
             (false, _, false) => Some(Self::Replica),
             (false, false, true) => Some(Self::Role),

@@ -43,8 +43,8 @@ pub fn short_key(group_key: &str) -> &str {
 
 /// Returns the subgroup of a worker in a group of `size` pods.
 ///
-/// If only the number of workers is divisible by `subgroup_size`, the leader is not counted.
-/// Returns `None` on overflow or division by zero.
+/// If `subgroup_size` divides `size - 1` but not `size`, the leader is not counted. Returns `None`
+/// on overflow or division by zero.
 pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;

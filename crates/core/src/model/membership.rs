@@ -1,7 +1,8 @@
 //! Decides which pods belong to a LeaderWorkerSet.
 //!
 //! Anyone who can create a pod can copy labels and owner references, but cannot take the name of a
-//! pod that exists. A member therefore needs a name and an ordinal that its workload would use.
+//! pod that exists. A pod is therefore a member only if it also has a name that the StatefulSet or
+//! ReplicaSet would give it. Ordinal and Hash are the values of `groupIdentity`.
 //!
 //! These checks compare owners by kind and name and accept a pod without one, because restored pods
 //! and the remaining pods of a deleted workload have to be adopted or waited for. The controllers
@@ -75,22 +76,23 @@ pub(crate) fn is_worker(lws: &Lws, pod: &Meta) -> bool {
 
 fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
     let (parent, _) = parse_ordinal(&pod.key.name)?;
-    // Earlier upstream builds named the workers of a Hash group after the leader pod.
+    // Earlier builds of kubernetes-sigs/lws named the workers of a Hash group after the leader pod.
     let is_named_after_leader = lws.spec.group_identity() == GroupIdentity::Hash
         && parent == pod.annotation(annotation::LEADER_NAME);
-    let fits = pod.label(label::WORKER_INDEX) != "0"
+    let has_worker_metadata = pod.label(label::WORKER_INDEX) != "0"
         && (is_group_name(parent, pod) || is_named_after_leader)
         && pod.controller_ref.as_ref().is_none_or(|owner| {
             matches!(&*owner.kind, "StatefulSet" | "Pod") && *owner.name == *parent
         });
     let ordinals = 1..size(pod).unwrap_or(u32::MAX);
-    ordinal_in(parent, &pod.key.name).filter(|ordinal| fits && ordinals.contains(ordinal))
+    ordinal_in(parent, &pod.key.name)
+        .filter(|ordinal| has_worker_metadata && ordinals.contains(ordinal))
 }
 
 /// Returns whether `pod` has one of the names that the workers of `leader` get.
 pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, pod: &Pod) -> bool {
-    // A StatefulSet that upstream or an earlier release created may be larger than the leader's
-    // size.
+    // A StatefulSet that kubernetes-sigs/lws or an earlier release created may have more replicas
+    // than the leader's `size` annotation implies.
     let replicas = worker_sts
         .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
         .and_then(|sts| u32::try_from(sts.replicas).ok());

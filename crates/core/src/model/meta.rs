@@ -102,7 +102,7 @@ impl ControllerRef {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct CompactMap(Box<[(Key, Box<str>)]>);
 
-/// A map key. It takes two words, whereas a `Cow` takes three.
+/// A map key. It takes 16 bytes, whereas a `Cow` takes 24.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Key {
     Interned(&'static &'static str),
@@ -169,7 +169,7 @@ impl CompactMap {
     }
 }
 
-/// Metadata of a trimmed object.
+/// The metadata fields that the cache keeps.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Meta {
     /// Namespace and name.
@@ -276,7 +276,7 @@ impl Meta {
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
 
-    /// Parses the `group-index` label of an Ordinal group.
+    /// Parses the `group-index` label, which is a number with `groupIdentity: Ordinal`.
     pub fn group_index(&self) -> Option<u32> {
         self.label(label::GROUP_INDEX).parse().ok()
     }

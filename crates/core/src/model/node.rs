@@ -54,7 +54,8 @@ impl From<wire::Node> for Node {
                 annotations: CompactMap::default(),
                 ..Meta::all(&node.metadata.object_meta)
             },
-            // A loss without a transition time never reaches a deadline.
+            // Without a transition time, `Timestamp::MAX` keeps the timeouts for an unready node
+            // from ever expiring.
             state: match ready.map(|c| c.status.as_str()) {
                 None | Some("True") => NodeState::Ready(since.unwrap_or_default()),
                 Some("Unknown") => NodeState::Unreachable(since.unwrap_or(Timestamp::MAX)),

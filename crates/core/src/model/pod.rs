@@ -61,12 +61,14 @@ pub struct Pod {
     pub gates: Box<[Box<str>]>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
-    /// `spec.readinessGates` lists `group-ready`, which makes the pod wait for its group.
+    /// Whether `spec.readinessGates` lists `group-ready`, which keeps the pod unready until the
+    /// rest of its group is ready.
     pub has_group_gate: bool,
     /// The names of the pod's PersistentVolumeClaims. Empty until it terminates, to save memory.
     pub claims: Box<[Box<str>]>,
-    /// The pod is deleted and no longer waits for its kubelet, so only finalizers keep it.
-    pub is_released: bool,
+    /// Whether `deletionGracePeriodSeconds` is 0: the deletion no longer waits for the kubelet, so
+    /// only finalizers keep the pod.
+    pub awaits_only_finalizers: bool,
     /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
     /// Phase.
@@ -123,8 +125,8 @@ impl Pod {
         self.meta.annotation(annotation::GROUP_IDENTITY) == "Hash"
     }
 
-    /// Returns whether the pod has the scheduling gate at which a new leader waits, such as for the
-    /// pods of the group that it replaces to exit.
+    /// Returns whether the pod has the `group-replacement` scheduling gate. It holds back a new
+    /// leader, for example until the pods of the group that it replaces have exited.
     pub fn is_gated(&self) -> bool {
         self.gates
             .iter()
@@ -199,7 +201,8 @@ impl From<wire::Pod> for Pod {
                 .flatten()
                 .any(|gate| gate.condition_type == GROUP_READY),
             claims: claims(&pod.metadata.meta, &spec),
-            is_released: pod.metadata.object_meta.deletion_grace_period_seconds == Some(0),
+            awaits_only_finalizers: pod.metadata.object_meta.deletion_grace_period_seconds
+                == Some(0),
             meta: pod.metadata.meta,
             requests_tpus: requests_tpus(&spec),
             hostname: spec.hostname.unwrap_or_default().into(),
@@ -319,10 +322,10 @@ fn requests_tpus(spec: &wire::PodSpec) -> bool {
 
 /// Returns whether a resource quantity has a non-zero digit before its suffix or exponent.
 pub(crate) fn is_positive(quantity: &str) -> bool {
-    let number = quantity
+    let mut number = quantity
         .chars()
         .take_while(|c| c.is_ascii_digit() || matches!(c, '+' | '-' | '.'));
-    number.into_iter().any(|c| matches!(c, '1'..='9'))
+    number.any(|c| matches!(c, '1'..='9'))
 }
 
 #[cfg(test)]

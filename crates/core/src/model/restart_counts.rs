@@ -45,7 +45,7 @@ impl RestartCounts {
             .meta
             .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
         Ok(Self {
-            // Ignoring a malformed value costs at most one extra count.
+            // If a malformed value is ignored, at worst one restart is counted twice.
             counted_leaders: serde_json::from_str(counted_leaders).unwrap_or_default(),
             ..Self::parse(lws.meta.annotation(annotation::GROUP_RESTART_COUNTS))?
         })
@@ -86,7 +86,8 @@ impl RestartCounts {
     /// Moves the revision's highest count whose key is not in `in_use` to a group that has no
     /// count. Returns whether anything changed.
     ///
-    /// A replacement Hash group has a new index, so it would otherwise start counting at 0.
+    /// With `groupIdentity: Hash`, a replacement group has a new index, so it would otherwise start
+    /// counting at 0.
     pub fn inherit(
         &mut self,
         revision_key: &str,

@@ -27,9 +27,10 @@ pub struct StatefulSet {
     pub selector: Option<CompactMap>,
     /// `spec.volumeClaimTemplates`. Not cached for workers.
     pub claim_templates: Box<[Value]>,
-    /// Its retention policy deletes claims, or Kubernetes has not yet observed a change of it.
+    /// Whether it has claim templates and either `deletes_claims` is set or the StatefulSet
+    /// controller has not observed the latest spec, so that an earlier policy may still apply.
     pub may_delete_claims: bool,
-    /// Its retention policy deletes claims.
+    /// Whether it has claim templates and a `persistentVolumeClaimRetentionPolicy` with `Delete`.
     pub deletes_claims: bool,
     /// Keys of the labels and annotations by which tools such as Argo CD track the object.
     pub tool_keys: Box<[Box<str>]>,
@@ -77,11 +78,12 @@ impl StatefulSet {
         self.status.observed_generation >= self.meta.generation
     }
 
-    /// Returns whether a pod was created from another template than the one last observed.
+    /// Returns whether the `controller-revision-hash` of a pod differs from
+    /// `status.updateRevision`.
     pub fn supersedes(&self, pod: &Meta) -> bool {
-        let own = pod.label(label::CONTROLLER_REVISION_HASH);
+        let current = pod.label(label::CONTROLLER_REVISION_HASH);
         let update = &*self.status.update_revision;
-        !own.is_empty() && !update.is_empty() && own != update
+        !current.is_empty() && !update.is_empty() && current != update
     }
 
     /// Returns whether the StatefulSet controller creates pods only from the current template.

@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-/// Type and reason of the condition, and reason of the event.
+/// The type and reason of the condition that reports unknown fields, and the reason of its event.
 pub const UNSUPPORTED_FIELDS: &str = "UnsupportedFields";
 
 const RESTART_POLICY: &str = ".leaderWorkerTemplate.restartPolicy";
@@ -32,8 +32,8 @@ pub struct Unsupported {
 }
 
 impl Unsupported {
-    /// Marks a spec that lost a known field. Nothing may be decided from such a spec: the default
-    /// that replaces the field could scale the workload down.
+    /// Describes a spec in which a known field could not be decoded. Such a spec must not be
+    /// reconciled: the default that replaces the field could scale the workload down.
     pub(crate) fn undecodable(error: &str) -> Self {
         Self {
             unknown: Vec::new(),
@@ -72,19 +72,20 @@ impl Unsupported {
         }
     }
 
-    /// Returns whether the desired template, or the way to roll it out, is unknown.
+    /// Returns whether rollouts must pause, because a field that affects them has an unknown value.
     pub fn blocks_rollout(&self) -> bool {
         ROLLOUT_FIELDS.iter().any(|field| self.has(field))
     }
 
-    /// Returns whether it is unknown if a failed group may be deleted.
+    /// Returns whether failed groups must be kept, because the restart policy or a part of a
+    /// failure rule is unknown.
     pub fn blocks_recreation(&self) -> bool {
         // The default action could delete groups that an unknown rule is meant to keep.
         let mut paths = self.unknown.iter().map(|(path, _)| path);
         self.has(RESTART_POLICY) || paths.any(|path| path.starts_with("spec.failurePolicy.rules["))
     }
 
-    /// Returns whether it is unknown where the replica count of a role comes from.
+    /// Returns whether scaling must pause, because a role has an unknown `scaling.mode`.
     pub fn blocks_scaling(&self) -> bool {
         self.has(".scaling.mode")
     }

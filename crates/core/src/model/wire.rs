@@ -1,4 +1,4 @@
-//! Partial API types for decoding pods and workloads.
+//! Partial API types for decoding pods, nodes and workloads as the API server sends them.
 //!
 //! These kinds cause most watch events. Most of each object is `managedFields` and container
 //! settings, which the controllers never read and these types skip.

@@ -62,6 +62,27 @@ impl Cause {
             CauseEvent::WorkerLost => "WorkerLost",
         }
     }
+
+    fn describe_container(&self) -> String {
+        let Some(Restart {
+            container,
+            init,
+            count,
+            exit_code,
+            reason,
+            ..
+        }) = &self.container
+        else {
+            return String::new();
+        };
+        let kind = if *init { "init container" } else { "container" };
+        let end = match exit_code {
+            Some(code) if reason.is_empty() => format!("exited with code {code}"),
+            Some(code) => format!("exited with code {code} ({reason})"),
+            None => "restarted".to_owned(),
+        };
+        format!("{kind} {container} {end}, restart count {count}")
+    }
 }
 
 impl fmt::Display for Cause {
@@ -83,28 +104,5 @@ impl fmt::Display for Cause {
             CauseEvent::BackoffEnded => f.write_str("restart backoff ended"),
             CauseEvent::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
         }
-    }
-}
-
-impl Cause {
-    fn describe_container(&self) -> String {
-        let Some(Restart {
-            container,
-            init,
-            count,
-            exit_code,
-            reason,
-            ..
-        }) = &self.container
-        else {
-            return String::new();
-        };
-        let kind = if *init { "init container" } else { "container" };
-        let end = match exit_code {
-            Some(code) if reason.is_empty() => format!("exited with code {code}"),
-            Some(code) => format!("exited with code {code} ({reason})"),
-            None => "restarted".to_owned(),
-        };
-        format!("{kind} {container} {end}, restart count {count}")
     }
 }

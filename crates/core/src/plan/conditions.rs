@@ -12,8 +12,8 @@ use crate::plan::events::correlator::truncate;
 /// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
 /// reads only the first of the two.
 pub const RECONCILING: &str = "Reconciling";
-/// The desired state cannot be reached without a user. Tools may fail a release on it, so this
-/// is not for errors that a retry can resolve.
+/// The desired state cannot be reached without user intervention. Tools may fail a release on it,
+/// so this is not for errors that a retry can resolve.
 pub const STALLED: &str = "Stalled";
 /// A child object cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
@@ -68,8 +68,8 @@ pub fn set_or_remove(
     put(conditions, condition);
 }
 
-/// Adds or replaces a condition and returns whether that changed anything. The transition time
-/// changes only with the status.
+/// Adds or replaces a condition like `meta.SetStatusCondition`, and returns whether that changed
+/// anything. The transition time changes only with the status.
 pub fn put(conditions: &mut Vec<Condition>, mut new: Condition) -> bool {
     let Some(old) = conditions
         .iter_mut()

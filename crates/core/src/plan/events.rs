@@ -32,7 +32,7 @@ pub enum Action {
     Update,
     /// Deleting an object.
     Delete,
-    /// Exceeding `maxSurge` to start a rollout.
+    /// Exceeding `maxSurge` so that a DisaggregatedSet rollout can start.
     Bootstrap,
     /// Reducing availability to free capacity for a rollout.
     ReleaseCapacity,

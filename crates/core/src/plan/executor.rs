@@ -3,8 +3,9 @@
 //! An [`Intent`] can need several [`Request`]s: for example, a create that finds the name taken is
 //! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
 //! lost response at every point. To *upgrade* `managedFields` is to convert the entry of a POST
-//! into an apply entry, like client-go's `csaupgrade`. [`Ownership`] defines foreign and leftover
-//! objects.
+//! into an apply entry, like client-go's `csaupgrade`. An existing object with the required name is
+//! a *leftover* if it is about to be deleted, and *foreign* if it has another owner; see
+//! [`Ownership`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
-use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_rejection};
+use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_template_error};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Propagation, Step, Subresource};
 
@@ -234,8 +235,8 @@ impl Executor {
         self.skip_creates_over_quota();
     }
 
-    /// Fails the next creates without a request if their kind is over quota. Other rejections can
-    /// be specific to one object, so they skip nothing.
+    /// Fails the next creates without sending them if a ResourceQuota has rejected their kind.
+    /// Other rejections can be specific to one object, so they skip nothing.
     fn skip_creates_over_quota(&mut self) {
         while let Some(step) = self.steps.get(self.position).cloned()
             && let Intent::Create { target, .. } = &step.intent
@@ -283,7 +284,7 @@ impl Executor {
                     self.handle_unmet_requirement(step)
                 }
             }
-            (Intent::DryRun { .. }, ErrorKind::Rejected) if is_rejection(&failure.message) => {
+            (Intent::DryRun { .. }, ErrorKind::Rejected) if is_template_error(&failure.message) => {
                 let context = step.context.as_deref().unwrap_or_default();
                 self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
                 self.fail_with_event(step, failure);
@@ -377,7 +378,8 @@ impl Executor {
                 self.outcome.events.push((**foreign).clone());
                 self.fail(step, already_exists(foreign.note.clone()));
             }
-            // Without the name label the Service is not watched, so no expectation is recorded.
+            // The Service may lack the label that the watch selects, so the next reconcile must not
+            // wait for the cache to observe it.
             (OnAlreadyExists::AcceptIfSelectorMatches { selector, .. }, Ownership::Foreign)
                 if is_reusable_service(&object, selector) =>
             {
@@ -460,6 +462,7 @@ impl Executor {
         });
     }
 
+    /// Records that the cache must observe `object` before the next reconcile.
     fn expect_version(&mut self, step: &Step, object: &Value) {
         let read = |field| {
             let value = object.get("metadata").and_then(|meta| meta.get(field));
@@ -506,6 +509,7 @@ fn already_exists(message: String) -> Failure {
     }
 }
 
+/// Returns the expectation that the cache moves past the resourceVersion that caused a conflict.
 fn conflicting_version(intent: &Intent) -> Option<Written> {
     let (Intent::Patch {
         target,
@@ -628,10 +632,10 @@ fn managed_fields_patch(object: &Value) -> Value {
         take_over_restored_fields(entries);
     }
     for entry in entries.as_array_mut().into_iter().flatten() {
-        let is_posted = entry["manager"] == lws_api::names::FIELD_MANAGER
+        let is_from_create = entry["manager"] == lws_api::names::FIELD_MANAGER
             && entry["operation"] == "Update"
             && entry["subresource"].as_str().is_none_or(str::is_empty);
-        if is_posted {
+        if is_from_create {
             entry["operation"] = json!("Apply");
         }
     }

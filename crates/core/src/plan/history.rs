@@ -10,8 +10,9 @@ use serde_json::json;
 use super::{Intent, OnError, Propagation, Reason, Step};
 use crate::model::{Kind, Meta, Revision, Target, Uid};
 
-/// Gives `current` the highest number, which it lacks after a rollback, and the change cause of
-/// `owner`. Returns `None` if it has both, or if `owner` does not control it.
+/// Builds the patch that gives `current` the highest revision number, as needed after a rollback,
+/// and the `change-cause` annotation of `owner`. Returns `None` if `current` already has both, or
+/// if `owner` does not control it.
 pub fn promote(revisions: &[Arc<Revision>], current: &Revision, owner: &Meta) -> Option<Step> {
     let number = controlled_by(revisions, &owner.uid)
         .filter(|other| other.meta.key != current.meta.key)

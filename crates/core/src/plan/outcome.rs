@@ -88,10 +88,10 @@ impl Outcome {
     }
 }
 
-/// Fragments of dry-run denials that are unrelated to the template. The API server has no
-/// structured cause for them.
+/// Parts of the messages of dry-run denials that are unrelated to the pod template. The API server
+/// has no structured cause for them.
 const UNRELATED: [&str; 4] = [
-    // Quota is checked last, and the old groups still hold it.
+    // Quota is checked after all other admission, and the pods of the old revision still use it.
     "exceeded quota:",
     "status unknown for quota:",
     // The manager was upgraded without its ClusterRole.
@@ -99,7 +99,7 @@ const UNRELATED: [&str; 4] = [
     "does not support dry run",
 ];
 
-/// Returns whether the message of a denied dry run shows a fault of the template.
-pub fn is_rejection(message: &str) -> bool {
+/// Returns whether the message of a denied dry run indicates an error in the pod template.
+pub fn is_template_error(message: &str) -> bool {
     !UNRELATED.iter().any(|part| message.contains(part))
 }

@@ -40,11 +40,11 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
     if meta.is_controlled_by(&expected.uid) {
         return Ownership::Owned;
     }
-    let of_predecessor = meta
+    let has_previous_owner = meta
         .controller_ref
         .as_ref()
         .is_some_and(|owner| owner.kind == expected.kind && owner.name.as_ref() == expected.name);
-    if meta.is_terminating() || of_predecessor {
+    if meta.is_terminating() || has_previous_owner {
         Ownership::Leftover
     } else {
         Ownership::Foreign
@@ -105,7 +105,7 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
     }
 }
 
-/// Builds the step that ends a reconcile if the cached owner is stale.
+/// Builds the step that aborts a reconcile if the cached owner is stale.
 ///
 /// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
 /// children back, or the garbage collector would delete them.
@@ -126,10 +126,11 @@ pub(crate) fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
     adopt(kind, orphan, vec![owner])
 }
 
-/// Builds the step that hands an orphan to its leader, or deletes it if there is no leader.
+/// Builds the step that makes the leader pod the controller of an orphan, or deletes the orphan if
+/// there is no leader.
 pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -> Option<Step> {
     match leader {
-        // The leader stops first.
+        // A terminating leader adopts nothing. The orphan is handled once that leader is gone.
         Some(leader) if leader.meta.is_terminating() => None,
         Some(leader) => Some(adopt(
             kind,

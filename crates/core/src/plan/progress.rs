@@ -20,9 +20,9 @@ pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 /// The observed state of a rollout. All numbers count groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rollout {
-    /// Identifies the goal, such as a revision. A new target restarts the clock.
+    /// Identifies what is rolled out, such as a revision. A new target restarts the deadline.
     pub target: String,
-    /// Groups that are meant to run. The other counts are comparable only while it is unchanged.
+    /// Desired groups. The other counts are comparable only while it is unchanged.
     pub replicas: u32,
     /// Groups that remain to be replaced.
     pub outdated: u32,
@@ -32,7 +32,7 @@ pub struct Rollout {
     pub ready: u32,
     /// Updated groups that are available.
     pub available: u32,
-    /// The target is reached.
+    /// Whether the rollout has completed.
     pub is_complete: bool,
 }
 
@@ -89,7 +89,7 @@ pub fn time_left(
     until_next(expires_at(progress, deadline), now)
 }
 
-/// Returns the cause for `Stalled` if the deadline has passed.
+/// Returns the reason and message of the `Stalled` condition if the deadline has passed.
 pub fn exceeded(
     progress: Option<&RolloutProgress>,
     deadline: Option<i32>,
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn only_getting_further_restarts_the_clock() {
+    fn only_a_higher_score_restarts_the_deadline() {
         let mut stored = None;
         for (now, target, groups, since, case) in [
             (0, "a", "old old old", Some(0), "start"),

@@ -3,6 +3,7 @@
 //! The group controller decides this with `groupIdentity: Ordinal`. The LeaderWorkerSet controller
 //! decides it with `Hash`, where only some of the waiting leaders may start.
 
+use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
@@ -10,11 +11,11 @@ use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::{Intent, Reason, Step};
 
-/// The pod deletion cost that makes a ReplicaSet scale down gated leaders first.
+/// The pod deletion cost that makes a ReplicaSet scale down the leaders with this gate first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
 
 /// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
-/// of gates, so it needs a version precondition.
+/// of gates, so it needs a resourceVersion precondition.
 pub(crate) fn remove_gate(lws: &Lws, leader: &Pod) -> Step {
     let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, without_gate(leader));
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
@@ -40,7 +41,9 @@ fn without_gate(leader: &Pod) -> Value {
         .gates
         .iter()
         .filter(|gate| gate.as_ref() != REPLACEMENT_GATE)
-        .map(|gate| json!({"name": gate}))
+        .map(|gate| PodSchedulingGate {
+            name: gate.to_string(),
+        })
         .collect();
     let spec = json!({"schedulingGates": others});
     if leader.meta.annotation(annotation::POD_DELETION_COST) == COST_WHILE_GATED {

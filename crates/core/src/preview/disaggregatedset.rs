@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::ds_annotation::SUBROLE_REPLICAS;
 
 use super::slice::{SliceSimulation, simulate};
 use crate::controllers::disaggregatedset::children::{Child, Children};
@@ -92,7 +93,8 @@ pub fn preview(
         |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
     let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| initial(leaf)))?;
     let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
-    // A new set is not simulated, so its replicas cost nothing.
+    // The creation of a DisaggregatedSet is not simulated, so only its slices count towards the
+    // limit.
     check_size(total_groups(
         ds,
         if children.is_empty() { &[] } else { &roles },
@@ -121,9 +123,12 @@ pub fn preview(
 /// Fails if a replica count is invalid or there are too many groups.
 pub fn preview_from_steady_state(old: &Ds, new: &Ds) -> Result<Vec<SlicePreview>, PreviewError> {
     let current = Target::resolve(old, &Children::default()).revision;
-    let target = Target::resolve(new, &first_slice(old, &current)).revision;
     let before = resolved(old, |_| Some(1))?;
-    let after = resolved(new, |leaf| initial_scaler_replicas(&before, new, leaf))?;
+    let running = first_slice(old, &current, &before);
+    let target = Target::resolve(new, &running).revision;
+    let after = resolved(new, |leaf| {
+        i32::try_from(scalers::initial_replicas(new, &running, &target, leaf)).ok()
+    })?;
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
     let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();
     let previews = (0..slices(old).max(slices(new))).map(|index| {
@@ -154,20 +159,27 @@ fn check_size(groups: u64) -> Result<(), PreviewError> {
     Ok(())
 }
 
-/// Builds the children of one slice. A spec with another hash can still match and keep them.
-fn first_slice(ds: &Ds, revision: &str) -> Children {
-    let children = ds.spec.roles.iter().filter_map(|role| {
+/// Builds the children of slice 0 as they exist outside a rollout. The controller's own functions
+/// can then tell whether a new spec keeps them, and at which size a new scaler starts.
+fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> Children {
+    let roles = ds.spec.roles.iter().zip(targets);
+    let children = roles.filter_map(|(role, target)| {
+        let replicas = u32::try_from(target.replicas).ok()?;
         let body = child_lws(&ChildLws {
             ds,
             role,
             slice: 0,
             revision,
             content_hash: revision,
-            replicas: 1,
-            initial_replicas: 1,
+            replicas,
+            initial_replicas: replicas,
             budget: (0, 1),
         });
-        let lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
+        let mut lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
+        if role.has_sub_roles() {
+            let annotations = lws.metadata.annotations.get_or_insert_default();
+            annotations.insert(SUBROLE_REPLICAS.to_owned(), target.counts().to_json());
+        }
         Child::from_lws(&Arc::new(Lws::from(lws)))
     });
     Children {
@@ -176,28 +188,7 @@ fn first_slice(ds: &Ds, revision: &str) -> Children {
     }
 }
 
-/// Returns the initial replicas of a scaler that is created while `before` runs.
-fn initial_scaler_replicas(before: &[RoleTarget], ds: &Ds, leaf: &LeafKey) -> Option<i32> {
-    let running = before.iter().map(|role| &*role.role).collect();
-    let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
-    let name = scalers::name_before_rename(&leaf.role, &running, &desired);
-    let existing = before.iter().find(|role| *role.role == *name);
-    let spec = ds.spec.roles.iter().find(|role| role.name == *leaf.role)?;
-    let groups = match (existing, leaf.sub_role.as_deref()) {
-        (None, _) => 1,
-        (Some(role), None) if role.role == leaf.role => role.replicas,
-        (Some(role), None) => role.replicas.max(1),
-        (Some(role), Some(sub_role)) if !role.counts().is_empty() => {
-            scalers::recorded_size(spec, &[role.counts()], sub_role).into()
-        }
-        (Some(role), Some(sub_role)) => {
-            let size = u32::try_from(role.replicas).ok()?;
-            scalers::initial_split(spec, size, sub_role).into()
-        }
-    };
-    i32::try_from(groups).ok()
-}
-
+/// Resolves the desired replicas and rollout limits of each role.
 fn resolved(
     ds: &Ds,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
@@ -221,8 +212,8 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Chi
 fn summarize(child: &Child) -> Result<slice::Child, PreviewError> {
     let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
     let ready = ready.min(child.replicas().into());
-    // The status does not say which groups are unready. Assume the newest, as after a scale-up,
-    // which a scale-down removes first (the `unready_tail`).
+    // The status does not show which groups are unready. Assume that they are the newest, as after
+    // a scale-up, so that a scale-down removes them first.
     let unready = u64::from(child.replicas()) - ready;
     let mut summary = child.summary(Some(Readiness {
         unready,
@@ -353,7 +344,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{built_child, child, huge, nginx};
+    use crate::controllers::disaggregatedset::tests::fixture::{
+        built_child, child, huge, nginx, owned,
+    };
 
     fn new_image() -> Value {
         json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "nginx", "image": "nginx:1.28"}]}}}})
@@ -367,11 +360,8 @@ mod tests {
     /// Returns an old revision with one ready `prefill` group and the given `decode` child.
     fn old_children(decode: Value) -> Children {
         let prefill = json!({"spec": {"replicas": 1}, "status": {"readyReplicas": 1}});
-        let old = |role: &str, patch: Value| child("nginx-disagg", 0, "0ld", role, patch);
-        Children {
-            list: vec![old("prefill", prefill), old("decode", decode)],
-            without_slice: Vec::new(),
-        }
+        let old = |role: &str, patch: Value| child("nginx-disagg", 0, "old", role, patch);
+        owned(vec![old("prefill", prefill), old("decode", decode)])
     }
 
     /// Asserts that the only slice is rolled out, with `replicas` groups before and afterwards.
@@ -505,11 +495,21 @@ mod tests {
     }
 
     #[test]
+    fn sub_role_that_switches_to_external_scaling_keeps_its_size() {
+        let mut old = with_sub_roles(json!({}));
+        let mut new = old.clone();
+        old.spec.roles[1].sub_roles.as_mut().unwrap()[1].replicas = Some(3);
+        for sub_role in new.spec.roles[1].sub_roles.iter_mut().flatten() {
+            sub_role.scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
+        }
+        assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
+    }
+
+    #[test]
     fn unready_child_with_sub_roles_is_an_error() {
         let ds = with_sub_roles(json!({}));
         let running = |ready: i32| {
-            let counts =
-                json!({"disaggregatedset.x-k8s.io/subrole-replicas": r#"{"long":1,"short":1}"#});
+            let counts = json!({SUBROLE_REPLICAS: r#"{"long":1,"short":1}"#});
             let patch = json!({"metadata": {"annotations": counts}, "spec": {"replicas": 2}, "status": {"readyReplicas": ready}});
             old_children(patch)
         };

@@ -79,7 +79,7 @@ impl HashPreview {
         ))
     }
 
-    /// `baseline` is the number of groups before the rollout.
+    /// Computes the preview. `baseline` is the number of groups before the rollout.
     fn new(
         limits: RolloutLimits,
         template_changed: bool,
@@ -176,8 +176,8 @@ mod tests {
         ] {
             let old = lws(before, 2, config.clone());
             let new = lws(after, if template_changed { 3 } else { 2 }, config.clone());
-            let budget = RolloutLimits::from_spec(&new.spec).unwrap();
-            let preview = HashPreview::from_steady_state(budget, &old.spec, &new.spec);
+            let limits = RolloutLimits::from_spec(&new.spec).unwrap();
+            let preview = HashPreview::from_steady_state(limits, &old.spec, &new.spec);
             assert_eq!(preview.template_changed, template_changed);
             assert_eq!(counts(preview), expected, "{before} to {after}, {config:?}");
         }
@@ -185,15 +185,15 @@ mod tests {
 
     #[test]
     fn new_lws_only_creates_groups() {
-        let set = lws(3, 2, (json!(1), json!(0)));
-        let preview = HashPreview::from_snapshot(&without_children(set)).unwrap();
+        let lws = lws(3, 2, (json!(1), json!(0)));
+        let preview = HashPreview::from_snapshot(&without_children(lws)).unwrap();
         assert_eq!(counts(preview), [0, 3, 0, 0, 3]);
     }
 
     #[test]
     fn terminating_leaders_are_not_counted() {
-        let set = lws(3, 2, (json!(0), json!(1)));
-        let key = key_of(&set);
+        let lws = lws(3, 2, (json!(0), json!(1)));
+        let key = key_of(&lws);
         let pod = |revision: &str, is_ready: bool| {
             leader("a", json!({label::REVISION: revision}), is_ready)
         };
@@ -202,7 +202,7 @@ mod tests {
         let leaders = [pod("old", true), pod(&key, false), terminating];
         let groups = Groups::from_leaders(leaders.iter(), &key);
         let preview = HashPreview::new(
-            RolloutLimits::from_spec(&set.spec).unwrap(),
+            RolloutLimits::from_spec(&lws.spec).unwrap(),
             false,
             groups,
             None,

@@ -44,8 +44,7 @@ pub enum PreviewError {
     /// The LWS does not control the StatefulSet or Deployment with its name.
     #[error("a workload with the same name is not controlled by the LeaderWorkerSet")]
     Foreign,
-    /// The leader workload (that StatefulSet or Deployment) is terminating or awaits garbage
-    /// collection.
+    /// The StatefulSet or Deployment with its name is terminating or awaits garbage collection.
     #[error("the leader StatefulSet or Deployment is being deleted")]
     Leftover,
     /// The simulation takes time and memory for each requested group.
@@ -127,7 +126,7 @@ pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSp
     normalize(&revision_data(old)) != normalize(&revision_data(new))
 }
 
-/// Returns the rollout limits, and the leader workload if it exists.
+/// Returns the rollout limits, and the leader StatefulSet or Deployment if it exists.
 pub(super) fn limits_and_workload<'a>(
     lws: &Lws,
     workload: Option<LeaderWorkload<'a>>,
@@ -452,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn only_revisioned_fields_change_the_template() {
+    fn only_fields_of_the_revision_start_a_rollout() {
         let old = demo_with(json!({})).spec;
         for (patch, expected) in [
             (json!({}), false),

@@ -91,6 +91,7 @@ impl Rollout {
         serving
     }
 
+    /// Returns the full size of the largest old revision, summed over its roles.
     fn old_size(&self) -> u64 {
         let size = |old_roles: &Vec<OldRole>| old_roles.iter().map(|role| role.baseline()).sum();
         self.old.iter().map(size).max().unwrap_or_default()
@@ -158,7 +159,8 @@ pub fn simulate(mut rollout: Rollout) -> SliceSimulation {
         extra_groups: 0,
     };
     if !simulation.outage_roles.is_empty() {
-        // Whether the gap occurs can depend on which new group becomes ready first.
+        // Whether the slice stops serving can depend on which new group becomes ready first, so
+        // assume that it does.
         simulation.min_serving.fill(0);
     }
     let desired: u64 = rollout.roles.iter().map(|role| role.desired).sum();
@@ -224,8 +226,8 @@ mod tests {
 
     #[test]
     fn predicts_step_count_and_minimum_availability() {
-        // Each list has one count per role. `budget` is `(maxSurge, maxUnavailable)`.
-        for (before, after, budget, steps, min_serving) in [
+        // Each list has one count per role. `limits` is `(maxSurge, maxUnavailable)`.
+        for (before, after, limits, steps, min_serving) in [
             (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (1, 0), 4, vec![1, 2]),
@@ -235,8 +237,8 @@ mod tests {
             (vec![2, 4], vec![0, 0], (1, 0), 1, vec![0, 0]),
             (vec![6, 14], vec![6, 14], (0, 1), 28, vec![5, 13]),
         ] {
-            let simulation = simulate_change(&before, &after, budget);
-            let case = format!("{before:?} to {after:?}, {budget:?}");
+            let simulation = simulate_change(&before, &after, limits);
+            let case = format!("{before:?} to {after:?}, {limits:?}");
             assert_eq!(simulation.steps.len(), steps, "{case}");
             assert_eq!(simulation.min_serving, min_serving, "{case}");
             assert_eq!(simulation.steps.last().unwrap().target, after);

@@ -44,7 +44,7 @@ impl<'a> Placement<'a> {
         add("podAffinity", same_slice(self.ds, self.slice));
         add("podAntiAffinity", other_slices(self.ds, self.slice));
         if self.kind == PlacementType::ExclusiveTopology {
-            add("podAntiAffinity", other_sets(self.ds));
+            add("podAntiAffinity", other_disaggregated_sets(self.ds));
         }
     }
 }
@@ -95,7 +95,7 @@ fn is_generated(candidate: &Value, ds: &str, slice: u32) -> bool {
     [
         same_slice(ds, slice),
         other_slices(ds, slice),
-        other_sets(ds),
+        other_disaggregated_sets(ds),
     ]
     .into_iter()
     .any(|expressions| *candidate == term(topology, expressions))
@@ -120,8 +120,8 @@ fn same_slice(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     ]
 }
 
-/// Selects the pods of the other slices. `NotIn` also matches pods without a slice label, which
-/// slice 0 must not avoid.
+/// Selects the pods of the other slices. `NotIn` also matches pods without a slice label, so slice
+/// 0 adds `Exists` to exclude them.
 fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     let own = expression(ds_label::NAME, "In", Some(ds));
     let other = expression(ds_label::SLICE, "NotIn", Some(&slice.to_string()));
@@ -133,7 +133,7 @@ fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
 }
 
 /// Selects the pods of other DisaggregatedSets.
-fn other_sets(ds: &str) -> Vec<LabelSelectorRequirement> {
+fn other_disaggregated_sets(ds: &str) -> Vec<LabelSelectorRequirement> {
     vec![
         expression(ds_label::NAME, "Exists", None),
         expression(ds_label::NAME, "NotIn", Some(ds)),
@@ -175,13 +175,9 @@ mod tests {
         let counts = |kind: &str| -> Vec<usize> {
             let list = template.pointer(&format!("/spec/affinity/{kind}/{REQUIRED}"));
             let terms = list.and_then(Value::as_array).into_iter().flatten();
-            terms
-                .map(|term| {
-                    term["labelSelector"]["matchExpressions"]
-                        .as_array()
-                        .unwrap()
-                        .len()
-                })
+            let selectors = terms.map(|term| &term["labelSelector"]["matchExpressions"]);
+            selectors
+                .map(|list| list.as_array().unwrap().len())
                 .collect()
         };
         (counts("podAffinity"), counts("podAntiAffinity"))
@@ -189,24 +185,16 @@ mod tests {
 
     #[test]
     fn terms_depend_on_the_policy() {
-        let none = (vec![], vec![]);
+        use PlacementType::{ExclusiveSlice, ExclusiveTopology};
         for (kind, slice, topology, expected) in [
-            (PlacementType::None, 0, "rack", none.clone()),
-            (PlacementType::ExclusiveSlice, 0, "", none),
-            (PlacementType::ExclusiveSlice, 1, "rack", (vec![2], vec![2])),
-            (PlacementType::ExclusiveSlice, 0, "rack", (vec![2], vec![3])),
-            (
-                PlacementType::ExclusiveTopology,
-                0,
-                "rack",
-                (vec![2], vec![3, 3]),
-            ),
+            (PlacementType::None, 0, "rack", (vec![], vec![])),
+            (ExclusiveSlice, 0, "", (vec![], vec![])),
+            (ExclusiveSlice, 1, "rack", (vec![2], vec![2])),
+            (ExclusiveSlice, 0, "rack", (vec![2], vec![3])),
+            (ExclusiveTopology, 0, "rack", (vec![2], vec![3, 3])),
         ] {
-            assert_eq!(
-                expression_counts(placement(kind, slice, topology)),
-                expected,
-                "{kind:?} {slice}"
-            );
+            let counts = expression_counts(placement(kind, slice, topology));
+            assert_eq!(counts, expected, "{kind:?} {slice}");
         }
     }
 

@@ -10,7 +10,9 @@ use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use super::affinity::Placement;
-use super::{StringMap, custom_resource, int32, non_default_fields, owned_metadata, string_map};
+use super::{
+    StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
+};
 use crate::model::{Ds, Kind};
 
 /// The label that selects one role of one slice across revisions, unless the user sets it.
@@ -28,7 +30,8 @@ pub struct ChildLws<'a> {
     /// The revision in the child's name and labels.
     pub revision: &'a str,
     /// The hash of the current roles. It differs from `revision` if an equivalent revision already
-    /// ran under another hash, as after a migration from upstream.
+    /// ran under another hash, as after a migration from the upstream controller
+    /// (kubernetes-sigs/lws).
     pub content_hash: &'a str,
     /// The number of groups at creation.
     pub replicas: u32,
@@ -138,14 +141,13 @@ impl ChildLws<'_> {
 
 /// Builds the merge patch that sets a child's `maxSurge` and `maxUnavailable`, in that order.
 pub fn budget_patch(budget: (u32, u32)) -> Value {
-    let spec = LeaderWorkerSetSpec {
+    spec_patch(&LeaderWorkerSetSpec {
         rollout_strategy: Some(RolloutStrategy {
             type_: None,
             rolling_update_configuration: Some(rolling_update(budget, None)),
         }),
         ..Default::default()
-    };
-    json!({"spec": non_default_fields(&spec)})
+    })
 }
 
 /// Writes both limits as integers. A percentage could round to 0 while the child is being scaled.
@@ -160,7 +162,8 @@ fn rolling_update(
     }
 }
 
-/// Returns whether the pod webhook sets this variable. Release 0.1.0 wrote them into templates.
+/// Returns whether the pod webhook sets this variable. Version 0.1.0 of this controller wrote such
+/// variables into the templates instead.
 pub fn is_injected(variable: &Value) -> bool {
     let name = variable.get("name").and_then(Value::as_str);
     name.is_some_and(|name| ds_env::ALL.contains(&name))
@@ -232,7 +235,8 @@ mod tests {
     #[test]
     fn does_not_add_a_rollout_strategy() {
         assert_eq!(built(json!({}))["spec"].get("rolloutStrategy"), None);
-        let odd = built(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": null}}}));
-        assert_eq!(odd["spec"]["replicas"], 0);
+        let without_template =
+            built(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": null}}}));
+        assert_eq!(without_template["spec"]["replicas"], 0);
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
@@ -18,6 +18,7 @@ use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
 use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use crate::plan::outcome::Outcome;
+use crate::plan::ownership::controller_reference;
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::leader_deployment;
@@ -28,8 +29,8 @@ use crate::resources::worker_sts::{WorkerSts, worker_sts};
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 
-/// The time after which persistent server errors count as a rejection. Deployment tools fail a
-/// release on `Stalled`, so a single error must not count.
+/// The time after which persistent server errors count as a rejection. Helm and Flux fail a release
+/// on `Stalled`, so a single error must not count.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// Returns whether a rejection is a validation error, which lasts until the template changes. A
@@ -92,8 +93,8 @@ pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&
         .then_some(failure.message.as_str())
 }
 
-/// Returns whether the dry run of `revision` has had server errors for [`ERROR_TOLERANCE`], after
-/// which it must no longer delay scaling.
+/// Returns whether the dry run of `revision` has had server errors for [`ERROR_TOLERANCE`]. It then
+/// counts as a rejection, so that the previous revision can be scaled again.
 pub(crate) fn is_overdue(conditions: &[Condition], revision: &str, now: Timestamp) -> bool {
     find_true(conditions, REPLICA_FAILURE).is_some_and(|failure| {
         failure.message.starts_with(&prefix(revision))
@@ -123,16 +124,20 @@ pub fn objects(lws: &Lws, revision: &str) -> Vec<(Target, Value)> {
     }
     // Policies may forbid objects without an owner, and webhooks may look up a controller. The
     // owner need not exist yet, so it is not marked as the controller.
-    let owner = json!({
-        "apiVersion": Kind::LeaderWorkerSet.api_version(),
-        "kind": Kind::LeaderWorkerSet.name(),
-        "name": name,
-        "uid": "dry-run",
-    });
+    let owner = OwnerReference {
+        uid: "dry-run".to_owned(),
+        controller: None,
+        block_owner_deletion: None,
+        ..controller_reference(Kind::LeaderWorkerSet, &lws.meta)
+    };
     let complete = |(kind, name, mut body): (Kind, String, Value)| {
         let key = lws.key().sibling(&name);
-        let metadata =
-            json!({"name": name, "namespace": &*key.namespace, "ownerReferences": [owner]});
+        let metadata = ObjectMeta {
+            name: Some(name),
+            namespace: Some(key.namespace.to_string()),
+            owner_references: Some(vec![owner.clone()]),
+            ..Default::default()
+        };
         json_patch::merge(&mut body, &json!({"metadata": metadata}));
         (Target { kind, key }, body)
     };
@@ -187,6 +192,7 @@ fn pod(workload: &Value, name: &str) -> Value {
         },
         "spec": workload.pointer("/spec/template/spec"),
     });
+    // A StatefulSet also sets the DNS name, and adds a volume for each claim template.
     if let Some(service) = workload.pointer("/spec/serviceName") {
         let list = |path: &str| {
             workload
@@ -199,7 +205,7 @@ fn pod(workload: &Value, name: &str) -> Value {
             .filter_map(|claim| claim.pointer("/metadata/name")?.as_str())
             .collect();
         let names: BTreeSet<&str> = claims.iter().copied().collect();
-        let own = list("/spec/template/spec/volumes").filter(|volume| {
+        let from_template = list("/spec/template/spec/volumes").filter(|volume| {
             volume["name"]
                 .as_str()
                 .is_none_or(|name| !names.contains(name))
@@ -207,7 +213,7 @@ fn pod(workload: &Value, name: &str) -> Value {
         let claimed = claims.iter().map(|claim| {
             json!({"name": claim, "persistentVolumeClaim": {"claimName": format!("{claim}-{name}")}})
         });
-        let volumes: Vec<Value> = claimed.chain(own.cloned()).collect();
+        let volumes: Vec<Value> = claimed.chain(from_template.cloned()).collect();
         let spec = json!({"hostname": name, "subdomain": service, "volumes": volumes});
         json_patch::merge(&mut pod, &json!({"spec": spec}));
     }

@@ -29,7 +29,8 @@ impl DsRevision<'_> {
         let labels = string_map([
             (ds_label::NAME, &*ds.key().name),
             (ds_label::REVISION, self.revision),
-            // The watch selects ControllerRevisions by this key. No LeaderWorkerSet has this name.
+            // The controller watches only ControllerRevisions that have this label. The empty value
+            // matches no LeaderWorkerSet.
             (label::NAME, ""),
         ]);
         let mut metadata = owned_metadata(

@@ -21,12 +21,12 @@ pub struct LeaderTemplate<'a> {
     pub revision_key: &'a str,
     /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_termination: bool,
-    /// The gang of the leaders, if gang scheduling is enabled.
+    /// The PodGroup settings of the leaders, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
 }
 
 impl<'a> LeaderTemplate<'a> {
-    /// Creates the inputs for leaders without parallel termination or a gang.
+    /// Creates the inputs for leaders without parallel termination or gang scheduling.
     pub fn new(lws: &'a Lws, revision_key: &'a str) -> Self {
         Self {
             lws,
@@ -56,7 +56,8 @@ impl<'a> LeaderTemplate<'a> {
             (label::REVISION, self.revision_key),
         ];
         let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.pod_group);
-        // Unlike workers, leaders also get the default type. Omitting it would restart them.
+        // Unlike workers, leaders are annotated with the subgroup policy type even if it is the
+        // default. Omitting it would change their template and restart them on an upgrade.
         if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
             patch.annotate_subgroup_type(policy.policy_type());
         }
@@ -70,7 +71,8 @@ impl<'a> LeaderTemplate<'a> {
     }
 }
 
-/// Returns the user's gates, followed by the one that makes a leader wait for the workers.
+/// Returns the user's readiness gates, followed by the one that keeps a leader unready until its
+/// workers are ready.
 pub(super) fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
     let group_ready = to_json(PodReadinessGate {
         condition_type: GROUP_READY.to_owned(),

@@ -1,7 +1,7 @@
 //! The ControllerRevisions of a LeaderWorkerSet.
 //!
-//! The data and its hash use the format of the upstream Go controller. Changing either would
-//! restart pods on upgrade.
+//! The data and its hash use the format of the upstream Go controller (kubernetes-sigs/lws).
+//! Changing either would restart pods on upgrade.
 
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn stores_templates_verbatim() {
-        let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"ofTheFuture": [{"x": null}]}});
+        let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"unknownField": [{"x": null}]}});
         let data = revision_data(&spec(
             json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
         ));

@@ -1,4 +1,5 @@
-//! The DisaggregatedSetRoleScaler through which an autoscaler resizes a role or sub-role.
+//! The DisaggregatedSetRoleScaler through which an autoscaler resizes a role of a DisaggregatedSet,
+//! or a sub-role: a labeled pool of groups within a role.
 
 use lws_api::names::ds_label;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerSpec;
@@ -57,8 +58,8 @@ mod tests {
                 "spec": {"replicas": 3},
             })
         );
-        let whole = role_scaler(&object, "decode", None, 0);
-        assert_eq!(whole["metadata"]["name"], "demo-decode");
-        assert_eq!(whole["metadata"]["labels"].get(ds_label::SUBROLE), None);
+        let for_role = role_scaler(&object, "decode", None, 0);
+        assert_eq!(for_role["metadata"]["name"], "demo-decode");
+        assert_eq!(for_role["metadata"]["labels"].get(ds_label::SUBROLE), None);
     }
 }

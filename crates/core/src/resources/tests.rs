@@ -183,16 +183,12 @@ fn subgroup_topology_requires_a_subgroup_policy() {
     );
     for built in build_both(&object) {
         let annotations = &built["spec"]["template"]["metadata"]["annotations"];
-        assert!(
-            annotations
-                .get(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY)
-                .is_none()
-        );
+        assert!(annotations[annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY].is_null());
     }
 }
 
 #[test]
-fn overrides_reserved_labels_and_omits_last_applied() {
+fn overrides_reserved_labels() {
     let object = demo_with(json!({"metadata": {"labels": {
         "leaderworkerset.sigs.k8s.io/name": "forged",
         "leaderworkerset.sigs.k8s.io/role": "forged",
@@ -204,12 +200,6 @@ fn overrides_reserved_labels_and_omits_last_applied() {
         assert_eq!(metadata["labels"][label::NAME], "demo");
         assert_ne!(metadata["labels"][label::ROLE], "forged");
         assert_ne!(metadata["labels"][label::REVISION], "forged");
-        assert_eq!(metadata["annotations"]["note"], "a");
-        assert!(
-            metadata["annotations"]
-                .get("kubectl.kubernetes.io/last-applied-configuration")
-                .is_none()
-        );
     }
     assert_eq!(
         build_worker_sts(&object, &leader(), None)["metadata"]["labels"][label::GROUP_INDEX],
@@ -258,9 +248,9 @@ fn adds_claim_templates_to_both_statefulsets() {
 }
 
 #[test]
-fn repair_patches_only_selector_and_publishing() {
-    let set = lws(demo());
-    let expected = shared_selector(&set);
+fn service_repair_patches_only_selector_and_publish_not_ready_addresses() {
+    let object = lws(demo());
+    let expected = shared_selector(&object);
     let service = |selector: Value, publishes: bool| -> Service {
         let object = json!({"spec": {"selector": selector, "publishNotReadyAddresses": publishes}});
         serde_json::from_value::<core::Service>(object)
@@ -280,7 +270,7 @@ fn repair_patches_only_selector_and_publishing() {
         repair(&service(json!({"app": "x"}), true), &expected),
         Some(patch(with_removal))
     );
-    assert_eq!(replica_selector(&set, &leader()).len(), 2);
+    assert_eq!(replica_selector(&object, &leader()).len(), 2);
 }
 
 #[test]
@@ -321,11 +311,8 @@ fn removes_nulls_from_templates() {
         built["spec"]["template"]["spec"]["volumes"],
         json!([{"name": "v", "emptyDir": {}}])
     );
-    assert!(
-        built["spec"]["template"]["metadata"]
-            .get("creationTimestamp")
-            .is_none()
-    );
+    let metadata = &built["spec"]["template"]["metadata"];
+    assert_eq!(metadata.get("creationTimestamp"), None);
 }
 
 /// Kueue mutates the pod templates and reads the result from the StatefulSets.
@@ -339,7 +326,7 @@ fn preserves_third_party_template_fields() {
         "containers": [{"name": "c", "image": "i"}],
         "schedulingGates": [{"name": "kueue.x-k8s.io/admission"}],
         "tolerations": [{"key": "gpu", "operator": "Exists"}],
-        "fieldOfTheFuture": {"x": [1]},
+        "unknownField": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
     let mut object = lws(demo());

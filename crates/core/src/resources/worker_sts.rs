@@ -25,7 +25,7 @@ pub struct WorkerSts<'a> {
     pub leader: &'a Pod,
     /// The key and value of the node label that the workers must share with the leader.
     pub topology: Option<(&'a str, &'a str)>,
-    /// The gang of the workers, if gang scheduling is enabled.
+    /// The PodGroup settings of the workers, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
 }
 

@@ -24,7 +24,7 @@ const IN_PLACE_FIELDS: [&str; 8] = [
 /// Fields of `leaderWorkerTemplate` that are updated in place.
 const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
-/// Returns the first 8 hex digits of the SHA-256 of the canonical roles.
+/// Returns the first 8 hex digits of the SHA-256 of the roles in the form of [`canonical_spec`].
 pub(crate) fn hash(roles: &[Role]) -> String {
     let digest = Sha256::digest(serialize(roles).as_bytes());
     hex::encode(digest.get(..4).unwrap_or_default())
@@ -100,7 +100,7 @@ fn drop_creation_time(template: &mut Value) {
     }
 }
 
-/// Normalizes the values that the defaulting webhook rewrites in a child.
+/// Normalizes the values that the defaulting webhook rewrites in a child LeaderWorkerSet.
 fn replace_aliases(spec: &mut Value) {
     if let Some(policy) = spec.pointer_mut("/leaderWorkerTemplate/restartPolicy")
         && policy == "Default"
@@ -189,31 +189,19 @@ mod tests {
         let serialized = serialize(&nginx(none.clone(), two.clone()));
         assert_eq!(serialized.len(), 388, "{serialized}");
         assert!(serialized.starts_with(r#"[{"name":"decode","spec":{"leaderWorkerTemplate":"#));
-        for (prefill, decode, value) in [
-            (none.clone(), two.clone(), "907fa611"),
-            (
-                none.clone(),
-                json!({"spec": {"startupPolicy": "LeaderReady"}}),
-                "37ee9117",
-            ),
-            (
-                none.clone(),
-                json!({"spec": {"groupIdentity": "Hash"}}),
-                "cf68657c",
-            ),
-            (
-                none.clone(),
-                json!({"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}),
-                "ec287b78",
-            ),
-            (
-                json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": image("nginx:1.28")}}}}}),
-                two,
-                "261ce115",
-            ),
+        let queue = json!({"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}});
+        let leader_ready = json!({"spec": {"startupPolicy": "LeaderReady"}});
+        for (decode, expected) in [
+            (two.clone(), "907fa611"),
+            (leader_ready, "37ee9117"),
+            (json!({"spec": {"groupIdentity": "Hash"}}), "cf68657c"),
+            (queue, "ec287b78"),
         ] {
-            assert_eq!(hash(&nginx(prefill, decode)), value);
+            assert_eq!(hash(&nginx(none.clone(), decode)), expected);
         }
+        let template = json!({"workerTemplate": {"spec": {"containers": image("nginx:1.28")}}});
+        let prefill = json!({"spec": {"leaderWorkerTemplate": template}});
+        assert_eq!(hash(&nginx(prefill, two)), "261ce115");
         assert_eq!(hash(&[role_with("decode", none)]), "fc822bae");
     }
 

@@ -1,4 +1,5 @@
-//! The 32-bit Fowler-Noll-Vo hashes that upstream uses in names. The `fnv` crate is 64-bit only.
+//! The 32-bit Fowler-Noll-Vo hashes that the upstream controller (kubernetes-sigs/lws) uses in
+//! object names. The `fnv` crate is 64-bit only.
 
 const OFFSET_BASIS: u32 = 0x811c_9dc5;
 const PRIME: u32 = 0x0100_0193;
@@ -10,7 +11,7 @@ pub(crate) fn fnv_1(bytes: &[u8]) -> u32 {
     })
 }
 
-/// Computes FNV-1a, which names Workloads.
+/// Computes FNV-1a, which names the Workloads of gang scheduling.
 pub(crate) fn fnv_1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
         (hash ^ u32::from(*byte)).wrapping_mul(PRIME)

@@ -37,11 +37,11 @@ enum Context {
     Container,
     /// Requests and limits of a container, a pod or a claim.
     Resources,
-    /// Reference to a resource of a container.
+    /// A `resourceFieldRef`.
     ResourceReference,
-    /// A volume in memory or on the node's disk.
+    /// An `emptyDir` volume.
     EmptyDir,
-    /// A volume of a driver.
+    /// A `csi` volume.
     Csi,
     /// Quantities by resource, or one quantity.
     Quantity,

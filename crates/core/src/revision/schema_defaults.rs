@@ -1,4 +1,4 @@
-//! The defaults and quantity fields of a role's spec, read from the CRD schema.
+//! The defaults and quantity fields of a DisaggregatedSet role's spec, read from the CRD schema.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

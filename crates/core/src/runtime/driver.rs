@@ -17,7 +17,7 @@ use crate::controllers::leaderworkerset::Applied;
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid, recent_failures};
 
-/// The manager's [`Config::cooldown`].
+/// The [`Config::cooldown`] that is used in production.
 pub const COOLDOWN: Duration = Duration::from_millis(200);
 
 /// One of the three controllers.
@@ -35,7 +35,7 @@ impl Controller {
     /// All controllers.
     pub const ALL: [Self; 3] = [Self::LeaderWorkerSet, Self::Group, Self::DisaggregatedSet];
 
-    /// Returns the name used in logs and metrics, which matches upstream's.
+    /// Returns the name used in logs and metrics, which matches that in kubernetes-sigs/lws.
     pub fn name(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset",
@@ -92,7 +92,7 @@ pub struct Runtime {
     queues: BTreeMap<Controller, ControllerQueue>,
     cooldown: Duration,
     resync_period: Option<Duration>,
-    /// A standby replica maintains its cache but enqueues nothing.
+    /// Whether this replica holds the Lease. A standby maintains its cache but enqueues nothing.
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
@@ -168,8 +168,8 @@ impl Runtime {
         self.enqueue(self.cache.all_keys(), now);
     }
 
-    /// Discards old tombstones, the last states of deleted pods, on a standby. It has no reconciles
-    /// that would consume them.
+    /// Discards old tombstones, the last states of deleted pods, unless this replica leads. A
+    /// standby runs no reconciles that would remove them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
             self.cache.expire_tombstones(now);

@@ -98,7 +98,7 @@ impl<K: Ord + Clone> Expectations<K> {
     #[must_use]
     pub fn record(&mut self, key: &K, written: Vec<Written>, now: Duration) -> bool {
         let listed = self.running.remove(key).unwrap_or_default();
-        let is_missed = written
+        let needs_requeue = written
             .iter()
             .any(|written| listed.contains(&written.target.kind));
         for written in written {
@@ -115,7 +115,7 @@ impl<K: Ord + Clone> Expectations<K> {
             });
             self.writers.entry(target).or_default().insert(key.clone());
         }
-        is_missed
+        needs_requeue
     }
 
     /// Checks the expectations of `key`, and marks it as running if they are satisfied.
@@ -156,7 +156,8 @@ impl<K: Ord + Clone> Expectations<K> {
         ExpectationState::Expired { kind, until }
     }
 
-    /// Returns the blocked keys that a cached change of `target` unblocks.
+    /// Returns the blocked keys whose expectations are satisfied now that the cache has applied an
+    /// event for `target`.
     pub fn observe_event(&mut self, target: &Target, cache: &Cache) -> Vec<K> {
         let writers = self.writers.get(target).cloned().unwrap_or_default();
         writers
@@ -175,9 +176,10 @@ impl<K: Ord + Clone> Expectations<K> {
 
     /// Returns the keys to enqueue after the cache has applied a LIST.
     ///
-    /// The LIST satisfies every earlier write, whatever it contains. Every writer is enqueued,
-    /// because its object may have been deleted without a watch event. That includes a write
-    /// recorded during the LIST, whose expectation can expire only if the key is waiting for it.
+    /// The LIST satisfies every earlier write, whatever it contains. Every key with a pending write
+    /// of this kind is enqueued, because the written object may have been deleted without a watch
+    /// event. That includes writes recorded during the LIST, because their expiry is only checked
+    /// when the key is dequeued.
     pub fn observe_list(&mut self, kind: Kind, cache: &Cache) -> Vec<K> {
         let Some(started) = self.listing.remove(&kind) else {
             return Vec::new();
@@ -255,10 +257,7 @@ mod tests {
     }
 
     fn target(name: &str) -> Target {
-        Target {
-            kind: Kind::Pod,
-            key: ObjectKey::new("ns", name),
-        }
+        Target::new(Kind::Pod, ObjectKey::new("ns", name))
     }
 
     fn written(name: &str, expectation: Expectation) -> Written {

@@ -26,9 +26,9 @@ impl Namespaced for CorrelatedEvent {
 
 /// A queue that is FIFO within a namespace and fair between namespaces.
 ///
-/// The namespace with the fewest running items goes first, and ties take turns, so a backlog
-/// delays only its own namespace. The last free worker is reserved for a namespace that has none,
-/// so slow items of one namespace cannot occupy all of several workers.
+/// The namespace with the fewest running items goes first, and ties take turns, so a backlog delays
+/// only its own namespace. The last free worker is reserved for a namespace that has none, so the
+/// slow items of one namespace cannot occupy all workers, unless there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FairQueue<T> {
     workers: usize,
@@ -117,7 +117,8 @@ impl<T: Namespaced> FairQueue<T> {
 
     fn next_position(&self) -> Option<usize> {
         let free = self.workers.saturating_sub(self.running.values().sum());
-        // Any prefix that is longer than `running` contains a namespace without a worker.
+        // One of the first `running.len() + 1` namespaces has no running item, so the search can
+        // stop there.
         let candidates = self.rotation.iter().take(self.running.len() + 1);
         let (position, running) = candidates
             .map(|namespace| self.running.get(namespace).copied().unwrap_or_default())

@@ -94,7 +94,7 @@ pub struct Record {
 pub enum Decision {
     /// Get the Lease, then call [`Elector::read`] or [`Elector::read_failed`].
     Read,
-    /// Write [`Elector::claim`], then call [`Elector::succeeded`] or [`Elector::failed`].
+    /// Write [`Elector::desired_record`], then call [`Elector::succeeded`] or [`Elector::failed`].
     Acquire,
     /// Like [`Self::Acquire`], for the current leader.
     Renew,
@@ -117,9 +117,9 @@ pub enum Failed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fence {
     /// The time before which a write must start: the last renewal plus `renewDeadline`.
-    pub until: Duration,
+    pub start_by: Duration,
     /// The time by which a write must have finished: the last renewal plus `leaseDuration`.
-    pub hard: Duration,
+    pub finish_by: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl Elector {
 
     /// Returns the next action.
     pub fn decide(&self, now: Duration) -> Decision {
-        let (write_at, write, end) = match self.role {
+        let (write_at, write, deadline) = match self.role {
             Role::Lost => return Decision::Lost,
             Role::Holder { renewed } => (
                 self.write_at,
@@ -180,15 +180,18 @@ impl Elector {
         };
         let write_at = (!self.is_stale).then_some(write_at);
         let is_due = |at: Option<Duration>| at.is_some_and(|at| now >= at);
-        if is_due(end) {
+        if is_due(deadline) {
             Decision::Lost
         } else if is_due(write_at) {
             write
         } else if is_due(self.read_at) {
             Decision::Read
         } else {
-            // At least one is set, because a stale Lease always has a read scheduled.
-            let earliest = [end, write_at, self.read_at].into_iter().flatten().min();
+            // At least one is set: if `write_at` is not, a read is scheduled.
+            let earliest = [deadline, write_at, self.read_at]
+                .into_iter()
+                .flatten()
+                .min();
             Decision::Wait(earliest.unwrap_or(now + self.timings.retry))
         }
     }
@@ -300,15 +303,15 @@ impl Elector {
     pub fn fence(&self) -> Option<Fence> {
         match self.role {
             Role::Holder { renewed } => Some(Fence {
-                until: renewed + self.timings.renew,
-                hard: renewed + self.timings.lease,
+                start_by: renewed + self.timings.renew,
+                finish_by: renewed + self.timings.lease,
             }),
             Role::Candidate | Role::Lost => None,
         }
     }
 
     /// Builds the record that acquires or renews the Lease.
-    pub fn claim(&self, now: Timestamp) -> Record {
+    pub fn desired_record(&self, now: Timestamp) -> Record {
         let old = self.observed.clone().unwrap_or_default();
         let is_holder = old.holder == self.identity;
         let is_new = self.observed.is_none();

@@ -129,7 +129,7 @@ impl Reconcile {
             return Action::Send(request);
         }
         let has_status = !matches!(self.planned, Planned::Group(..));
-        // After an aborted plan the snapshot may be stale, and so would a status derived from it.
+        // After an aborted plan the snapshot may be stale, so no status is derived from it.
         if has_status && self.plan_outcome.is_none() && !self.executor.outcome().stopped {
             Action::PlanStatus
         } else {

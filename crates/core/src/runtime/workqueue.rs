@@ -129,7 +129,9 @@ enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 struct Entry {
     phase: Phase,
+    /// The deadline of the key's timer.
     due: Option<Duration>,
+    /// The number of consecutive failures.
     attempts: u32,
     /// The end of the current backoff.
     retry_at: Option<Duration>,
@@ -230,8 +232,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
     pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
         let mut entry = self.entry(key);
-        // A triggered reconcile that fails during a backoff does not extend it. Otherwise a burst
-        // of watch events would reach the maximum delay immediately.
+        // A reconcile that was triggered during a backoff and fails does not extend the backoff.
+        // Otherwise a burst of watch events would reach the maximum delay immediately.
         let backing_off = entry.retry_at.filter(|at| *at > now);
         let (attempts, delay) = match (&result.retry, backing_off) {
             (None, _) => (0, None),

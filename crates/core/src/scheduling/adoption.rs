@@ -1,5 +1,5 @@
-//! Adopts or deletes the Workloads and PodGroups that a restore or an orphaning deletion left
-//! without an owner.
+//! Adopts or deletes the Workloads and PodGroups that a restore from backup or an orphaning
+//! deletion left without an owner.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 
 use super::native::workload;
-use super::{GangSnapshot, split_incarnation, volcano};
+use super::{GangSnapshot, split_random_suffix, volcano};
 use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload};
 use crate::plan::Step;
 use crate::plan::ownership::{
@@ -53,7 +53,7 @@ impl GangSnapshot {
         leader_annotations: Option<&'a CompactMap>,
     ) -> Option<&'a str> {
         let (name, _) =
-            split_incarnation(leader_annotations?.get_or_empty(annotation::WORKLOAD_NAME));
+            split_random_suffix(leader_annotations?.get_or_empty(annotation::WORKLOAD_NAME));
         let mut orphans = self.orphaned_workloads.iter();
         let is_free = orphans.all(|orphan| &*orphan.key().name != name);
         (is_free && is_named_after(lws, name)).then_some(name)
@@ -79,6 +79,8 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     })
 }
 
+/// Adopts a Volcano PodGroup for its LeaderWorkerSet or leader, or deletes it if that leader is
+/// gone.
 fn volcano_group(lws: &Lws, leaders: &Leaders<'_>, meta: &Meta) -> Option<Step> {
     let index = meta.label(label::GROUP_INDEX);
     if *meta.key.name != volcano::name(&lws.key().name, index, meta.label(label::REVISION)) {

@@ -31,13 +31,13 @@ impl LwsGangPlan {
                 && !desired.contains(&*group.key.name)
                 && !gangs.referenced.contains(&group.key.name)
         });
-        let has_unseen_leader = unseen_leader_check(input);
+        let has_uncached_leader = uncached_leader_check(input);
         for group in unused {
             self.status.unused.push(group.uid.clone());
             let since = gangs.unused_since.get(&group.key.name);
             match remaining_grace(since.copied(), input.now) {
                 Some(remaining) => self.requeue(remaining),
-                None if has_unseen_leader(group) => {}
+                None if has_uncached_leader(group) => {}
                 None => {
                     let intent = Intent::delete_unchanged(kind, group);
                     let step = Step::new(Reason::PodGroupObsolete, intent);
@@ -48,11 +48,14 @@ impl LwsGangPlan {
     }
 }
 
-/// Returns a check of whether the StatefulSets point to an uncached leader that may use a PodGroup.
+/// Returns a predicate for whether a PodGroup may be used by a leader that is missing from the
+/// cache. The status of the leader StatefulSet or the owner of a worker StatefulSet reveals such a
+/// leader.
 ///
-/// A manager that takes over with a stalled pod watch would otherwise delete the PodGroups that
-/// its predecessor created. The event that resolves the difference triggers a reconcile.
-fn unseen_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
+/// A manager that takes over with a stalled pod watch would otherwise delete the PodGroups that its
+/// predecessor created. No requeue is needed, because the watch event that updates the cache
+/// triggers a reconcile.
+fn uncached_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
     let leaders: BTreeSet<_> = input.leaders.iter().map(|pod| &pod.meta.uid).collect();
     let reported = input.leader_sts.map_or(0, |sts| sts.status.replicas);
     let is_behind = usize::try_from(reported).is_ok_and(|count| count > input.leaders.len());

@@ -71,10 +71,10 @@ impl SchedulingStatus {
         if let Some((_, reason)) = failed_step {
             return Some(Err(SchedulingError::new(*reason, failure.message.clone())));
         }
-        let is_reached = self.steps.iter().all(|(step, _)| {
+        let all_executed = self.steps.iter().all(|(step, _)| {
             let response = outcome.responses.get(*step);
             response.is_some_and(Option::is_some)
         });
-        (is_reached && !self.is_unfinished).then_some(Ok(()))
+        (all_executed && !self.is_unfinished).then_some(Ok(()))
     }
 }

@@ -74,8 +74,8 @@ impl SchedulingError {
         )
     }
 
-    /// Reports separate PodGroups for leader and workers with an owner's Workload, which the
-    /// webhook also rejects.
+    /// Reports that the leader and the workers are to be scheduled separately although the
+    /// LeaderWorkerSet uses the Workload of one of its owners. The webhook rejects this too.
     pub(crate) fn roles_with_parent() -> Self {
         Self::new(
             SchedulingReason::Invalid,
@@ -114,6 +114,7 @@ impl SchedulingError {
         )
     }
 
+    /// Reports a pod that lacks `spec.schedulingGroup`.
     pub(crate) fn field_dropped(pod: &str) -> Self {
         Self::new(
             SchedulingReason::ApiNotAvailable,

@@ -20,9 +20,10 @@ pub(crate) struct LwsInput<'a> {
     pub gangs: &'a GangSnapshot,
     pub leaders: &'a [Arc<Pod>],
     pub leader_sts: Option<&'a StatefulSet>,
-    /// The StatefulSets with the LeaderWorkerSet's name label, by name.
+    /// The StatefulSets that are labeled with the LeaderWorkerSet's name, by name.
     pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
-    /// The annotations of the existing leader template, or of a restored leader.
+    /// The annotations of the existing leader template, or of a leader that was restored from a
+    /// backup.
     pub leader_annotations: Option<&'a CompactMap>,
     /// `None` with `groupIdentity: Hash`.
     pub ordinals: Option<Ordinals<'a>>,
@@ -37,7 +38,7 @@ pub(crate) struct Ordinals<'a> {
     pub revision: &'a str,
     /// The revision label of missing leaders below the partition.
     pub previous_revision: &'a str,
-    /// Returns the spec for a revision label, or `None` if the live spec applies.
+    /// Returns the spec for a revision label, or `None` if the current spec applies.
     pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, SchedulingError>,
 }
 
@@ -54,7 +55,7 @@ impl LwsInput<'_> {
 /// The decision whether the leader workload may be written.
 #[derive(Default)]
 pub(crate) enum GangReadiness {
-    /// It may be written, with this gang reference in its pod template.
+    /// It may be written, with these PodGroup annotations in its pod template.
     Ready(Option<PodGroupRef>),
     /// It must wait, because its pods would not be scheduled as a gang.
     #[default]

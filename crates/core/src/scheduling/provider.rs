@@ -55,10 +55,11 @@ impl Provider {
         out
     }
 
-    /// Returns the gang reference for the worker pod template, if the provider needs one.
-    pub fn worker_membership(self, input: &GroupInput<'_>) -> Option<PodGroupRef> {
+    /// Returns the values from which the pod webhook derives the PodGroup name of the workers, if
+    /// the provider needs them.
+    pub fn worker_pod_group(self, input: &GroupInput<'_>) -> Option<PodGroupRef> {
         match self {
-            Self::Native => native::worker_membership(input),
+            Self::Native => native::worker_pod_group(input),
             Self::Disabled | Self::Volcano => None,
         }
     }

@@ -34,7 +34,7 @@ pub struct GangSnapshot {
 }
 
 impl GangSnapshot {
-    /// Collects the objects that have the name label of `lws` or that its leaders reference.
+    /// Collects the objects that are labeled with the name of `lws` or that its leaders reference.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let (key, mut gangs) = (lws.key(), Self::new(lws, cache));
         if gangs.uses_volcano() {
@@ -118,7 +118,8 @@ impl GangSnapshot {
         }
     }
 
-    /// Returns the source of native PodGroups, or `None` if the Workload does not exist yet.
+    /// Returns the Workload that native PodGroups are created from, or `None` if it does not exist
+    /// yet.
     pub(super) fn source(&self, lws: &Lws) -> Result<Option<TemplateSource<'_>>, SchedulingError> {
         TemplateSource::resolve(lws, &self.workloads, self.parent.as_ref())
     }

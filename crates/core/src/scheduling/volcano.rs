@@ -39,7 +39,8 @@ fn is_member(pod: &Pod) -> bool {
     pod.volcano_group() == name_for(pod)
 }
 
-/// Rejects settings that Volcano cannot express. It supports only one plain gang per group.
+/// Rejects settings that Volcano cannot express. It supports only one gang per group, without
+/// constraints or a disruption mode.
 fn check(scheduling: &Scheduling) -> Result<(), SchedulingError> {
     let unsupported =
         |message: &str| Err(SchedulingError::new(SchedulingReason::Unsupported, message));
@@ -157,7 +158,7 @@ fn conflict_message(name: &str, expected: &ExpectedController) -> String {
     )
 }
 
-/// Builds the event for a foreign PodGroup that holds the desired name.
+/// Builds the event for a PodGroup that has the desired name but another owner.
 fn unexpected_owner(regarding: Reference, message: String) -> Event {
     Event::warning(
         regarding,

@@ -17,7 +17,7 @@ pub const CRDS: [&str; 3] = [
     "disaggregatedsets.disaggregatedset.x-k8s.io",
     "disaggregatedsetrolescalers.disaggregatedset.x-k8s.io",
 ];
-/// The webhooks of an installation.
+/// The webhook configurations of an installation, each with the names of its webhooks.
 const WEBHOOKS: [(&str, &[&str]); 2] = [
     (MUTATING, &["mleaderworkerset.kb.io", "mpod.kb.io"]),
     (
@@ -182,9 +182,9 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     checks.push(secret(installation));
     checks.push(manager(installation));
     checks.push(lease(installation));
-    checks.push(installations(installation));
+    checks.push(duplicate_installations(installation));
     checks.push(gang::check(installation));
-    checks.push(access(installation));
+    checks.push(permissions(installation));
     checks
 }
 
@@ -246,14 +246,14 @@ fn webhooks(installation: &Installation) -> Vec<Check> {
     });
     let found = WEBHOOKS.iter().zip([mutating, validating]);
     found
-        .map(|((name, hooks), found)| configuration(name, hooks, found, installation.now))
+        .map(|((name, hooks), found)| webhook_configuration(name, hooks, found, installation.now))
         .collect()
 }
 
 /// The name and client configuration of each webhook.
 type Hooks<'a> = Vec<(&'a str, &'a WebhookClientConfig)>;
 
-fn configuration(
+fn webhook_configuration(
     name: &str,
     expected: &[&str],
     found: Result<Option<Hooks<'_>>, &String>,
@@ -386,7 +386,7 @@ fn manager(installation: &Installation) -> Check {
         0 => Check::broken(area, found).advise(format!(
             "kubectl -n {namespace} describe deployment lws-controller-manager"
         )),
-        some if some < desired => Check::warning(area, found),
+        _ if available < desired => Check::warning(area, found),
         _ => Check::good(area, found),
     }
 }
@@ -426,8 +426,9 @@ fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
     Some((age, age <= limit))
 }
 
-/// Detects duplicate installations. Leases in different namespaces do not exclude each other.
-fn installations(installation: &Installation) -> Check {
+/// Detects managers in several namespaces. Each would hold its own Lease, so leader election does
+/// not keep them from reconciling the same objects.
+fn duplicate_installations(installation: &Installation) -> Check {
     let area = "installations";
     let leases = match &installation.leases {
         Err(message) => return Check::unreadable(area, message),
@@ -441,9 +442,14 @@ fn installations(installation: &Installation) -> Check {
     match namespaces.as_slice() {
         [] => Check::unknown(area, "no active manager in any namespace"),
         [one] => Check::good(area, format!("one, in {one}")),
-        _ => Check::broken(area, format!("active managers in {}", namespaces.join(" and ")),
+        _ => Check::broken(
+            area,
+            format!("active managers in {}", namespaces.join(" and ")),
         )
-        .advise("they reconcile the same objects; uninstall one, then reapply the manifests of the other"),
+        .advise(
+            "they reconcile the same objects; uninstall one, then reapply the manifests of the \
+             other",
+        ),
     }
 }
 
@@ -455,7 +461,7 @@ fn is_held(lease: &Lease, now: Timestamp) -> bool {
     !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
 }
 
-fn access(installation: &Installation) -> Check {
+fn permissions(installation: &Installation) -> Check {
     let area = "permissions";
     if installation.access.is_empty() {
         return Check::unknown(

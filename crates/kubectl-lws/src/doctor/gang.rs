@@ -29,12 +29,12 @@ pub fn check(installation: &Installation) -> Check {
     };
     let provider = configuration.pointer("/gangSchedulingManagement/schedulerProvider");
     match provider.and_then(Value::as_str) {
-        Some("volcano") => served(
+        Some("volcano") => check_api(
             ("scheduling.volcano.sh/v1beta1", &["PodGroup"]),
             &installation.volcano,
             "install Volcano; workers are not created without it",
         ),
-        Some("kubernetes") if is_gate_on(&configuration) => served(
+        Some("kubernetes") if is_feature_gate_enabled(&configuration) => check_api(
             ("scheduling.k8s.io/v1beta1", &["Workload", "PodGroup"]),
             &installation.scheduling,
             "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
@@ -44,7 +44,7 @@ pub fn check(installation: &Installation) -> Check {
 }
 
 /// Resolves the feature gate as the manager does: an explicit value overrides `AllAlpha`.
-fn is_gate_on(configuration: &Value) -> bool {
+fn is_feature_gate_enabled(configuration: &Value) -> bool {
     let gates = configuration.get("featureGates");
     let gate = |name| gates?.get(name)?.as_bool();
     gate("WorkloadAwareScheduling")
@@ -52,7 +52,8 @@ fn is_gate_on(configuration: &Value) -> bool {
         .unwrap_or(false)
 }
 
-fn served((api, kinds): (&str, &[&str]), served_kinds: &[String], advice: &str) -> Check {
+/// Checks that all `kinds` of the group version `api` are among `served_kinds`.
+fn check_api((api, kinds): (&str, &[&str]), served_kinds: &[String], advice: &str) -> Check {
     let is_missing = |kind: &&&str| !served_kinds.iter().any(|served| served == **kind);
     let missing: Vec<&str> = kinds.iter().filter(is_missing).copied().collect();
     if missing.is_empty() {

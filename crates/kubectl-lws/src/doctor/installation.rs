@@ -87,7 +87,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     let manager: Lookup<Deployment> =
         get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
     let access = match &manager {
-        Ok(Some(manager)) => access(cluster, namespace, manager).await,
+        Ok(Some(manager)) => review_access(cluster, namespace, manager).await,
         Ok(None) | Err(_) => Vec::new(),
     };
     Installation {
@@ -105,8 +105,8 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         lease: get(&Api::namespaced(client.clone(), namespace), LEASE).await,
         leases: leases(client).await,
         configuration: get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await,
-        scheduling: served(client, "scheduling.k8s.io/v1beta1").await,
-        volcano: served(client, "scheduling.volcano.sh/v1beta1").await,
+        scheduling: served_kinds(client, "scheduling.k8s.io/v1beta1").await,
+        volcano: served_kinds(client, "scheduling.volcano.sh/v1beta1").await,
         access,
         manager,
         namespace: namespace.to_owned(),
@@ -171,23 +171,26 @@ async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("{DRY_RUN_NAME}-0"), "labels": labels},
         "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let api: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    dry_run(api, pod, has_address).await
+    dry_run(api, pod, has_leader_address).await
 }
 
-fn has_address(pod: &Pod) -> bool {
+/// Returns whether the pod has the `LWS_LEADER_ADDRESS` variable, which the webhook injects.
+fn has_leader_address(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut variables = containers.flat_map(|container| container.env.iter().flatten());
     variables.any(|variable| variable.name == env::LEADER_ADDRESS)
 }
 
-async fn served(client: &Client, api: &str) -> Vec<String> {
+/// Returns the kinds that the API server serves in the group version `api`.
+async fn served_kinds(client: &Client, api: &str) -> Vec<String> {
     let served = client.list_api_group_resources(api).await;
     served
         .map(|list| list.resources.into_iter().map(|kind| kind.kind).collect())
         .unwrap_or_default()
 }
 
-async fn access(
+/// Checks each required permission of the manager's ServiceAccount with a SubjectAccessReview.
+async fn review_access(
     cluster: &Cluster,
     namespace: &str,
     manager: &Deployment,

@@ -17,7 +17,7 @@ use crate::schema;
 const AREA: &str = "stored objects";
 const ADVICE: &str = "change or remove these fields before you install the CRDs of this version";
 
-/// Returns one check for each incompatible field, or a single good one.
+/// Returns one check for each incompatible field, or a single passing check if there is none.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     let mut checks = Vec::new();
     for resource in [

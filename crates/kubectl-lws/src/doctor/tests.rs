@@ -11,6 +11,9 @@ use super::render;
 use crate::fixtures::from_json;
 use crate::output::Colors;
 
+/// A change to a healthy installation.
+type Mutation = fn(&mut Installation);
+
 /// Returns a certificate that expires on January 1 of `year`.
 fn pem(year: i32) -> String {
     let mut params = CertificateParams::new(vec!["lws".to_owned()]).unwrap();
@@ -105,7 +108,7 @@ fn healthy_installation_passes() {
 
 #[test]
 fn reports_each_problem_with_advice() {
-    type Mutation = fn(&mut Installation);
+    // The message of each expected check is a substring of the actual one.
     let cases: [(Mutation, Check); 19] = [
         (
             |state| {
@@ -229,21 +232,25 @@ fn reports_each_problem_with_advice() {
 }
 
 #[test]
-fn native_gang_scheduling_needs_both_provider_and_gate() {
-    for configuration in [
-        configured("featureGates: {WorkloadAwareScheduling: true}"),
-        configured("featureGates: {AllAlpha: true}"),
-        kubernetes_provider("AllAlpha: true, WorkloadAwareScheduling: false"),
-        kubernetes_provider(""),
-    ] {
+fn harmless_differences_are_not_reported() {
+    let cases: [Mutation; 7] = [
+        |state| state.version = Ok("v1.34.0".to_owned()),
+        |state| state.version = Ok("v1.36.0".to_owned()),
+        // A denial shows that the webhook is reachable.
+        |state| state.pod_dry_run = DryRunResult::Rejected("denied the request: x".to_owned()),
+        // The Workload API is needed only if both the provider and the feature gate are set.
+        |state| state.configuration = configured("featureGates: {WorkloadAwareScheduling: true}"),
+        |state| state.configuration = configured("featureGates: {AllAlpha: true}"),
+        |state| state.configuration = kubernetes_provider(""),
+        |state| {
+            state.configuration =
+                kubernetes_provider("AllAlpha: true, WorkloadAwareScheduling: false");
+        },
+    ];
+    for (index, mutate) in cases.into_iter().enumerate() {
         let mut installation = healthy();
-        installation.configuration = configuration;
-        assert_eq!(
-            problems(&installation),
-            [],
-            "{:?}",
-            installation.configuration
-        );
+        mutate(&mut installation);
+        assert_eq!(problems(&installation), [], "case {index}");
     }
 }
 
@@ -259,21 +266,4 @@ fn forbidden_reads_are_inconclusive() {
             .iter()
             .all(|check| check.status == CheckStatus::Unknown && check.found.contains("forbidden"))
     );
-}
-
-#[test]
-fn webhook_denial_counts_as_a_response() {
-    let mut installation = healthy();
-    installation.pod_dry_run =
-        DryRunResult::Rejected("admission webhook \"mpod.kb.io\" denied the request: x".to_owned());
-    assert_eq!(problems(&installation), []);
-}
-
-#[test]
-fn older_supported_versions_need_no_feature_gate() {
-    for version in ["v1.34.0", "v1.36.0"] {
-        let mut installation = healthy();
-        installation.version = Ok(version.to_owned());
-        assert_eq!(problems(&installation), []);
-    }
 }

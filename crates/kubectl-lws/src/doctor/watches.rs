@@ -14,10 +14,11 @@ use crate::objects::{self, last_observed};
 const AREA: &str = "watches";
 const ADVICE: &str =
     "the manager does not see changes of this kind; check its ClusterRole and its log";
-/// A manager repeats the event at least once a minute. An older one is from a process that exited.
+/// The age at which an event is ignored. A manager repeats the event at least once a minute while
+/// the watch fails, so an older one is from a process that exited.
 const MAX_AGE: SignedDuration = SignedDuration::from_mins(2);
 
-/// Returns one check for each failing watch, or a single good one.
+/// Returns one check for each failing watch, or a single passing check if there is none.
 pub async fn checks(cluster: &Cluster, namespace: &str) -> Vec<Check> {
     let api = Api::namespaced(cluster.client.clone(), namespace);
     match objects::list(&api, &ListParams::default()).await {
@@ -34,6 +35,7 @@ fn evaluate(mut events: Vec<Event>, now: Timestamp) -> Vec<Check> {
         ) && last_observed(event).is_some_and(|time| now.duration_since(time) < MAX_AGE)
     });
     events.sort_by_key(last_observed);
+    // Keep the latest event of each manager and watch. `action` names the watched kind.
     let mut latest = BTreeMap::new();
     for event in events {
         let manager = event.involved_object.name.clone().unwrap_or_default();

@@ -24,12 +24,12 @@ pub struct Filter {
     /// Include all containers and init containers.
     #[arg(long, conflicts_with = "container")]
     all_containers: bool,
-    /// Print the previous run of the containers that restarted.
+    /// Print the logs of the previous instance of each container that restarted.
     #[arg(short, long)]
     pub previous: bool,
 }
 
-/// One run of a container.
+/// One instance of a container. A restart or a replacement pod is a different instance.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Source {
     pub pod: String,
@@ -83,7 +83,7 @@ impl Filter {
         Ok(sources)
     }
 
-    /// Returns `None` if the previous run is requested and there is none.
+    /// Returns `None` if the previous instance is requested and there is none.
     fn source(&self, pod: &Pod, container: &str) -> Option<Source> {
         let lists = pod
             .status
@@ -100,7 +100,7 @@ impl Filter {
         (has_previous || !self.previous).then(|| Source {
             pod: pod.name_any(),
             container: container.to_owned(),
-            // During CrashLoopBackOff, the kubelet serves the last run as the current log.
+            // During CrashLoopBackOff, the kubelet serves the log of the last instance.
             has_started: has_current || has_previous,
             pod_uid: pod.uid(),
             restarts: status.map_or(0, |status| status.restart_count),

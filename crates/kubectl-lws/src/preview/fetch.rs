@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1::ControllerRevision;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::Request;
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -25,9 +26,8 @@ use crate::manifest::Manifest;
 
 /// The field manager of `kubectl apply --server-side`.
 const KUBECTL: &str = "kubectl";
-/// JSON pointer to the manifest that client-side apply stores.
-const LAST_APPLIED: &str =
-    "/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration";
+/// The annotation in which client-side apply stores the manifest.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The live state and the dry-run result for one manifest.
 pub struct LiveState {
@@ -35,19 +35,20 @@ pub struct LiveState {
     pub old: Option<Value>,
     /// The object as it would be stored, or the rejection message.
     pub new: Result<Value, String>,
+    /// The dependents of the live object.
     pub running: Running,
 }
 
-/// The children of a live object.
+/// The dependents of a live object.
 pub enum Running {
     /// The object is new, the change was rejected, or there is no cluster.
     Nothing,
-    /// The groups of a LeaderWorkerSet, which already has the new spec.
+    /// The observed groups of a LeaderWorkerSet, combined with its new spec.
     Groups(Box<Snapshot>),
     /// The LeaderWorkerSets in all slices (independent copies of the roles) of a DisaggregatedSet.
     Slices {
         children: Children,
-        /// The desired replicas of each role or sub-role that has a DisaggregatedSetRoleScaler.
+        /// The replicas in each DisaggregatedSetRoleScaler, by the role or sub-role that it scales.
         scalers: BTreeMap<LeafKey, i32>,
     },
 }
@@ -59,20 +60,20 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> 
         client: cluster.client.clone(),
         namespace: namespace.to_owned(),
     };
-    let api = cluster.sets(manifest.kind);
-    let old = api
+    let api = cluster.dynamic_api(manifest.kind);
+    let live = api
         .get_opt(manifest.name())
         .await
-        .context("cannot read the live object")?;
-    let old = old
-        .map(|old| serde_json::to_value(old.object))
-        .transpose()?;
-    let new = apply(cluster, &api, manifest, old.as_ref()).await?;
-    let running = match (&old, &new, manifest.kind) {
+        .context("cannot read the live object")?
+        .map(|live| live.object);
+    let metadata = live.as_ref().map(|live| &live.metadata);
+    let new = apply(cluster, &api, manifest, metadata).await?;
+    let running = match (metadata, &new, manifest.kind) {
         (None, _, _) | (_, Err(_), _) => Running::Nothing,
         (Some(_), Ok(new), Kind::LeaderWorkerSet) => groups(cluster, lws(new.clone())?).await?,
         (Some(old), Ok(_), Kind::DisaggregatedSet) => slices(cluster, old).await?,
     };
+    let old = live.map(serde_json::to_value).transpose()?;
     Ok(LiveState { old, new, running })
 }
 
@@ -81,7 +82,7 @@ async fn apply(
     cluster: &Cluster,
     api: &Api<Lenient<DynamicObject>>,
     manifest: &Manifest,
-    old: Option<&Value>,
+    old: Option<&ObjectMeta>,
 ) -> Result<Result<Value, String>> {
     let parameters = PatchParams::apply(KUBECTL).dry_run().validation_strict();
     let outcome = match old {
@@ -121,16 +122,17 @@ pub(super) async fn create(
 }
 
 /// Returns whether the object is managed with `kubectl apply --server-side`.
-fn uses_server_side_apply(old: &Value) -> bool {
-    let managers = old.pointer("/metadata/managedFields");
-    let mut managers = managers.and_then(Value::as_array).into_iter().flatten();
-    managers.any(|one| one["manager"] == KUBECTL && one["operation"] == "Apply")
+fn uses_server_side_apply(old: &ObjectMeta) -> bool {
+    old.managed_fields.iter().flatten().any(|entry| {
+        entry.manager.as_deref() == Some(KUBECTL) && entry.operation.as_deref() == Some("Apply")
+    })
 }
 
 /// Builds the merge patch of client-side apply: the manifest, plus a null for each field that was
 /// removed since the last apply.
-fn client_side_patch(manifest: &Manifest, old: &Value) -> Value {
-    let last = old.pointer(LAST_APPLIED).and_then(Value::as_str);
+fn client_side_patch(manifest: &Manifest, old: &ObjectMeta) -> Value {
+    let annotations = old.annotations.as_ref();
+    let last = annotations.and_then(|annotations| annotations.get(LAST_APPLIED));
     let last = last.and_then(|text| serde_json::from_str(text).ok());
     let mut last: Value = last.unwrap_or_default();
     let mut new = manifest.object.clone();
@@ -157,6 +159,7 @@ fn null_removed_fields(new: &Value, last: &Value) -> Value {
     kept.chain(dropped).collect()
 }
 
+/// Reads the dependents of a LeaderWorkerSet into the snapshot that its controller plans from.
 async fn groups(cluster: &Cluster, object: Lws) -> Result<Running> {
     let selector = format!("{}={}", label::NAME, object.key().name);
     let mut cache = Cache::default();
@@ -179,19 +182,17 @@ fn relisted<K, T: From<K>>(found: Vec<K>) -> Change<T> {
     Change::relisted(found.into_iter().map(Into::into).collect())
 }
 
-async fn slices(cluster: &Cluster, old: &Value) -> Result<Running> {
-    let text = |pointer: &str| {
-        old.pointer(pointer)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
-    let selector = format!("{}={}", ds_label::NAME, text("/metadata/name"));
+/// Reads the LeaderWorkerSets and DisaggregatedSetRoleScalers of a DisaggregatedSet.
+async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
+    let name = ds.name.as_deref().unwrap_or_default();
+    let uid = ds.uid.as_deref().unwrap_or_default();
+    let selector = format!("{}={name}", ds_label::NAME);
     let found = cluster.list::<LeaderWorkerSet>(&selector).await?;
     let found: Vec<Arc<Lws>> = found
         .into_iter()
         .map(|object| Arc::new(object.into()))
         .collect();
-    let children = Children::owned_by(&Uid::from(text("/metadata/uid")), found.iter());
+    let children = Children::owned_by(&Uid::from(uid), found.iter());
     let found = cluster
         .list::<DisaggregatedSetRoleScaler>(&selector)
         .await?;
@@ -211,6 +212,7 @@ async fn slices(cluster: &Cluster, old: &Value) -> Result<Running> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::from_json;
     use crate::manifest::parse;
 
     #[test]
@@ -219,8 +221,7 @@ mod tests {
         let manifest = parse(text).unwrap().remove(0);
         let last = json!({"metadata": {"name": "a", "namespace": "n", "annotations": {"old": "x"}},
             "spec": {"replicas": 3, "leaderWorkerTemplate": {"size": 1, "restartPolicy": "None"}}});
-        let key = "kubectl.kubernetes.io/last-applied-configuration";
-        let live = json!({"metadata": {"annotations": {key: last.to_string()}}});
+        let live: ObjectMeta = from_json(json!({"annotations": {LAST_APPLIED: last.to_string()}}));
         let patch = client_side_patch(&manifest, &live);
         assert_eq!(
             patch["spec"],
@@ -230,16 +231,16 @@ mod tests {
             patch["metadata"],
             json!({"name": "a", "annotations": {"old": null}})
         );
-        let first_apply = client_side_patch(&manifest, &json!({}));
+        let first_apply = client_side_patch(&manifest, &ObjectMeta::default());
         assert_eq!(first_apply["spec"], manifest.object["spec"]);
     }
 
     #[test]
     fn detects_kubectl_server_side_apply() {
         let by = |manager: &str, operation: &str| {
-            uses_server_side_apply(
-                &json!({"metadata": {"managedFields": [{"manager": manager, "operation": operation}]}}),
-            )
+            let entry = json!({"manager": manager, "operation": operation});
+            let metadata: ObjectMeta = from_json(json!({"managedFields": [entry]}));
+            uses_server_side_apply(&metadata)
         };
         assert!(by("kubectl", "Apply") && !by("kubectl", "Update") && !by("argocd", "Apply"));
     }

@@ -1,4 +1,7 @@
-//! Formats previews as human-readable text. [`super::report`] defines their terms.
+//! Formats previews as human-readable text.
+//!
+//! A *slice* is an independent copy of all roles of a DisaggregatedSet. [`super::report`] defines
+//! the other terms.
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
 use crate::output::{Cell, Colors, Style, Table};
@@ -48,7 +51,7 @@ fn render_report(report: &Report, colors: Colors) -> String {
     }
     if let Some(seconds) = report.min_ready_seconds {
         text.push_str(&format!(
-            "A new group counts once it has been ready for {seconds}s.\n"
+            "A new group is available once it has been ready for {seconds}s.\n"
         ));
     }
     if let Some(seconds) = report.progress_deadline_seconds {
@@ -184,9 +187,23 @@ fn slice(slice: &Slice, colors: Colors) -> String {
         slice.steps.len(),
         counts(&slice.from),
         table.render(colors),
-        counts(&slice.lowest_serving),
+        minimum_serving(slice),
         min_ready_seconds_line(slice)
     )
+}
+
+/// Lists the minimum number of serving groups of each role. A role that is added or removed, as in
+/// a rename, gets no number, because its minimum of 0 would look like an outage.
+fn minimum_serving(slice: &Slice) -> String {
+    let minimums = slice.roles.iter().zip(&slice.lowest_serving).enumerate();
+    let parts = minimums.map(|(index, (role, minimum))| {
+        match (slice.from.get(index).copied(), slice.to.get(index).copied()) {
+            (Some(0), Some(1..)) => format!("{role} n/a (scales from 0)"),
+            (Some(1..), Some(0)) => format!("{role} n/a (scales to 0)"),
+            _ => format!("{role} {minimum}"),
+        }
+    });
+    parts.collect::<Vec<_>>().join(", ")
 }
 
 fn min_ready_seconds_line(slice: &Slice) -> String {
@@ -198,7 +215,7 @@ fn min_ready_seconds_line(slice: &Slice) -> String {
         return String::new();
     }
     format!(
-        "A new group counts once it has been ready for minReadySeconds: {}\n",
+        "A new group is available once it has been ready for minReadySeconds: {}\n",
         waits.join(", ")
     )
 }
@@ -217,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn timing_of_roles_is_shown_only_for_a_rollout() {
+    fn min_ready_seconds_and_deadlines_are_shown_only_for_a_rollout() {
         let shared = "minReadySeconds: 30, progressDeadlineSeconds: 90";
         for (decode, expected) in [
             ("", "The rollout is reported as stalled after 90s"),
@@ -235,6 +252,17 @@ mod tests {
             assert!(text.contains(expected), "{text}");
             assert!(!preview(&old, Some(&old)).contains(expected), "{expected}");
         }
+    }
+
+    #[test]
+    fn renamed_role_has_no_serving_minimum() {
+        let [old, mut new] = ["old", "new"].map(|image| ds_manifest(image, "", "", ""));
+        let text = preview(&new, Some(&old));
+        assert!(text.contains("groups: prefill 0, decode 0\n"), "{text}");
+        new.object["spec"]["roles"][1]["name"] = "generate".into();
+        let text = preview(&new, Some(&old));
+        let expected = ", generate n/a (scales from 0), decode n/a (scales to 0)\n";
+        assert!(text.contains(expected), "{text}");
     }
 
     #[test]

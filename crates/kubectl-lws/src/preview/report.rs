@@ -1,8 +1,9 @@
 //! Builds previews with the controller's planners. These types define the JSON and YAML output.
 //!
 //! Ordinal and Hash are the values of `spec.groupIdentity`: leaders belong to a StatefulSet or to a
-//! Deployment. A slice is an independent copy of all roles of a DisaggregatedSet. Its ready groups
-//! are *serving* while every role of their revision has one.
+//! Deployment. A slice is an independent copy of all roles of a DisaggregatedSet. A request needs
+//! every role, so a ready group is *serving* only while all roles have a ready group of the same
+//! revision.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +54,7 @@ pub struct Report {
     /// Set for a LeaderWorkerSet with Hash identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_groups: Option<HashGroups>,
-    /// Seconds that a LeaderWorkerSet waits for each ready group, if groups are recreated.
+    /// The `minReadySeconds` of a LeaderWorkerSet, if groups are recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_ready_seconds: Option<i32>,
     /// The progress deadline of a LeaderWorkerSet or of all roles, if groups are recreated.
@@ -70,7 +71,7 @@ pub struct Report {
     pub preview_error: Option<String>,
 }
 
-/// The baseline of the comparison.
+/// What the manifest is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Against {
@@ -149,7 +150,7 @@ pub struct Slice {
     /// Minimum number of serving groups during the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lowest_serving: Vec<u64>,
-    /// Seconds that a rollout waits for each ready group. Empty if no role waits.
+    /// The `minReadySeconds` of each role. Empty if it is 0 for all of them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub min_ready_seconds: Vec<i32>,
     /// The steps of a rollout.
@@ -157,12 +158,17 @@ pub struct Slice {
     pub steps: Vec<RoleStep>,
 }
 
-/// A step of a coordinated rollout. Counts are per role.
+/// A step of the rollout of a slice. Counts are per role.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleStep {
-    /// `ordinary`, `release`, `bootstrap`, `fallback` or `growOnly`, as defined by
-    /// [`SliceStep::kind`].
+    /// One of the following, which `docs/design/disaggregatedset.md` describes in detail:
+    ///
+    /// - `ordinary`: stays within all limits of the rollout.
+    /// - `release`: scales down one old group of a role ahead of the other roles.
+    /// - `bootstrap`: adds one group beyond `maxSurge`.
+    /// - `fallback`: removes one old group beyond `maxUnavailable`.
+    /// - `growOnly`: scales up the new revision after all old groups are gone.
     pub kind: &'static str,
     /// Groups of all old revisions.
     pub old: Vec<u64>,
@@ -227,7 +233,7 @@ impl Report {
     /// Adds the effects of a valid change. Without observed children, old groups count as ready.
     fn predict(&mut self, old: Option<&Value>, new: &Value, running: &Running) -> Result<()> {
         self.changes = changes(old, new);
-        self.warn_of_leader_gate(old, new)?;
+        self.warn_of_readiness_gate(old, new)?;
         if self.kind == Kind::LeaderWorkerSet {
             let new = lws(new.clone())?;
             match (running, old) {
@@ -251,8 +257,9 @@ impl Report {
         Ok(())
     }
 
-    /// Explains a rollout that `disruptionPolicy` causes although no template changes.
-    fn warn_of_leader_gate(&mut self, old: Option<&Value>, new: &Value) -> Result<()> {
+    /// Warns if `disruptionPolicy` adds or removes a readiness gate on the leader pods, which
+    /// causes a rollout although no template changes.
+    fn warn_of_readiness_gate(&mut self, old: Option<&Value>, new: &Value) -> Result<()> {
         let Some(old) = old else {
             return Ok(());
         };
@@ -287,17 +294,20 @@ impl Report {
         if let Err(error) = result {
             self.preview_error = Some(error.to_string());
         }
-        if self.groups.iter().any(|it| !it.replaced.is_empty())
-            || self.hash_groups.iter().any(|it| it.replaced > 0)
+        if self.groups.iter().any(|groups| !groups.replaced.is_empty())
+            || self.hash_groups.iter().any(|groups| groups.replaced > 0)
         {
             self.min_ready_seconds = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0);
             self.progress_deadline_seconds = object.spec.progress_deadline_seconds;
         }
-        let ordinal = self.groups.iter().map(|it| (it.ready, it.lowest_ready));
+        let ordinal = self
+            .groups
+            .iter()
+            .map(|groups| (groups.ready, groups.lowest_ready));
         let hash = self
             .hash_groups
             .iter()
-            .map(|it| (it.ready, it.lowest_ready));
+            .map(|groups| (groups.ready, groups.lowest_ready));
         let has_gap = ordinal
             .chain(hash)
             .any(|(now, lowest)| now > 0 && lowest == 0);
@@ -504,14 +514,16 @@ fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
 
 /// Decodes a LeaderWorkerSet into the controller's model.
 pub fn lws(object: Value) -> Result<Lws> {
-    let set: LeaderWorkerSet = serde_json::from_value(object).context("not a LeaderWorkerSet")?;
-    Ok(set.into())
+    let decoded: LeaderWorkerSet =
+        serde_json::from_value(object).context("not a LeaderWorkerSet")?;
+    Ok(decoded.into())
 }
 
 /// Decodes a DisaggregatedSet into the controller's model.
 pub fn ds(object: Value) -> Result<Ds> {
-    let set: DisaggregatedSet = serde_json::from_value(object).context("not a DisaggregatedSet")?;
-    Ok(set.into())
+    let decoded: DisaggregatedSet =
+        serde_json::from_value(object).context("not a DisaggregatedSet")?;
+    Ok(decoded.into())
 }
 
 #[cfg(test)]
@@ -528,7 +540,7 @@ mod tests {
     const WITH_SURGE: &str = "replicas: 4, rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2, maxUnavailable: 2}}";
 
     #[test]
-    fn huge_sets_are_validated_but_not_simulated() {
+    fn huge_replica_counts_are_validated_but_not_simulated() {
         for (from, to) in [(1, 1_000_000), (1_000_000, 1), (1_000_000, 1_000_000)] {
             let old = manifest("v1", &format!("replicas: {from}"));
             let report = report(&manifest("v2", &format!("replicas: {to}")), Some(&old));
@@ -624,7 +636,7 @@ mod tests {
     }
 
     #[test]
-    fn timing_is_shown_only_for_a_rollout() {
+    fn min_ready_seconds_and_deadline_are_shown_only_for_a_rollout() {
         for identity in ["groupIdentity: Ordinal", "groupIdentity: Hash"] {
             let timed = format!("{identity}, minReadySeconds: 30, progressDeadlineSeconds: 90");
             for (image, rolls) in [("v1", false), ("v2", true)] {
@@ -637,7 +649,7 @@ mod tests {
     }
 
     #[test]
-    fn changed_placement_is_a_rollout() {
+    fn adding_exclusive_topology_is_a_rollout() {
         for spec in ["replicas: 4", "replicas: 4, groupIdentity: Hash"] {
             let mut placed = manifest("v1", spec);
             placed.object["metadata"]["annotations"] =
@@ -650,7 +662,7 @@ mod tests {
                 .hash_groups
                 .map(|groups| (groups.template_changed, groups.lowest_ready));
             assert_eq!(ordinal.or(hash), Some((true, 3)));
-            assert_eq!(report(&placed, None).preview_error, None, "as a new set");
+            assert_eq!(report(&placed, None).preview_error, None, "as a new object");
         }
     }
 

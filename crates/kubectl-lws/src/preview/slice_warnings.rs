@@ -1,6 +1,7 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
 //!
-//! Each slice, an independent copy of all roles, is rolled out separately.
+//! Each slice, an independent copy of all roles, is rolled out separately. It serves requests only
+//! while one of its revisions has a ready group of every role.
 
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
@@ -16,7 +17,7 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
         else {
             continue;
         };
-        warnings.extend(gap(preview, rollout));
+        warnings.extend(outage(preview, rollout));
         if rollout.extra_groups > 0 {
             warnings.push(format!(
                 "slice {} needs capacity for {} more group(s) than replicas and maxSurge allow; \
@@ -29,7 +30,7 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
 }
 
 /// Describes the outage, if some step leaves no revision with a ready group of every role.
-fn gap(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
+fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     let is_zero = |counts: &[u64]| counts.iter().all(|count| *count == 0);
     if is_zero(&rollout.steps.last()?.target) {
         return None;
@@ -72,6 +73,7 @@ mod tests {
     /// The name and replicas of each role.
     type Roles = [(&'static str, i32); 2];
 
+    /// Previews a change of the roles. The group size also changes, which forces a rollout.
     fn warnings(before: Roles, after: Roles, (surge, unavailable): (i32, i32)) -> String {
         let object = |roles: Roles, size: i32| {
             let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_names_the_role_whose_limits_allow_it() {
+    fn outage_warning_names_the_role_whose_max_unavailable_causes_it() {
         for (prefill, decode, limits, role) in [
             (1, 2, NO_SURGE, "prefill"),
             (1, 2, SURGE_AND_UNAVAILABLE, "prefill"),
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn safe_rollouts_and_shutdowns_have_no_warning() {
+    fn safe_rollouts_and_scaling_to_zero_have_no_warning() {
         let (small, large) = ([("a", 1), ("b", 6)], [("a", 2), ("b", 4)]);
         assert_eq!(warnings(large, large, NO_SURGE), "");
         assert_eq!(warnings(small, [("a", 1), ("c", 6)], SURGE_ONLY), "");

@@ -21,8 +21,8 @@ pub async fn check(
     object: &Value,
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
-    for set in sets(kind, object)? {
-        for (target, body) in dry_run::objects(&set, REVISION) {
+    for lws in leader_worker_sets(kind, object)? {
+        for (target, body) in dry_run::objects(&lws, REVISION) {
             let version = target.kind.api_version();
             let (group, version) = version.split_once('/').unwrap_or(("", version));
             let resource =
@@ -51,23 +51,23 @@ pub async fn check(
 }
 
 fn is_caused_by_template(code: u16, message: &str) -> bool {
-    // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the set.
+    // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the manifest.
     let lacks_dependency =
         code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass"));
     matches!(code, 400 | 403 | 422)
-        && lws_core::plan::outcome::is_rejection(message)
+        && lws_core::plan::outcome::is_template_error(message)
         && !lacks_dependency
 }
 
-/// Returns the set itself, or one LeaderWorkerSet for each role.
-fn sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
+/// Returns a LeaderWorkerSet itself, or the one that a DisaggregatedSet creates for each role.
+fn leader_worker_sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
     if kind == Kind::LeaderWorkerSet {
         return Ok(vec![lws(object.clone())?]);
     }
-    let set = ds(object.clone())?;
+    let parent = ds(object.clone())?;
     let child = |role| {
         lws(child_lws(&ChildLws {
-            ds: &set,
+            ds: &parent,
             role,
             slice: 0,
             revision: REVISION,
@@ -77,5 +77,5 @@ fn sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
             budget: (0, 1),
         }))
     };
-    set.spec.roles.iter().map(child).collect()
+    parent.spec.roles.iter().map(child).collect()
 }

@@ -42,7 +42,8 @@ pub struct Arguments {
 pub struct History {
     /// Oldest first.
     entries: Vec<Entry>,
-    /// The templates in the spec. They have no revision while the API server rejects them.
+    /// The templates in the current spec. They have no entry if they failed the controller's dry
+    /// run.
     live: Value,
     /// Groups below this index are not updated.
     partition: i32,
@@ -59,7 +60,7 @@ struct Entry {
     is_in_use: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     change_cause: Option<String>,
-    /// An error if the stored data is unusable.
+    /// The pod templates and related fields, or an error if the stored data is unusable.
     #[serde(skip)]
     templates: Result<Value, String>,
     /// The patch that restores the revision, or the reason why there is none.
@@ -83,7 +84,7 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Re
 }
 
 impl History {
-    /// Plans the return to revision `number`, or to the previous revision if it is 0.
+    /// Plans a rollback to revision `number`, or to the previous revision if it is 0.
     pub fn undo(&self, number: i64) -> Result<Update> {
         let entry = match number {
             0 => self
@@ -206,6 +207,7 @@ mod tests {
 
     use super::*;
 
+    /// Builds a history in which revision N has the image `vN` and the undo patch `N`.
     fn history(numbers: &[i64], current: i64) -> History {
         let templates = |number| json!({"image": format!("v{number}"), "size": 2});
         let entries = numbers.iter().map(|&number| Entry {

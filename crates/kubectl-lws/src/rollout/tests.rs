@@ -26,7 +26,7 @@ fn partition(value: i32) -> Value {
     json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": value}}})
 }
 
-fn leaders(partition: i32) -> StatefulSet {
+fn leader_sts(partition: i32) -> StatefulSet {
     let strategy = json!({"rollingUpdate": {"partition": partition}});
     from_json(
         json!({"metadata": {}, "spec": {"serviceName": "llm", "selector": {}, "template": {}, "updateStrategy": strategy}}),
@@ -66,6 +66,10 @@ fn reports_lws_progress() {
             waiting("0 of 4 groups of llm are updated, 4 of 4 are ready"),
         ),
         (
+            json!({"spec": {"replicas": 3}, "status": {"updatedReplicas": 2}}),
+            waiting("1 of 3 groups of llm are updated, 3 of 3 are ready"),
+        ),
+        (
             json!({"status": {"replicas": 5, "updatedReplicas": 5}}),
             waiting("1 groups of llm are pending removal"),
         ),
@@ -101,6 +105,13 @@ fn reports_ds_progress_per_role() {
         ds_progress(&object(1, 2)),
         waiting("llm: a: 2 updated and 1 ready of 2")
     );
+    let mut scaling_down = object(2, 2);
+    let role = json!({"name": "a", "desiredReplicas": 3, "replicas": 4, "readyReplicas": 4, "updatedReplicas": 4});
+    scaling_down.status = from_json(json!({"roleStatuses": [role]}));
+    assert_eq!(
+        ds_progress(&scaling_down),
+        waiting("llm: a: 3 updated and 3 ready of 3, 1 pending removal")
+    );
     let mut not_yet_available = object(2, 2);
     not_yet_available.spec = from_json(json!({"minReadySeconds": 30, "roles": [{"name": "a"}]}));
     not_yet_available
@@ -118,7 +129,7 @@ fn reports_ds_progress_per_role() {
 #[test]
 fn status_retries_only_transient_watch_errors() {
     let api_error = |code| {
-        let status = Status::failure("no", "R").with_code(code);
+        let status = Status::failure("denied", "Test").with_code(code);
         Err(watcher::Error::WatchStartFailed(kube::Error::Api(
             status.boxed(),
         )))
@@ -132,7 +143,7 @@ fn status_retries_only_transient_watch_errors() {
     assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
     assert_eq!(follow(api_error(503)), Ok(()));
     for code in [401, 403] {
-        let denied = "cannot watch LeaderWorkerSet llm: no".to_owned();
+        let denied = "cannot watch LeaderWorkerSet llm: denied".to_owned();
         assert_eq!(follow(api_error(code)), Err(denied), "{code}");
     }
     let gone = "LeaderWorkerSet llm was deleted".to_owned();
@@ -140,7 +151,7 @@ fn status_retries_only_transient_watch_errors() {
 }
 
 #[test]
-fn pause_holds_the_current_partition() {
+fn pause_keeps_the_current_partition() {
     for (patch, sts_partition, expected) in [
         (json!({"status": updating()}), 2, Ok(2)),
         (
@@ -172,7 +183,7 @@ fn pause_holds_the_current_partition() {
             Err("there is no partition"),
         ),
     ] {
-        let outcome = pause(&lws(patch.clone()), Some(&leaders(sts_partition)));
+        let outcome = pause(&lws(patch.clone()), Some(&leader_sts(sts_partition)));
         match expected {
             Ok(partition) => assert_eq!(outcome, Ok(partition), "{patch}"),
             Err(part) => assert!(
@@ -202,7 +213,7 @@ fn resume_only_lowers_the_partition() {
 
 #[test]
 fn restart_annotates_every_template() {
-    let now = Timestamp::UNIX_EPOCH;
+    let now = Timestamp::from_millisecond(900).unwrap();
     let template = json!({"metadata": {"annotations": {RESTARTED_AT: "1970-01-01T00:00:00Z"}}});
     assert_eq!(
         restart(&lws(json!({})), now)["spec"]["leaderWorkerTemplate"],
@@ -226,11 +237,11 @@ fn restart_annotates_every_template() {
 
 #[test]
 fn parses_timeouts() {
-    assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
-    assert_eq!(duration("10m"), Ok(Duration::from_secs(600)));
-    assert_eq!(duration("0"), Ok(Duration::MAX));
-    assert_eq!(duration("0s"), Ok(Duration::MAX));
-    assert!(duration("-1s").is_err() && duration("soon").is_err());
+    assert_eq!(parse_timeout("90s"), Ok(Duration::from_secs(90)));
+    assert_eq!(parse_timeout("10m"), Ok(Duration::from_secs(600)));
+    assert_eq!(parse_timeout("0"), Ok(Duration::MAX));
+    assert_eq!(parse_timeout("0s"), Ok(Duration::MAX));
+    assert!(parse_timeout("-1s").is_err() && parse_timeout("soon").is_err());
 }
 
 #[test]
@@ -247,10 +258,10 @@ fn restart_is_rejected_while_paused() {
 
 #[test]
 fn pause_is_rejected_while_the_last_leader_starts() {
-    let mut leaders = leaders(0);
+    let mut sts = leader_sts(0);
     let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
-    leaders.status = from_json(status);
-    assert!(pause(&lws(json!({})), Some(&leaders)).is_err());
+    sts.status = from_json(status);
+    assert!(pause(&lws(json!({})), Some(&sts)).is_err());
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! Compares a status that reports a complete rollout with the pods.
+//! Checks that the pods are really ready when the status reports a complete rollout.
 //!
-//! While the manager is down, the status keeps its last value however many groups fail.
+//! While the controller manager is down, the status keeps its last value even if groups fail.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,13 @@ use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
 use crate::output;
 
-/// Describes how the pods fall short of the desired groups, if they do.
+/// A LeaderWorkerSet of a DisaggregatedSet.
+struct Child {
+    lws: Lws,
+    ready_groups: usize,
+}
+
+/// Returns a message if the pods form fewer ready groups than desired.
 pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Option<String>> {
     match compare(cluster, name).await {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -38,19 +44,28 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     if name.kind == Kind::LeaderWorkerSet {
         let lws = cluster.api::<LeaderWorkerSet>().get(&name.name).await?;
         let lws = Lws::from(lws.object);
-        return Ok(lws_shortfall(&lws, &pods).filter(|_| !lws.meta.is_terminating()));
+        let shortfall = lws_shortfall(&lws, ready_groups(&lws, &pods));
+        return Ok(shortfall.filter(|_| !lws.meta.is_terminating()));
     }
     let children = cluster.list::<LeaderWorkerSet>(&selector).await?;
-    let mut children: Vec<Lws> = children.into_iter().map(Lws::from).collect();
-    children.retain(|child| !child.meta.is_terminating());
+    let children: Vec<Child> = children
+        .into_iter()
+        .map(Lws::from)
+        .filter(|lws| !lws.meta.is_terminating())
+        .map(|lws| Child {
+            ready_groups: ready_groups(&lws, &pods),
+            lws,
+        })
+        .collect();
     let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
     let shortfall = (children.iter())
-        .find_map(|child| lws_shortfall(child, &pods))
-        .or_else(|| role_shortfall(&ds.object, &children, &pods));
+        .find_map(|child| lws_shortfall(&child.lws, child.ready_groups))
+        .or_else(|| role_shortfall(&ds.object, &children));
     if shortfall.is_some() {
         return Ok(shortfall);
     }
-    // Scaling an External role does not change the generation of the DisaggregatedSet.
+    // A role with `scaling.mode: External` is resized through a separate object, so the status of
+    // the DisaggregatedSet can be outdated although its `observedGeneration` is current.
     let scalers: Vec<DisaggregatedSetRoleScaler> = cluster.list(&selector).await?;
     Ok(scalers.iter().find_map(|scaler| {
         let existing = usize::try_from(scaler.status.as_ref()?.replicas).ok()?;
@@ -58,18 +73,18 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     }))
 }
 
-fn lws_shortfall(lws: &Lws, pods: &[Pod]) -> Option<String> {
-    let ready = ready_groups(lws, pods);
+fn lws_shortfall(lws: &Lws, ready: usize) -> Option<String> {
     describe(ready, lws.spec.replicas(), &lws.key().name)
 }
 
-/// Compares each role with its children, one of which may have been deleted.
-fn role_shortfall(ds: &DisaggregatedSet, children: &[Lws], pods: &[Pod]) -> Option<String> {
+/// Compares each role's desired replicas with the ready groups of all its LeaderWorkerSets. This
+/// detects a deleted LeaderWorkerSet.
+fn role_shortfall(ds: &DisaggregatedSet, children: &[Child]) -> Option<String> {
     ds.status.as_ref()?.role_statuses.iter().find_map(|role| {
         let name = &role.total.name;
         let ready = (children.iter())
-            .filter(|child| child.meta.label(ds_label::ROLE) == name)
-            .map(|child| ready_groups(child, pods));
+            .filter(|child| child.lws.meta.label(ds_label::ROLE) == name)
+            .map(|child| child.ready_groups);
         let desired = role.total.desired_replicas?;
         describe(ready.sum(), desired, &format!("role {name}"))
     })
@@ -80,6 +95,7 @@ fn describe(ready: usize, desired: i32, owner: &str) -> Option<String> {
         .then(|| format!("only {ready} of {desired} groups of {owner} are ready"))
 }
 
+/// Counts the groups of `lws` whose leader and workers all exist and are ready.
 fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
     let mut pods: Vec<_> = pods
         .iter()

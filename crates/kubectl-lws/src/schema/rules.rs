@@ -25,7 +25,7 @@ pub(super) fn check(
     errors: &mut Vec<FieldError>,
 ) -> Result<()> {
     for rule in entries(&schema["x-kubernetes-validations"]) {
-        if !holds(rule, value, old)? {
+        if !is_satisfied(rule, value, old)? {
             let field = format!("{path}{}", rule["fieldPath"].as_str().unwrap_or_default());
             let message = rule["message"].as_str().unwrap_or("failed rule");
             errors.push(FieldError::new(
@@ -56,7 +56,7 @@ pub(super) fn check(
     Ok(())
 }
 
-fn holds(rule: &Value, value: &Value, old: Option<&Value>) -> Result<bool> {
+fn is_satisfied(rule: &Value, value: &Value, old: Option<&Value>) -> Result<bool> {
     let source = rule["rule"].as_str().unwrap_or_default();
     let mut context = Context::with_env(ENV.clone());
     match old.map(to_cel) {
@@ -83,7 +83,7 @@ fn holds(rule: &Value, value: &Value, old: Option<&Value>) -> Result<bool> {
     Ok(matches!(result, Some(Ok(cel::Value::Bool(true)))))
 }
 
-/// Converts JSON. Unlike the serde conversion, this makes all integers signed, as Kubernetes does.
+/// Converts JSON to CEL. Unlike `cel::to_value`, this makes all integers signed, like Kubernetes.
 fn to_cel(value: &Value) -> cel::Value {
     match value {
         Value::Null => cel::Value::Null,

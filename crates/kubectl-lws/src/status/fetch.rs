@@ -32,13 +32,13 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
     let found = found
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
-    let sets = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
+    let children = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
     let related = list_related(cluster).await?;
-    let mut snapshot = Vec::new();
-    for object in sets {
-        snapshot.push(fetch_snapshot(cluster, object, &related).await?);
+    let mut snapshots = Vec::new();
+    for object in children {
+        snapshots.push(fetch_snapshot(cluster, object, &related).await?);
     }
-    Ok(DsReport::new(&found, &related.events, &snapshot))
+    Ok(DsReport::new(&found, &related.events, &snapshots))
 }
 
 /// Returns the LeaderWorkerSet API for the selected namespace or for all namespaces.
@@ -72,7 +72,7 @@ pub async fn all(
     let parents = if all_namespaces {
         Api::all_with(cluster.client.clone(), &kind.resource())
     } else {
-        cluster.sets(kind)
+        cluster.dynamic_api(kind)
     };
     for ds in list_if_accessible(&parents, kind, selector).await? {
         let api = Api::namespaced(cluster.client.clone(), &ds.namespace().unwrap_or_default());

@@ -2,6 +2,9 @@
 //!
 //! Each object reports only its direct cause. For example, a group reports that its workers wait
 //! for the leader, and the leader pod reports why it is unschedulable.
+//!
+//! The *leader workload* creates the leader pods. It is a StatefulSet with
+//! `groupIdentity: Ordinal` and a Deployment with `groupIdentity: Hash`.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
@@ -48,7 +51,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             reasons.push(name_conflict(kind, meta))
         }
         Some((_, meta)) if has_missing_leaders(snapshot) => {
-            reasons.extend(failures(snapshot, meta))
+            reasons.extend(create_failures(snapshot, meta))
         }
         Some(_) => {}
         None => reasons.push(no_workload(snapshot)),
@@ -61,11 +64,11 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             .services
             .iter()
             .find(|service| service.metadata.name.as_ref() == Some(&name));
-        let foreign = service.filter(|service| {
+        let conflicting = service.filter(|service| {
             !is_controlled_by(&service.metadata, &snapshot.lws.metadata)
                 && !is_reusable(snapshot, service)
         });
-        reasons.extend(foreign.map(|service| name_conflict("Service", &service.metadata)));
+        reasons.extend(conflicting.map(|service| name_conflict("Service", &service.metadata)));
     }
     reasons.extend(ignored_disruption_policy(snapshot.conditions()));
     reasons
@@ -139,7 +142,7 @@ fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Vec<String> {
     }
     match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
-            let failures = failures(snapshot, &workers.metadata);
+            let failures = create_failures(snapshot, &workers.metadata);
             if failures.is_empty() {
                 vec!["workers are being created".to_owned()]
             } else {
@@ -154,8 +157,8 @@ fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Vec<String> {
     }
 }
 
-/// Finds the worker StatefulSet, which is named after the leader's hostname. Upstream pre-releases
-/// used the pod name, so such a StatefulSet takes precedence if this leader controls it.
+/// Finds the worker StatefulSet, which is named after the leader's hostname. Pre-releases of
+/// kubernetes-sigs/lws used the pod name, so that name takes precedence if this leader controls it.
 fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
     let name = leader.name_any();
     let hostname = leader
@@ -203,15 +206,16 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
 
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
 fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
-    // The readiness gate waits for the workers, so only the leader's containers count.
-    let is_up = if has_group_ready_gate(leader)
+    // A readiness gate can keep the leader unready until its workers are ready. The controller
+    // then waits only for the leader's containers.
+    let is_leader_ready = if has_group_ready_gate(leader)
         || snapshot.lws.spec.group_identity() == GroupIdentity::Hash
     {
         leader.status.as_ref().is_some_and(are_containers_ready)
     } else {
         is_ready(leader)
     };
-    snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
+    snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_leader_ready
 }
 
 /// Returns whether a readiness gate keeps the pod unready until its whole group is ready.
@@ -232,7 +236,7 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     }
     gated(pod)
         .or_else(|| unscheduled(&status))
-        .or_else(|| container(&status))
+        .or_else(|| first_container_problem(&status))
         .or_else(|| node_problem(snapshot, pod))
         .or_else(|| unready(pod, &status))
         .or_else(|| not_started(snapshot, pod))
@@ -244,6 +248,7 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
         .iter()
         .any(|finalizer| finalizer == BUDGET_FINALIZER)
     {
+        // The finalizer keeps the pods of a group that exceeded `maxGroupRestarts`.
         return "kept for inspection".to_owned();
     }
     match node_problem(snapshot, pod) {
@@ -287,13 +292,13 @@ fn are_containers_ready(status: &PodStatus) -> bool {
 }
 
 /// Describes the first container that is waiting or has failed.
-fn container(status: &PodStatus) -> Option<String> {
+fn first_container_problem(status: &PodStatus) -> Option<String> {
     let init = status.init_container_statuses.iter().flatten();
     init.chain(status.container_statuses.iter().flatten())
-        .find_map(stopped)
+        .find_map(container_problem)
 }
 
-fn stopped(container: &ContainerStatus) -> Option<String> {
+fn container_problem(container: &ContainerStatus) -> Option<String> {
     let name = &container.name;
     let state = container.state.as_ref()?;
     if let Some(waiting) = &state.waiting {
@@ -352,9 +357,9 @@ fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
         let message: Vec<&str> = message.into_iter().flatten().collect();
         return Some(format!("failed: {}", message.join(": ")));
     }
-    let waits = condition(status, GROUP_READY)
+    let is_group_unready = condition(status, GROUP_READY)
         .map_or(has_group_ready_gate(pod), |found| found.status != "True");
-    if waits && are_containers_ready(status) {
+    if is_group_unready && are_containers_ready(status) {
         let others = if is_leader(pod) {
             "workers"
         } else {
@@ -384,13 +389,13 @@ fn not_started(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
 }
 
 /// Returns the latest `FailedCreate` message of a workload.
-fn failures(snapshot: &Snapshot, workload: &ObjectMeta) -> Vec<String> {
+fn create_failures(snapshot: &Snapshot, workload: &ObjectMeta) -> Vec<String> {
     let messages = warnings(&snapshot.events, workload);
     let message = messages.get("FailedCreate").copied();
-    message.map(explained).into_iter().collect()
+    message.map(describe_create_failure).into_iter().collect()
 }
 
-fn explained(message: &str) -> String {
+fn describe_create_failure(message: &str) -> String {
     let what = if message.contains("failed calling webhook") {
         "a webhook is failing (run `kubectl lws doctor`)"
     } else if message.contains("exceeded quota") {

@@ -6,8 +6,8 @@ use super::report::{Group, Member, Report, Summary};
 use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age};
 
 /// Renders one row per LeaderWorkerSet.
-pub fn list(sets: &[Summary], with_namespace: bool, colors: Colors) -> String {
-    if sets.is_empty() {
+pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> String {
+    if summaries.is_empty() {
         return "No LeaderWorkerSets found.\n".to_owned();
     }
     let mut heading = vec![
@@ -22,20 +22,20 @@ pub fn list(sets: &[Summary], with_namespace: bool, colors: Colors) -> String {
         heading.insert(0, "NAMESPACE");
     }
     let mut table = Table::new(&heading);
-    for object in sets {
+    for summary in summaries {
         let mut row: Vec<Cell> = vec![
-            object.name.as_str().into(),
+            summary.name.as_str().into(),
             Cell::styled(
-                Style::for_readiness(object.ready, object.desired),
-                object.ready.to_string(),
+                Style::for_readiness(summary.ready, summary.desired),
+                summary.ready.to_string(),
             ),
-            object.desired.to_string().into(),
-            object.updated.to_string().into(),
-            object.identity.as_str().into(),
-            object.conditions.join(",").into(),
+            summary.desired.to_string().into(),
+            summary.updated.to_string().into(),
+            summary.identity.as_str().into(),
+            summary.conditions.join(",").into(),
         ];
         if with_namespace {
-            row.insert(0, object.namespace.as_str().into());
+            row.insert(0, summary.namespace.as_str().into());
         }
         table.row(row);
     }
@@ -131,6 +131,7 @@ fn tree_prefixes(is_last: bool) -> (&'static str, &'static str) {
     }
 }
 
+/// Adds the rows of a group and its pods.
 fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
     let (branch, indent) = tree_prefixes(is_last);
     table.row(vec![
@@ -175,6 +176,7 @@ fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
     row
 }
 
+/// Formats the STATUS column. `Exhausted` means that the group exceeded `maxGroupRestarts`.
 fn state(group: &Group) -> String {
     if group.is_exhausted {
         return "Exhausted".to_owned();

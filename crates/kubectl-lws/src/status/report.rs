@@ -95,7 +95,7 @@ pub struct Group {
     pub ready: usize,
     /// Desired number of pods.
     pub size: usize,
-    /// Recorded recreations at this revision.
+    /// Number of times that the group was recreated after a failure at this revision.
     pub restarts: i32,
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -153,9 +153,9 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
 
 /// Builds the tree of groups and pods.
 pub fn report(snapshot: &Snapshot) -> Report {
-    let leaders = snapshot.leader_sts();
+    let leader_sts = snapshot.leader_sts();
     let revision = match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => leaders.map(|object| &object.metadata),
+        GroupIdentity::Ordinal => leader_sts.map(|sts| &sts.metadata),
         GroupIdentity::Hash => snapshot.deployment.as_ref().map(|found| &found.metadata),
     };
     let revision = revision
@@ -174,8 +174,8 @@ pub fn report(snapshot: &Snapshot) -> Report {
     Report {
         summary: summary(&snapshot.lws),
         revision: revision.to_owned(),
-        partition: leaders.and_then(|object| {
-            let strategy = object.spec.update_strategy.as_ref()?;
+        partition: leader_sts.and_then(|sts| {
+            let strategy = sts.spec.update_strategy.as_ref()?;
             strategy.rolling_update.as_ref()?.partition
         }),
         reasons: reasons::lws(snapshot),
@@ -260,10 +260,11 @@ pub fn is_ready(pod: &Pod) -> bool {
             .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// Pods by the ordinal and the index label of their group.
+/// Pods by their `group-index` label. The key starts with its numeric value to sort the groups.
 type PodsByGroup<'a> = BTreeMap<(usize, String), Vec<&'a Pod>>;
 
-/// Returns the groups that have pods and the first empty ones, and the number of omitted groups.
+/// Returns the groups that have pods plus up to [`MAX_EMPTY_GROUPS`] that have none, and the number
+/// of groups that this omits.
 fn pods_by_group(snapshot: &Snapshot) -> (PodsByGroup<'_>, usize) {
     let mut groups = PodsByGroup::new();
     for pod in &snapshot.pods {
@@ -293,7 +294,7 @@ fn group(
     snapshot: &Snapshot,
     index: &str,
     mut pods: Vec<&Pod>,
-    current: &str,
+    desired_revision: &str,
     counts: &RestartCounts,
 ) -> Group {
     let leader = pods.iter().copied().find(|pod| is_leader(pod));
@@ -315,7 +316,7 @@ fn group(
         index: index.to_owned(),
         leader: leader.map(ResourceExt::name_any),
         revision: revision.to_owned(),
-        is_updated: !revision.is_empty() && revision == current,
+        is_updated: !revision.is_empty() && revision == desired_revision,
         ready,
         size,
         restarts,

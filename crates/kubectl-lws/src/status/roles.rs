@@ -10,7 +10,8 @@ use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style};
 
-/// The only Normal event that explains why a rollout is not progressing.
+/// The reason of the event for an old revision that cannot be scaled down yet. It is the only
+/// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
@@ -33,13 +34,16 @@ pub struct DsReport {
 impl DsReport {
     pub fn new(object: &DisaggregatedSet, events: &[Event], sets: &[Snapshot]) -> Self {
         let status = object.status.clone().unwrap_or_default();
-        let true_conditions = status.conditions.iter().filter(|one| one.status == "True");
+        let true_conditions = status
+            .conditions
+            .iter()
+            .filter(|found| found.status == "True");
         let conditions: Vec<String> = true_conditions
             .map(|condition| condition.type_.clone())
             .collect();
         let is_available = conditions.iter().any(|kind| kind == "Available");
-        let last = events_for(events, &object.metadata).pop();
-        let last = last.filter(|event| {
+        let last_event = events_for(events, &object.metadata).pop();
+        let last_event = last_event.filter(|event| {
             event.type_.as_deref() == Some("Warning")
                 || event.reason.as_deref() == Some(DRAIN_BLOCKED)
         });
@@ -53,7 +57,7 @@ impl DsReport {
             roles: status.entries(),
             reason: failure
                 .map(|condition| condition.message.clone())
-                .or_else(|| last.filter(|_| !is_available)?.message.clone())
+                .or_else(|| last_event.filter(|_| !is_available)?.message.clone())
                 .or_else(|| super::reasons::ignored_disruption_policy(&status.conditions)),
             sets: sets.iter().map(report).collect(),
         }

@@ -214,7 +214,7 @@ fn explains_why_workers_are_missing() {
 }
 
 #[test]
-fn finds_the_workers_of_hash_groups() {
+fn finds_the_worker_stateful_set_with_hash_identity() {
     let mut snapshot = healthy();
     snapshot.lws.spec.group_identity = Some(GroupIdentity::Hash);
     snapshot.lws.spec.startup_policy = Some(StartupPolicy::LeaderReady);
@@ -243,7 +243,7 @@ fn finds_the_workers_of_hash_groups() {
     assert_eq!(
         messages("True", &[("llm-pod", "llm-pod")]),
         created,
-        "legacy StatefulSet name"
+        "the StatefulSet is named after the pod instead of its hostname"
     );
     assert_eq!(messages("True", &[]), "workers are not created yet");
     assert!(messages("False", &[]).contains("startupPolicy LeaderReady"));
@@ -254,9 +254,9 @@ fn explains_why_leaders_are_missing() {
     let mut snapshot = healthy();
     snapshot.pods.clear();
     snapshot.stateful_sets = vec![stateful_set("llm", Value::Null)];
-    let foreign = report(&snapshot);
-    assert!(reasons(&foreign).contains("StatefulSet llm already exists and has no controller"));
-    assert!(reasons(&foreign).contains("no leader pod"));
+    let conflict = report(&snapshot);
+    assert!(reasons(&conflict).contains("StatefulSet llm already exists and has no controller"));
+    assert!(reasons(&conflict).contains("no leader pod"));
     snapshot.stateful_sets.clear();
     assert_reason(&snapshot, "check the manager");
     let rejection = "statefulsets.apps \"llm\" is forbidden: exceeded quota: q";

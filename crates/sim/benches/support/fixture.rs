@@ -188,7 +188,8 @@ impl Template {
             return json;
         }
 
-        // With a stale digest of its workers' UIDs, the group would be recreated.
+        // The leader is annotated with a hash of its workers' UIDs. If that were stale, the
+        // controller would recreate the group.
         let digest = |mut uids: Vec<String>| {
             uids.sort();
             sha256_hex(&uids.join(","))

@@ -14,17 +14,18 @@ use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 /// The autoscaler's `maxReplicas`.
 pub const MAX_REPLICAS: i64 = 6;
 
-/// Returns the new replica count for a load measured in groups, or `None` if it is unchanged.
+/// Returns the new replica count, or `None` if it is unchanged. `load` is the number of groups that
+/// the traffic would fully utilize.
 pub fn next(store: &Store, key: &Key, load: i64) -> Option<i64> {
-    let set = store.get(key)?;
-    let selector = str_at(set, "/status/hpaPodSelector").filter(|selector| !selector.is_empty())?;
-    let desired = number(set, "/spec/replicas");
+    let lws = store.get(key)?;
+    let selector = str_at(lws, "/status/hpaPodSelector").filter(|selector| !selector.is_empty())?;
+    let desired = number(lws, "/spec/replicas");
     let pods = pods(store, key);
     let serving = pods.iter().filter(|pod| is_leader(pod) && is_ready(pod));
-    let serving = count(serving.count());
+    let serving = serving.count() as i64;
     let selected = || pods.iter().filter(|pod| is_selected(pod, selector));
-    let ready = count(selected().filter(|pod| is_ready(pod)).count());
-    let others = count(selected().count()) - ready;
+    let ready = selected().filter(|pod| is_ready(pod)).count() as i64;
+    let unready = selected().count() as i64 - ready;
     // The HPA is disabled at zero replicas and does nothing without metrics.
     if desired == 0 || ready == 0 || serving == 0 {
         return None;
@@ -33,21 +34,17 @@ pub fn next(store: &Store, key: &Key, load: i64) -> Option<i64> {
     // Pods without metrics count as idle for a scale-up and as busy for a scale-down.
     let recommended = match load.cmp(&serving) {
         std::cmp::Ordering::Greater => busy.max(desired),
-        std::cmp::Ordering::Less => (busy + others).min(desired),
+        std::cmp::Ordering::Less => (busy + unready).min(desired),
         std::cmp::Ordering::Equal => desired,
     };
     let recommended = recommended.clamp(1, MAX_REPLICAS);
     (recommended != desired).then_some(recommended)
 }
 
-fn count(pods: usize) -> i64 {
-    i64::try_from(pods).unwrap_or(i64::MAX)
-}
-
 /// Returns the pods that are neither terminating nor failed.
-fn pods<'a>(store: &'a Store, set: &Key) -> Vec<&'a Arc<Value>> {
+fn pods<'a>(store: &'a Store, lws: &Key) -> Vec<&'a Arc<Value>> {
     let all = store.list(Kind::Pod).filter(|(key, pod)| {
-        key.namespace == set.namespace && label(pod, labels::NAME) == &*set.name
+        key.namespace == lws.namespace && label(pod, labels::NAME) == &*lws.name
     });
     let all = all.map(|(_, pod)| pod);
     all.filter(|pod| !is_terminating(pod) && str_at(pod, "/status/phase") != Some("Failed"))
@@ -70,7 +67,7 @@ mod tests {
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
 
     /// Builds a LeaderWorkerSet with groups of two pods and the given readiness.
-    fn set(desired: i64, groups: &[bool], selector: &str) -> (Store, Key) {
+    fn lws(desired: i64, groups: &[bool], selector: &str) -> (Store, Key) {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::LeaderWorkerSet, "default", "demo");
         let body = json!({"spec": {"replicas": desired}});
@@ -101,14 +98,14 @@ mod tests {
             (2, vec![true, true], 4, Some(4)),
             (2, vec![true, true], 1, Some(1)),
             (2, vec![true, true], 99, Some(MAX_REPLICAS)),
-            // Starting groups are not requested twice.
+            // Groups that are still starting cause no further scale-up.
             (4, vec![true, true, false, false], 4, None),
             // Pods without metrics may be busy.
             (3, vec![true, true, false], 1, Some(2)),
             (2, vec![false, false], 4, None),
             (0, vec![true], 4, None),
         ] {
-            let (store, key) = set(desired, &groups, LEADERS);
+            let (store, key) = lws(desired, &groups, LEADERS);
             let found = next(&store, &key, load);
             assert_eq!(found, recommended, "{desired} {groups:?}, load {load}");
         }
@@ -116,9 +113,9 @@ mod tests {
 
     #[test]
     fn selector_determines_the_counted_pods() {
-        let (store, key) = set(2, &[true, true], "");
+        let (store, key) = lws(2, &[true, true], "");
         assert_eq!(next(&store, &key, 3), None);
-        let (store, key) = set(2, &[true, true], "leaderworkerset.sigs.k8s.io/name=demo");
+        let (store, key) = lws(2, &[true, true], "leaderworkerset.sigs.k8s.io/name=demo");
         assert_eq!(
             next(&store, &key, 3),
             Some(6),

@@ -18,7 +18,7 @@ pub enum Capacity {
 
 impl Capacity {
     /// Checks whether another pod can be created.
-    pub fn admits(self, store: &Store) -> bool {
+    pub fn can_create_pod(self, store: &Store) -> bool {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| is_live(pod));
         match self {
             Self::Quota(limit) => pods.count() < limit,
@@ -27,7 +27,7 @@ impl Capacity {
     }
 
     /// Checks whether another pod can be bound to a node.
-    pub fn binds(self, store: &Store) -> bool {
+    pub fn can_bind_pod(self, store: &Store) -> bool {
         let pods = store
             .list(Kind::Pod)
             .filter(|(_, pod)| is_live(pod) && node_name(pod).is_some());

@@ -1,8 +1,9 @@
-//! A fast model of a child, which is a LeaderWorkerSet that a DisaggregatedSet owns. It consists of
-//! a StatefulSet, single-pod groups and a status.
+//! A simplified model of a child, which is a LeaderWorkerSet that a DisaggregatedSet owns. It
+//! replaces the real LeaderWorkerSet controller to make runs faster.
 //!
-//! Each of them lags independently. Rollouts are not modeled, because the template of a child never
-//! changes.
+//! A child has a StatefulSet, single-pod groups and a status, which are updated by separate writes
+//! and can therefore lag behind each other. Rollouts are not modeled, because the template of a
+//! child never changes.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub enum Operation {
     /// Copies the child's replicas to the StatefulSet.
     Scale,
     /// Updates the StatefulSet's `observedGeneration`.
-    Observe,
+    ObserveGeneration,
     /// Updates the child's status.
     UpdateStatus(Value),
     /// Creates the leader pod with this ordinal.
@@ -48,8 +49,8 @@ pub fn leaders<'a>(
     store: &'a Store,
     child: &'a Key,
 ) -> impl Iterator<Item = (i64, &'a Key, &'a Arc<Value>)> {
-    let set = store.get(&descendant_key(child, Kind::StatefulSet, ""));
-    let owner = set.map(|set| uid(set)).unwrap_or_default();
+    let sts = store.get(&descendant_key(child, Kind::StatefulSet, ""));
+    let owner = sts.map(|sts| uid(sts)).unwrap_or_default();
     let pods = store.list(Kind::Pod);
     pods.filter_map(move |(key, pod)| Some((ordinal(child, key)?, key, pod)))
         .filter(move |(_, _, pod)| controller(pod).is_some_and(|by| by["uid"] == owner))
@@ -60,17 +61,17 @@ pub fn next_operations(store: &Store, key: &Key, child: &Value) -> Vec<Operation
     if is_terminating(child) {
         return Vec::new();
     }
-    let Some(set) = store.get(&descendant_key(key, Kind::StatefulSet, "")) else {
+    let Some(sts) = store.get(&descendant_key(key, Kind::StatefulSet, "")) else {
         return vec![Operation::CreateStatefulSet];
     };
-    match controller(set) {
-        _ if is_terminating(set) => return Vec::new(),
+    match controller(sts) {
+        _ if is_terminating(sts) => return Vec::new(),
         None => return vec![Operation::Adopt],
         Some(owner) if owner["uid"] != uid(child) => return Vec::new(),
         Some(_) => {}
     }
-    let mut operations = workload_operations(key, child, set, store);
-    let replicas = number(set, "/spec/replicas");
+    let mut operations = workload_operations(key, child, sts, store);
+    let replicas = number(sts, "/spec/replicas");
     for (ordinal, pod, object) in leaders(store, key) {
         let is_terminal = str_at(object, "/status/phase") == Some("Failed");
         if !is_terminating(object) && (is_terminal || ordinal >= replicas) {
@@ -83,12 +84,12 @@ pub fn next_operations(store: &Store, key: &Key, child: &Value) -> Vec<Operation
     operations
 }
 
-fn workload_operations(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Operation> {
+fn workload_operations(key: &Key, child: &Value, sts: &Value, store: &Store) -> Vec<Operation> {
     let mut operations = Vec::new();
-    if number(set, "/status/observedGeneration") != number(set, "/metadata/generation") {
-        operations.push(Operation::Observe);
+    if number(sts, "/status/observedGeneration") != number(sts, "/metadata/generation") {
+        operations.push(Operation::ObserveGeneration);
     }
-    if number(set, "/spec/replicas") != number(child, "/spec/replicas") {
+    if number(sts, "/spec/replicas") != number(child, "/spec/replicas") {
         operations.push(Operation::Scale);
         return operations;
     }
@@ -124,38 +125,38 @@ pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, 
     }
 }
 
-/// Performs a write. With `bound`, new pods are created on a node.
-pub fn perform(store: &mut Store, key: &Key, step: Operation, bound: bool, now: Timestamp) {
-    let set = descendant_key(key, Kind::StatefulSet, "");
+/// Performs a write. If `is_bound` is true, new pods are created with a node name.
+pub fn perform(store: &mut Store, key: &Key, operation: Operation, is_bound: bool, now: Timestamp) {
+    let sts = descendant_key(key, Kind::StatefulSet, "");
     let Some(child) = store.get(key).cloned() else {
         return;
     };
     // A failed write is recomputed from the new state in a later step.
-    let _ = match step {
-        Operation::CreateStatefulSet => store.create(CLIENT, set, workload(key, &child)),
+    let _ = match operation {
+        Operation::CreateStatefulSet => store.create(CLIENT, sts, workload(key, &child)),
         Operation::Adopt => {
             let patch = json!({"metadata": {"ownerReferences": [controller_ref(key, &child)]}});
-            store.patch(CLIENT, &set, &patch)
+            store.patch(CLIENT, &sts, &patch)
         }
         Operation::Scale => {
             let patch = json!({"spec": {"replicas": child["spec"]["replicas"]}});
-            store.patch(CLIENT, &set, &patch)
+            store.patch(CLIENT, &sts, &patch)
         }
-        Operation::Observe => {
+        Operation::ObserveGeneration => {
             let generation = store
-                .get(&set)
-                .map(|set| number(set, "/metadata/generation"));
+                .get(&sts)
+                .map(|sts| number(sts, "/metadata/generation"));
             let patch = json!({"status": {"observedGeneration": generation}});
-            store.patch_status(CLIENT, &set, &patch)
+            store.patch_status(CLIENT, &sts, &patch)
         }
         Operation::UpdateStatus(status) => {
             store.patch_status(CLIENT, key, &json!({"status": status}))
         }
         Operation::CreateLeader(ordinal) => {
-            let Some(workload) = store.get(&set).cloned() else {
+            let Some(workload) = store.get(&sts).cloned() else {
                 return;
             };
-            let pod = leader(key, &child, &workload, ordinal, bound);
+            let pod = leader(key, &child, &workload, ordinal, is_bound);
             let name = descendant_key(key, Kind::Pod, &format!("-{ordinal}"));
             store.create(CLIENT, name, pod)
         }
@@ -178,7 +179,7 @@ fn workload(key: &Key, child: &Value) -> Value {
     })
 }
 
-fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool) -> Value {
+fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, is_bound: bool) -> Value {
     let template = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"];
     let mut all = template["metadata"]["labels"].clone();
     all[labels::NAME] = json!(&*key.name);
@@ -187,7 +188,7 @@ fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool)
     let owner = controller_ref(&descendant_key(key, Kind::StatefulSet, ""), workload);
     let mut spec = template["spec"].clone();
     spec["hostname"] = json!(format!("{}-{ordinal}", key.name));
-    if bound {
+    if is_bound {
         spec["nodeName"] = json!("node-a");
     }
     json!({

@@ -11,9 +11,9 @@ use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The claims of one pod.
 pub(super) struct Claims<'a> {
-    /// The key of the StatefulSet `set`.
+    /// The key of the StatefulSet.
     pub(super) key: &'a Key,
-    pub(super) set: &'a Value,
+    pub(super) sts: &'a Value,
     pub(super) pod: &'a str,
     /// False if a scale-down removes the pod.
     pub(super) is_desired: bool,
@@ -25,7 +25,7 @@ impl Claims<'_> {
         let mut templates = self.templates();
         let template = templates.find(|template| store.get(&self.name(template)).is_none())?;
         let mut labels = template["metadata"]["labels"].clone();
-        json_patch::merge(&mut labels, &self.set["spec"]["selector"]["matchLabels"]);
+        json_patch::merge(&mut labels, &self.sts["spec"]["selector"]["matchLabels"]);
         let owners = self.owners(None);
         let body = json!({"metadata": {"labels": labels, "ownerReferences": owners}, "spec": template["spec"]});
         Some(Write::Create(self.name(template), body))
@@ -39,7 +39,7 @@ impl Claims<'_> {
             let claim = store.get(&name)?;
             // Kubernetes leaves a claim alone that has another controller.
             if controller(claim)
-                .is_some_and(|owner| owner["uid"] != uid(self.set) && owner["uid"] != uid(pod))
+                .is_some_and(|owner| owner["uid"] != uid(self.sts) && owner["uid"] != uid(pod))
             {
                 return None;
             }
@@ -52,7 +52,7 @@ impl Claims<'_> {
     }
 
     fn templates(&self) -> impl Iterator<Item = &Value> {
-        let templates = self.set["spec"]["volumeClaimTemplates"].as_array();
+        let templates = self.sts["spec"]["volumeClaimTemplates"].as_array();
         templates.into_iter().flatten()
     }
 
@@ -63,7 +63,7 @@ impl Claims<'_> {
     }
 
     fn deletes(&self, when: &str) -> bool {
-        self.set["spec"]["persistentVolumeClaimRetentionPolicy"][when] == "Delete"
+        self.sts["spec"]["persistentVolumeClaimRetentionPolicy"][when] == "Delete"
     }
 
     /// Returns the desired owner: a scaled-down pod for `whenScaled: Delete`, otherwise the
@@ -75,7 +75,7 @@ impl Claims<'_> {
                     json!({"apiVersion": "v1", "kind": "Pod", "name": self.pod, "uid": uid(pod), "controller": true, "blockOwnerDeletion": true}),
                 ]
             }
-            _ if self.deletes("whenDeleted") => vec![controller_ref(self.key, self.set)],
+            _ if self.deletes("whenDeleted") => vec![controller_ref(self.key, self.sts)],
             _ => Vec::new(),
         }
     }

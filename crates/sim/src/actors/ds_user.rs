@@ -37,12 +37,12 @@ pub struct Role {
     pub budget: (Value, Value),
     /// Takes the replicas from a DisaggregatedSetRoleScaler.
     pub external: bool,
-    /// Names and replicas of the sub-roles.
+    /// Names and replicas of the sub-roles, which are labeled pools of groups within the role.
     pub sub_roles: Vec<(&'static str, i64)>,
 }
 
 impl Role {
-    /// Creates a statically scaled role.
+    /// Creates a role with a fixed number of replicas.
     pub fn new(name: &'static str, replicas: i64, (surge, unavailable): (i64, i64)) -> Self {
         Self {
             name,
@@ -94,8 +94,8 @@ impl DsSpec {
         }
     }
 
-    /// Returns a set whose roles `a`, `b` and `c` have these sizes and share one budget, given
-    /// as `(maxSurge, maxUnavailable)`.
+    /// Returns a spec whose roles `a`, `b` and `c` have these replicas and the same `(maxSurge,
+    /// maxUnavailable)`.
     pub fn uniform(sizes: &[i64], budget: (i64, i64)) -> Self {
         let roles = ["a", "b", "c"].into_iter().zip(sizes);
         Self::new(Vec::from_iter(
@@ -123,7 +123,7 @@ pub enum DsEdit {
     /// Sets the replicas of a role and of its first sub-role.
     Replicas(u64, i64),
     /// Sets the replicas of all roles.
-    All(i64),
+    AllReplicas(i64),
     /// Adds a role with this name and number of replicas.
     Add(&'static str, i64),
     /// Removes a role.
@@ -134,7 +134,7 @@ pub enum DsEdit {
     Slices(i64),
     /// Enables or disables external scaling of a role.
     External(u64, bool),
-    /// Sets the replicas of a role's scaler.
+    /// Sets the replicas of a role's DisaggregatedSetRoleScaler.
     Scale(u64, i64),
     /// Sets a role's `maxSurge` and `maxUnavailable`.
     Budget(u64, Value, Value),
@@ -147,16 +147,16 @@ pub enum DsEdit {
 impl DsEdit {
     /// Generates a random edit.
     pub fn random(rng: &mut Rng) -> Self {
-        let role = rng.below(3);
+        let role = rng.u64(..3);
         let image = rng.choose(&["v1", "v2", "v3"]);
         let name = rng.choose(&["c", "e"]);
-        let groups = rng.between(0, 3);
-        match rng.below(20) {
+        let groups = rng.i64(0..=3);
+        match rng.u64(..20) {
             0..=4 => Self::Image(role, image),
             5 => Self::Images(image),
             6 => Self::Image(role, BROKEN),
             7..=8 => Self::Replicas(role, groups + 1),
-            9 => Self::All(groups),
+            9 => Self::AllReplicas(groups),
             10 => Self::Add(name, groups + 1),
             11 => Self::Remove(role),
             12 => Self::Rename(role, name),
@@ -171,17 +171,17 @@ impl DsEdit {
         }
     }
 
-    /// Returns the target and the merge patch, or `None` if the edit does not apply.
+    /// Returns the object to patch and the merge patch, or `None` if the edit does not apply.
     pub fn patch(&self, store: &Store) -> Option<(Key, Value)> {
-        let set = store.get(&key()).filter(|set| !is_terminating(set))?;
-        let mut roles = set["spec"]["roles"].as_array()?.clone();
-        let number = roles.len().max(1);
-        let at = |position: u64| usize::try_from(position).unwrap_or(0) % number;
+        let ds = store.get(&key()).filter(|ds| !is_terminating(ds))?;
+        let mut roles = ds["spec"]["roles"].as_array()?.clone();
+        let count = roles.len().max(1);
+        let index = |position: u64| usize::try_from(position).unwrap_or(0) % count;
         match self {
-            Self::Image(role, image) => set_image(roles.get_mut(at(*role))?, image),
+            Self::Image(role, image) => set_image(roles.get_mut(index(*role))?, image),
             Self::Images(image) => roles.iter_mut().for_each(|role| set_image(role, image)),
-            Self::Replicas(role, replicas) => set_replicas(roles.get_mut(at(*role))?, *replicas),
-            Self::All(replicas) => {
+            Self::Replicas(role, replicas) => set_replicas(roles.get_mut(index(*role))?, *replicas),
+            Self::AllReplicas(replicas) => {
                 for role in &mut roles {
                     set_replicas(role, *replicas);
                 }
@@ -191,19 +191,21 @@ impl DsEdit {
                 roles.push(role.manifest());
             }
             Self::Remove(role) if roles.len() > 1 => {
-                roles.remove(at(*role));
+                roles.remove(index(*role));
             }
             Self::Remove(_) => return None,
-            Self::Rename(role, name) => roles.get_mut(at(*role))?["name"] = json!(name),
+            Self::Rename(role, name) => roles.get_mut(index(*role))?["name"] = json!(name),
             Self::Slices(slices) => return spec(&json!({"slices": slices})),
-            Self::External(role, is_external) => set_mode(roles.get_mut(at(*role))?, *is_external),
+            Self::External(role, is_external) => {
+                set_mode(roles.get_mut(index(*role))?, *is_external)
+            }
             Self::Scale(role, replicas) => {
-                let name = roles.get(at(*role))?["name"].as_str()?;
+                let name = roles.get(index(*role))?["name"].as_str()?;
                 let scaler = user::key(Kind::RoleScaler, &format!("{NAME}-{name}"));
                 return Some((scaler, json!({"spec": {"replicas": replicas}})));
             }
             Self::Budget(role, surge, unavailable) => {
-                roles.get_mut(at(*role))?["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"] =
+                roles.get_mut(index(*role))?["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"] =
                     json!({"maxSurge": surge, "maxUnavailable": unavailable});
             }
             Self::Undo => return Some((key(), undo_patch(store)?)),
@@ -211,7 +213,7 @@ impl DsEdit {
                 return spec(&json!({"scalingPolicy": {"scaleDownDuringRollout": policy}}));
             }
         }
-        is_accepted(&roles).then_some(())?;
+        is_valid(&roles).then_some(())?;
         spec(&json!({"roles": roles}))
     }
 }
@@ -242,7 +244,7 @@ fn spec(fields: &Value) -> Option<(Key, Value)> {
 
 /// Generates `maxSurge` and `maxUnavailable`.
 pub fn budget(rng: &mut Rng) -> (Value, Value) {
-    match rng.below(8) {
+    match rng.u64(..8) {
         0..=2 => (json!(0), json!(1)),
         3..=4 => (json!(1), json!(0)),
         5 => (json!(1), json!(1)),
@@ -253,7 +255,7 @@ pub fn budget(rng: &mut Rng) -> (Value, Value) {
 
 /// Generates a value of `scaleDownDuringRollout`.
 pub fn policy(rng: &mut Rng) -> &'static str {
-    if rng.chance(700) {
+    if rng.random_bool(0.7) {
         "Deferred"
     } else {
         "Immediate"
@@ -286,9 +288,9 @@ fn set_mode(role: &mut Value, is_external: bool) {
     }
 }
 
-/// Mirrors the CRD's validation: names are unique, and either all static roles are empty or none
-/// is.
-fn is_accepted(roles: &[Value]) -> bool {
+/// Mirrors the CRD's validation: names are unique, and of the roles without a scaler or sub-roles,
+/// either all have 0 replicas or none has.
+fn is_valid(roles: &[Value]) -> bool {
     let mut names: Vec<_> = roles.iter().map(|role| str_at(role, "/name")).collect();
     names.sort_unstable();
     let all = names.len();
@@ -314,12 +316,12 @@ pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let candidates: Vec<_> = children
         .filter(|(_, child)| !has_sub_roles(child))
         .collect();
-    let (key, child) = rng.pick(&candidates)?;
-    let patch = if rng.chance(300) {
+    let (key, child) = rng.try_choose(&candidates)?;
+    let patch = if rng.random_bool(0.3) {
         let name = ds_annotation::INITIAL_REPLICAS;
         json!({"metadata": {"uid": uid(child), "annotations": {name: null}}})
     } else {
-        json!({"metadata": {"uid": uid(child)}, "spec": {"replicas": rng.below(4)}})
+        json!({"metadata": {"uid": uid(child)}, "spec": {"replicas": rng.u64(..4)}})
     };
     Some(((*key).clone(), patch))
 }

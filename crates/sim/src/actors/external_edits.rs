@@ -17,9 +17,9 @@ pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let all: Vec<_> = managed(Kind::PodGroup)
         .chain(managed(Kind::Workload))
         .collect();
-    let (key, object) = rng.pick(&all).copied()?;
-    let count = rng.between(1, 4);
-    let patch = match (key.kind, rng.below(4)) {
+    let (key, object) = rng.try_choose(&all).copied()?;
+    let count = rng.i64(1..=4);
+    let patch = match (key.kind, rng.u64(..4)) {
         (Kind::Workload, 0) => json!({"metadata": {"labels": {labels::NAME: "other"}}}),
         (Kind::Workload, _) => {
             let mut templates = object["spec"]["podGroupTemplates"].clone();
@@ -42,12 +42,12 @@ pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
 
 /// Generates an edit of `spec.scheduling` or the group size. Admission rejects most of them.
 pub fn edit(lws: &Value, rng: &mut Rng) -> Value {
-    let size = rng.between(2, 3);
+    let size = rng.i64(2..=3);
     let has_min_count = number(
         lws,
         "/spec/scheduling/replica/worker/schedulingPolicy/gang/minCount",
     ) > 0;
-    match rng.below(4) {
+    match rng.u64(..4) {
         0 => json!({"scheduling": null}),
         1 => json!({"scheduling": {"schedulingPolicy": {"basic": {}}}}),
         2 => json!({"scheduling": {"replica": {"schedulingPolicy": {"gang": {}}}}}),

@@ -40,8 +40,9 @@ pub fn next(
         let uid = reference["uid"].as_str().unwrap_or_default();
         index.get(uid).copied()
     };
-    let waits = |o: &Arc<Value>| is_terminating(o) && finalizers(o).contains(&FOREGROUND);
-    let is_live_owner = |r: &Value| owner(r).is_some_and(|o| !waits(o));
+    let awaits_dependents =
+        |o: &Arc<Value>| is_terminating(o) && finalizers(o).contains(&FOREGROUND);
+    let is_live_owner = |r: &Value| owner(r).is_some_and(|o| !awaits_dependents(o));
     if owners(object).all(is_live_owner) {
         return None;
     }
@@ -50,8 +51,8 @@ pub fn next(
         let patch = json!({"metadata": {"ownerReferences": live_owners}});
         return Some(Write::Patch(key.clone(), patch));
     }
-    let is_waited_for = owners(object).any(|r| owner(r).is_some_and(waits));
-    let cascade = if is_waited_for && dependents(store, object).next().is_some() {
+    let has_waiting_owner = owners(object).any(|r| owner(r).is_some_and(awaits_dependents));
+    let cascade = if has_waiting_owner && dependents(store, object).next().is_some() {
         Cascade::Foreground
     } else {
         Cascade::Background

@@ -3,6 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use super::scheduler::is_gated;
 use super::{Write, annotation, is_leader, is_ready, label, restarts};
 use crate::apiserver::{Key, is_terminating, str_at};
 
@@ -13,14 +14,14 @@ pub const UNSTABLE: &str = "unstable";
 /// Image that behaves like [`UNSTABLE`] in workers only.
 pub const UNSTABLE_WORKERS: &str = "unstable-workers";
 /// Annotation of a pod whose status the test sets itself.
-pub const MANUAL: &str = "e2e.lws/manual-status";
+pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
 
-/// Label of a pod that does not become ready.
+/// Label that keeps a pod from becoming ready.
 pub const UNREADY_LABEL: &str = "held-unready";
 
 const READY: &str = "Ready";
 /// The condition for container readiness, which ignores readiness gates.
-pub const CONTAINERS: &str = "ContainersReady";
+pub const CONTAINERS_READY: &str = "ContainersReady";
 
 /// A transition in a pod's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,14 +51,9 @@ pub fn next(pod: &Value) -> Option<Event> {
     }
     match pod["status"]["phase"].as_str() {
         Some("Failed" | "Succeeded") => None,
-        _ if pod["spec"].get("nodeName").is_none() => {
-            let is_gated = pod["spec"]["schedulingGates"]
-                .as_array()
-                .is_some_and(|gates| !gates.is_empty());
-            (!is_gated).then_some(Event::Bind)
-        }
-        _ if !annotation(pod, MANUAL).is_empty() => None,
-        Some("Running") if is_condition_true(pod, CONTAINERS) => (is_ready(pod)
+        _ if pod["spec"].get("nodeName").is_none() => (!is_gated(pod)).then_some(Event::Bind),
+        _ if !annotation(pod, MANUAL_STATUS).is_empty() => None,
+        Some("Running") if is_condition_true(pod, CONTAINERS_READY) => (is_ready(pod)
             != are_gates_true(pod))
         .then_some(Event::SyncReadinessGates)
         .or_else(|| crash_time(pod).map(|_| Event::Restart)),
@@ -95,7 +91,7 @@ pub fn crash_time(pod: &Value) -> Option<Timestamp> {
     match pod["spec"]["containers"][0]["image"].as_str()? {
         UNSTABLE_WORKERS if is_leader(pod) => None,
         UNSTABLE | UNSTABLE_WORKERS => {
-            Some(true_since(pod, CONTAINERS)? + SignedDuration::from_secs(20))
+            Some(true_since(pod, CONTAINERS_READY)? + SignedDuration::from_secs(20))
         }
         _ => None,
     }
@@ -113,13 +109,13 @@ fn are_gates_true(pod: &Value) -> bool {
 
 /// Returns the kubelet's conditions followed by the existing readiness gate conditions.
 fn with_conditions(pod: &Value, own: &[(&str, bool)], now: Timestamp) -> Vec<Value> {
-    let waits_for = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
-    let others = conditions(pod).filter(|c| waits_for(&c["type"])).cloned();
+    let is_gate = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
+    let others = conditions(pod).filter(|c| is_gate(&c["type"])).cloned();
     let own = own.iter().map(|(kind, is_true)| {
-        let formatted = if *is_true { "True" } else { "False" };
-        let unchanged = conditions(pod).find(|c| c["type"] == *kind && c["status"] == formatted);
+        let status_text = if *is_true { "True" } else { "False" };
+        let unchanged = conditions(pod).find(|c| c["type"] == *kind && c["status"] == status_text);
         unchanged.cloned().unwrap_or_else(
-            || json!({"type": kind, "status": formatted, "lastTransitionTime": now.to_string()}),
+            || json!({"type": kind, "status": status_text, "lastTransitionTime": now.to_string()}),
         )
     });
     own.chain(others).collect()
@@ -146,7 +142,10 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
             json!({})
         };
         let containers = json!([{"name": "main", "restartCount": restarts, "lastState": last}]);
-        let own = [(READY, ready && are_gates_true(pod)), (CONTAINERS, ready)];
+        let own = [
+            (READY, ready && are_gates_true(pod)),
+            (CONTAINERS_READY, ready),
+        ];
         let conditions = with_conditions(pod, &own, now);
         json!({"phase": "Running", "conditions": conditions, "containerStatuses": containers})
     };

@@ -78,7 +78,8 @@ mod tests {
 
     use super::*;
 
-    /// Builds two racks with a pod of group `a` in the first.
+    /// Builds two racks, `r0` with the nodes `n0` and `n1` and `r1` with `n2`. A pod of group `a`
+    /// runs on `n0`.
     fn cluster() -> Store {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         for (node, rack) in [("n0", "r0"), ("n1", "r0"), ("n2", "r1")] {
@@ -90,6 +91,7 @@ mod tests {
         store
     }
 
+    /// Creates a pod that must share a rack with its own group and with no other.
     fn pod(store: &mut Store, name: &str, group: &str, spec: Value) -> Key {
         let key = Key::new(Kind::Pod, "default", name);
         let term = |operator: &str| {

@@ -13,43 +13,43 @@ use super::{Write, annotation, controller, is_ready, number, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The annotation that ranks pods for a scale-down.
-pub(super) const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+pub(super) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 /// A ReplicaSet and its active pods.
 struct Sync<'a> {
     key: &'a Key,
-    set: &'a Value,
+    rs: &'a Value,
     pods: Vec<(&'a Key, &'a Arc<Value>)>,
 }
 
 /// Returns the possible next writes. A failing pod creation does not block the status update.
 pub fn next(store: &Store, key: &Key) -> Vec<Write> {
-    let Some(set) = store.get(key) else {
+    let Some(rs) = store.get(key) else {
         return Vec::new();
     };
-    let set_uid = uid(set);
+    let rs_uid = uid(rs);
     let is_owned = |pod: &Value| match controller(pod) {
-        Some(owner) => owner["uid"] == set_uid,
-        None => selects(set, pod) && !is_terminating(set),
+        Some(owner) => owner["uid"] == rs_uid,
+        None => selects(rs, pod) && !is_terminating(rs),
     };
     let pods = store.list(Kind::Pod).filter(|(pod, object)| {
         pod.namespace == key.namespace && is_owned(object) && is_active(object)
     });
     let sync = Sync {
         key,
-        set,
+        rs,
         pods: pods.collect(),
     };
-    let work = if is_terminating(set) {
+    let write = if is_terminating(rs) {
         sync.release()
     } else {
         sync.adopt()
             .or_else(|| sync.release())
             .or_else(|| sync.scale(store))
     };
-    match work {
-        Some(Write::Generate(..)) => work.into_iter().chain(sync.status(store.now())).collect(),
-        work => work
+    match write {
+        Some(Write::Generate(..)) => write.into_iter().chain(sync.status(store.now())).collect(),
+        write => write
             .or_else(|| sync.status(store.now()))
             .into_iter()
             .collect(),
@@ -64,17 +64,17 @@ impl Sync<'_> {
     fn adopt(&self) -> Option<Write> {
         let mut pods = self.pods.iter();
         let (key, pod) = pods.find(|(_, pod)| controller(pod).is_none())?;
-        Some(adopt(key, pod, controller_ref(self.key, self.set)))
+        Some(adopt(key, pod, controller_ref(self.key, self.rs)))
     }
 
     fn release(&self) -> Option<Write> {
         let mut pods = self.pods.iter();
-        let (key, pod) = pods.find(|(_, pod)| !selects(self.set, pod))?;
-        Some(release(key, pod, self.set))
+        let (key, pod) = pods.find(|(_, pod)| !selects(self.rs, pod))?;
+        Some(release(key, pod, self.rs))
     }
 
     fn scale(&self, store: &Store) -> Option<Write> {
-        let desired = usize::try_from(number(self.set, "/spec/replicas")).unwrap_or(0);
+        let desired = usize::try_from(number(self.rs, "/spec/replicas")).unwrap_or(0);
         if self.pods.len() < desired {
             return Some(self.create());
         }
@@ -94,7 +94,7 @@ impl Sync<'_> {
                 Some("Unknown") => 1,
                 _ => 0,
             };
-            let cost: i64 = annotation(pod, COST).parse().unwrap_or(0);
+            let cost: i64 = annotation(pod, DELETION_COST).parse().unwrap_or(0);
             (
                 node.is_some(),
                 phase,
@@ -111,16 +111,16 @@ impl Sync<'_> {
 
     /// Returns the active pods of all ReplicaSets of the same Deployment.
     fn siblings<'a>(&self, store: &'a Store) -> Vec<&'a Arc<Value>> {
-        let deployment_uid = |set: &Value| controller(set).map(|owner| owner["uid"].clone());
-        let own = deployment_uid(self.set);
-        let sets = store.list(Kind::ReplicaSet);
-        let sets: Vec<&str> = sets
-            .filter(|(_, set)| deployment_uid(set) == own)
-            .map(|(_, set)| uid(set))
+        let deployment_uid = |rs: &Value| controller(rs).map(|owner| owner["uid"].clone());
+        let own = deployment_uid(self.rs);
+        let replica_sets = store.list(Kind::ReplicaSet);
+        let replica_sets: Vec<&str> = replica_sets
+            .filter(|(_, rs)| deployment_uid(rs) == own)
+            .map(|(_, rs)| uid(rs))
             .collect();
         let is_sibling = |pod: &Value| {
             let owner = controller(pod).and_then(|owner| owner["uid"].as_str());
-            is_active(pod) && owner.is_some_and(|owner| sets.contains(&owner))
+            is_active(pod) && owner.is_some_and(|owner| replica_sets.contains(&owner))
         };
         let pods = store.list(Kind::Pod);
         pods.filter(|(_, pod)| is_sibling(pod))
@@ -129,17 +129,17 @@ impl Sync<'_> {
     }
 
     fn create(&self) -> Write {
-        let template = &self.set["spec"]["template"];
+        let template = &self.rs["spec"]["template"];
         let prefix = format!("{}-", self.key.name);
         let metadata = json!({"labels": template["metadata"]["labels"], "annotations": template["metadata"]["annotations"],
-            "ownerReferences": [controller_ref(self.key, self.set)]});
+            "ownerReferences": [controller_ref(self.key, self.rs)]});
         let body = json!({"metadata": metadata, "spec": template["spec"]});
         Write::Generate(Key::new(Kind::Pod, &self.key.namespace, &prefix), body)
     }
 
     fn status(&self, now: Timestamp) -> Option<Write> {
         let ready = self.pods.iter().filter(|(_, pod)| is_ready(pod)).count();
-        let available = match number(self.set, "/spec/minReadySeconds") {
+        let available = match number(self.rs, "/spec/minReadySeconds") {
             0 => ready,
             seconds => self
                 .pods
@@ -148,10 +148,10 @@ impl Sync<'_> {
                 .count(),
         };
         let status = json!({
-            "observedGeneration": number(self.set, "/metadata/generation"),
+            "observedGeneration": number(self.rs, "/metadata/generation"),
             "replicas": self.pods.len(), "fullyLabeledReplicas": self.pods.len(),
             "readyReplicas": ready, "availableReplicas": available,
         });
-        update_status(self.key, self.set, status)
+        update_status(self.key, self.rs, status)
     }
 }

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{Write, label, number, uid};
-use crate::apiserver::gang::PROTECTION;
+use crate::apiserver::gang::PROTECTION_FINALIZER;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
 const SCHEDULED: &str = "PodGroupInitiallyScheduled";
 
-/// The reserved node of each unbound pod, by pod UID.
+/// The reserved node of each unbound pod, by pod UID. kube-scheduler calls these pods *assumed*.
 #[derive(Clone, Debug, Default)]
-pub struct Assumed(BTreeMap<String, String>);
+pub struct Reservations(BTreeMap<String, String>);
 
 /// A step of the scheduler.
 #[derive(Clone, Debug)]
@@ -38,10 +38,13 @@ struct Node<'a> {
 
 /// Returns whether a pod is in a non-terminal phase and therefore needs capacity.
 pub fn is_live(pod: &Value) -> bool {
-    !matches!(
-        pod["status"]["phase"].as_str(),
-        Some("Failed" | "Succeeded")
-    )
+    let phase = &pod["status"]["phase"];
+    phase != "Failed" && phase != "Succeeded"
+}
+
+/// Returns whether a pod has a scheduling gate.
+pub fn is_gated(pod: &Value) -> bool {
+    pod["spec"]["schedulingGates"].get(0).is_some()
 }
 
 /// Returns the node that a pod is bound to.
@@ -75,9 +78,9 @@ pub fn members<'a>(
     })
 }
 
-impl Assumed {
+impl Reservations {
     /// Records reservations.
-    pub fn assume(&mut self, placements: Vec<(String, String)>) {
+    pub fn add(&mut self, placements: Vec<(String, String)>) {
         self.0.extend(placements);
     }
 
@@ -98,14 +101,14 @@ impl Assumed {
 }
 
 /// Returns the possible next steps.
-pub fn next(store: &Store, assumed: &Assumed) -> Vec<Operation> {
+pub fn next(store: &Store, reservations: &Reservations) -> Vec<Operation> {
     let mut operations = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {
         let is_unbound = node_name(pod).is_none() && is_live(pod);
-        match assumed.reserved_node(pod).filter(|_| is_unbound) {
+        match reservations.reserved_node(pod).filter(|_| is_unbound) {
             Some(node) => operations.push(Operation::Bind(key.clone(), node.to_owned())),
-            None if pod_group_name(pod).is_none() && is_candidate(pod, assumed) => {
-                let nodes = nodes(store, assumed);
+            None if pod_group_name(pod).is_none() && is_candidate(pod, reservations) => {
+                let nodes = nodes(store, reservations);
                 let placements = fill(&nodes, &[uid(pod)]);
                 if !placements.is_empty() {
                     operations.push(Operation::Reserve(None, placements));
@@ -115,22 +118,20 @@ pub fn next(store: &Store, assumed: &Assumed) -> Vec<Operation> {
         }
     }
     for (key, group) in store.list(Kind::PodGroup) {
-        operations.extend(cycle(store, assumed, key, group));
+        operations.extend(scheduling_cycle(store, reservations, key, group));
     }
     operations
 }
 
-fn is_candidate(pod: &Value, assumed: &Assumed) -> bool {
-    let gates = pod["spec"]["schedulingGates"].as_array();
-    let is_gated = gates.is_some_and(|gates| !gates.is_empty());
-    let is_unbound = node_name(pod).is_none() && assumed.reserved_node(pod).is_none();
-    is_unbound && is_live(pod) && !is_gated && !is_terminating(pod)
+fn is_candidate(pod: &Value, reservations: &Reservations) -> bool {
+    let is_unbound = node_name(pod).is_none() && reservations.reserved_node(pod).is_none();
+    is_unbound && is_live(pod) && !is_gated(pod) && !is_terminating(pod)
 }
 
-fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
+fn nodes<'a>(store: &'a Store, reservations: &Reservations) -> Vec<Node<'a>> {
     let taken = |name: &str| {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| {
-            let assigned_node = node_name(pod).or_else(|| assumed.reserved_node(pod));
+            let assigned_node = node_name(pod).or_else(|| reservations.reserved_node(pod));
             is_live(pod) && assigned_node == Some(name)
         });
         i64::try_from(pods.count()).unwrap_or(i64::MAX)
@@ -161,7 +162,12 @@ fn fill(nodes: &[Node<'_>], pods: &[&str]) -> Vec<(String, String)> {
 }
 
 /// Runs one scheduling cycle for a PodGroup, or updates its condition.
-fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<Operation> {
+fn scheduling_cycle(
+    store: &Store,
+    reservations: &Reservations,
+    key: &Key,
+    group: &Value,
+) -> Option<Operation> {
     let all: Vec<&Arc<Value>> = members(store, &key.namespace, &key.name)
         .map(|(_, pod)| pod)
         .collect();
@@ -176,18 +182,18 @@ fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<O
     }
     let waiting: Vec<&str> = all
         .iter()
-        .filter(|pod| is_candidate(pod, assumed))
+        .filter(|pod| is_candidate(pod, reservations))
         .map(|pod| uid(pod))
         .collect();
     let assigned_node = |pod: &Arc<Value>| {
-        let node = node_name(pod).or_else(|| assumed.reserved_node(pod));
+        let node = node_name(pod).or_else(|| reservations.reserved_node(pod));
         node.map(str::to_owned)
     };
     let placed: Vec<String> = all.iter().filter_map(|pod| assigned_node(pod)).collect();
     if waiting.is_empty() || count(placed.len() + waiting.len()) < min {
         return None;
     }
-    let nodes = nodes(store, assumed);
+    let nodes = nodes(store, reservations);
     let domains = domains(group, nodes, &placed);
     let best = domains
         .iter()
@@ -223,7 +229,7 @@ fn domains<'a>(group: &Value, nodes: Vec<Node<'a>>, placed: &[String]) -> Vec<Ve
 fn has_condition(group: &Value, status: &str) -> bool {
     let conditions = value_at(group, "/status/conditions").and_then(Value::as_array);
     let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|one| one["type"] == SCHEDULED && one["status"] == status)
+    conditions.any(|item| item["type"] == SCHEDULED && item["status"] == status)
 }
 
 fn set_condition(key: &Key, status: &str, reason: &str) -> Operation {
@@ -236,13 +242,13 @@ pub fn finalizer_removals(store: &Store) -> Vec<Write> {
     let groups = store.list(Kind::PodGroup);
     let terminating = groups.filter(|(key, group)| {
         is_terminating(group)
-            && finalizers(group).contains(&PROTECTION)
+            && finalizers(group).contains(&PROTECTION_FINALIZER)
             && members(store, &key.namespace, &key.name).next().is_none()
     });
     terminating
         .map(|(key, group)| {
             let all = finalizers(group).into_iter();
-            let left: Vec<&str> = all.filter(|one| *one != PROTECTION).collect();
+            let left: Vec<&str> = all.filter(|item| *item != PROTECTION_FINALIZER).collect();
             Write::Patch(key.clone(), json!({"metadata": {"finalizers": left}}))
         })
         .collect()
@@ -284,15 +290,15 @@ mod tests {
     }
 
     /// Runs the scheduler until it is idle and returns the number of bound pods.
-    fn settle(store: &mut Store) -> usize {
-        let mut assumed = Assumed::default();
-        while let Some(first) = next(store, &assumed).into_iter().next() {
+    fn run_scheduler(store: &mut Store) -> usize {
+        let mut reservations = Reservations::default();
+        while let Some(first) = next(store, &reservations).into_iter().next() {
             match first {
-                Operation::Reserve(_, placements) => assumed.assume(placements),
+                Operation::Reserve(_, placements) => reservations.add(placements),
                 Operation::Bind(key, node) => {
                     let body = json!({"spec": {"nodeName": node}});
                     store.patch("scheduler", &key, &body).unwrap();
-                    assumed.prune(store);
+                    reservations.prune(store);
                 }
                 Operation::UpdateStatus(key, body) => {
                     store.patch_status("scheduler", &key, &body).unwrap();
@@ -312,22 +318,22 @@ mod tests {
         pod_group(&mut store, "b", gang(3));
         pods(&mut store, "a", &["a0", "a1", "a2"]);
         pods(&mut store, "b", &["b0", "b1", "b2"]);
-        assert_eq!(settle(&mut store), 3);
+        assert_eq!(run_scheduler(&mut store), 3);
         let body = json!({"status": {"allocatable": {"pods": 3}}});
         let node = Key::new(Kind::Node, "", "n0");
         store.patch_status("admin", &node, &body).unwrap();
-        assert_eq!(settle(&mut store), 6);
+        assert_eq!(run_scheduler(&mut store), 6);
     }
 
     #[test]
     fn pods_wait_for_their_pod_group_and_for_each_other() {
         let mut store = cluster(&[9]);
         pods(&mut store, "a", &["a0", "a1"]);
-        assert_eq!(settle(&mut store), 0, "there is no PodGroup");
+        assert_eq!(run_scheduler(&mut store), 0, "there is no PodGroup");
         pod_group(&mut store, "a", gang(3));
-        assert_eq!(settle(&mut store), 0, "there are two of three");
+        assert_eq!(run_scheduler(&mut store), 0, "there are two of three");
         pods(&mut store, "a", &["a2", "a3"]);
-        assert_eq!(settle(&mut store), 4);
+        assert_eq!(run_scheduler(&mut store), 4);
     }
 
     #[test]
@@ -335,21 +341,21 @@ mod tests {
         let mut store = cluster(&[2]);
         pod_group(&mut store, "a", json!({"schedulingPolicy": {"basic": {}}}));
         pods(&mut store, "a", &["a0", "a1", "a2"]);
-        assert_eq!(settle(&mut store), 2);
+        assert_eq!(run_scheduler(&mut store), 2);
     }
 
     #[test]
-    fn a_constraint_keeps_a_group_in_one_domain() {
+    fn topology_constraint_keeps_a_gang_in_one_domain() {
         let mut store = cluster(&[2, 2]);
         let mut spec = gang(3);
         spec["schedulingConstraints"] = json!({"topology": [{"key": "rack"}]});
         pod_group(&mut store, "a", spec);
         pods(&mut store, "a", &["a0", "a1", "a2"]);
-        assert_eq!(settle(&mut store), 0);
+        assert_eq!(run_scheduler(&mut store), 0);
         let body = json!({"status": {"allocatable": {"pods": 3}}});
         let node = Key::new(Kind::Node, "", "n1");
         store.patch_status("admin", &node, &body).unwrap();
-        assert_eq!(settle(&mut store), 3);
+        assert_eq!(run_scheduler(&mut store), 3);
         let elsewhere = store
             .list(Kind::Pod)
             .find(|(_, pod)| node_name(pod) != Some("n1"));

@@ -20,7 +20,7 @@ const HASH: &str = "controller.kubernetes.io/hash";
 /// A StatefulSet with its pods and revisions.
 struct Sync<'a> {
     key: &'a Key,
-    set: &'a Value,
+    sts: &'a Value,
     pods: BTreeMap<i64, &'a Arc<Value>>,
     revisions: BTreeMap<&'a Key, &'a Arc<Value>>,
     /// The name in `status.updateRevision`.
@@ -29,67 +29,67 @@ struct Sync<'a> {
     current: String,
 }
 
-/// Returns the next write for a StatefulSet. `gate` enables `MaxUnavailableStatefulSet`.
-pub fn next(store: &Store, key: &Key, gate: bool) -> Option<Write> {
-    let set = store.get(key)?;
-    let update = format!("{}-{}", key.name, hash(&set["spec"]["template"]));
-    let revisions = revisions(store, key, set);
-    let stored = str_at(set, "/status/currentRevision").unwrap_or_default();
+/// Returns the next write for a StatefulSet. `feature_gate` enables `MaxUnavailableStatefulSet`.
+pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
+    let sts = store.get(key)?;
+    let update = format!("{}-{}", key.name, hash(&sts["spec"]["template"]));
+    let revisions = revisions(store, key, sts);
+    let stored = str_at(sts, "/status/currentRevision").unwrap_or_default();
     // A terminating StatefulSet keeps `currentRevision` even after that revision is deleted.
     let is_known = revisions.keys().any(|revision| *revision.name == *stored)
-        || (is_terminating(set) && !stored.is_empty());
+        || (is_terminating(sts) && !stored.is_empty());
     let sync = Sync {
         key,
-        set,
-        pods: pods(store, key, set),
+        sts,
+        pods: pods(store, key, sts),
         current: if is_known { stored } else { &update }.to_owned(),
         revisions,
         update,
     };
-    let work = if is_terminating(set) {
+    let write = if is_terminating(sts) {
         None
     } else {
         sync.adopt_revision()
             .or_else(|| sync.adopt_or_release(store))
-            .or_else(|| sync.revision(store))
-            .or_else(|| sync.claim(store))
-            .or_else(|| sync.pod(store, gate))
+            .or_else(|| sync.sync_revision(store))
+            .or_else(|| sync.update_claim_owners(store))
+            .or_else(|| sync.sync_pods(store, feature_gate))
     };
-    match work {
+    match write {
         // A name conflict does not block the status update.
-        Some(Write::Create(key, _)) if store.get(&key).is_some() => {
-            sync.status().or_else(|| sync.pod(store, gate))
-        }
-        // Kubernetes observes an update even if a quota denies the pods that it asks for.
-        Some(Write::Create(pod, _)) if pod.kind == Kind::Pod && is_update_unobserved(set) => {
+        Some(Write::Create(key, _)) if store.get(&key).is_some() => sync
+            .status()
+            .or_else(|| sync.sync_pods(store, feature_gate)),
+        // Kubernetes updates `observedGeneration` even if a quota denies the creation of pods.
+        Some(Write::Create(pod, _)) if pod.kind == Kind::Pod && is_update_unobserved(sts) => {
             sync.status()
         }
-        work => work.or_else(|| sync.status()),
+        write => write.or_else(|| sync.status()),
     }
 }
 
-fn is_update_unobserved(set: &Value) -> bool {
-    number(set, "/status/observedGeneration").max(1) < number(set, "/metadata/generation")
+fn is_update_unobserved(sts: &Value) -> bool {
+    number(sts, "/status/observedGeneration").max(1) < number(sts, "/metadata/generation")
 }
 
-fn pods<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<i64, &'a Arc<Value>> {
+fn pods<'a>(store: &'a Store, key: &Key, sts: &Value) -> BTreeMap<i64, &'a Arc<Value>> {
     store
         .list(Kind::Pod)
         .filter(|(pod, _)| pod.namespace == key.namespace)
         .filter_map(|(pod, object)| Some((ordinal(key, pod)?, object)))
-        .filter(|(_, pod)| controller(pod).is_some_and(|owner| owner["uid"] == uid(set)))
+        .filter(|(_, pod)| controller(pod).is_some_and(|owner| owner["uid"] == uid(sts)))
         .collect()
 }
 
 /// Returns the matching revisions that are owned by the StatefulSet or orphaned.
-fn revisions<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<&'a Key, &'a Arc<Value>> {
-    let set_uid = uid(set);
+fn revisions<'a>(store: &'a Store, key: &Key, sts: &Value) -> BTreeMap<&'a Key, &'a Arc<Value>> {
+    let sts_uid = uid(sts);
     store
         .list(Kind::ControllerRevision)
         .filter(|(revision, object)| {
             revision.namespace == key.namespace
-                && controller(object).is_none_or(|owner| owner["uid"] == set_uid)
-                && selects(set, object)
+                && controller(object).is_none_or(|owner| owner["uid"] == sts_uid)
+                && selects(sts, object)
         })
         .collect()
 }
@@ -100,19 +100,19 @@ fn is_available(pod: &Value) -> bool {
 
 impl Sync<'_> {
     fn replicas(&self) -> i64 {
-        number(self.set, "/spec/replicas")
+        number(self.sts, "/spec/replicas")
     }
 
     fn start(&self) -> i64 {
-        number(self.set, "/spec/ordinals/start")
+        number(self.sts, "/spec/ordinals/start")
     }
 
     fn partition(&self) -> i64 {
-        number(self.set, "/spec/updateStrategy/rollingUpdate/partition")
+        number(self.sts, "/spec/updateStrategy/rollingUpdate/partition")
     }
 
     fn is_ordered(&self) -> bool {
-        self.set["spec"]["podManagementPolicy"] != "Parallel"
+        self.sts["spec"]["podManagementPolicy"] != "Parallel"
     }
 
     fn ordinals(&self) -> std::ops::Range<i64> {
@@ -122,26 +122,26 @@ impl Sync<'_> {
     fn adopt_revision(&self) -> Option<Write> {
         let mut all = self.revisions.iter();
         let (key, revision) = all.find(|(_, revision)| controller(revision).is_none())?;
-        Some(adopt(key, revision, controller_ref(self.key, self.set)))
+        Some(adopt(key, revision, controller_ref(self.key, self.sts)))
     }
 
     fn adopt_or_release(&self, store: &Store) -> Option<Write> {
-        let set_uid = uid(self.set);
+        let sts_uid = uid(self.sts);
         let in_namespace = |key: &Key| key.namespace == self.key.namespace;
         let is_member = |key: &Key| ordinal(self.key, key).is_some();
         let mut pods = store.list(Kind::Pod).filter(|(key, _)| in_namespace(key));
         let (key, pod) = pods.find(|(key, pod)| match controller(pod) {
-            None => is_member(key) && !is_terminating(pod) && selects(self.set, pod),
-            Some(owner) => owner["uid"] == set_uid && !selects(self.set, pod),
+            None => is_member(key) && !is_terminating(pod) && selects(self.sts, pod),
+            Some(owner) => owner["uid"] == sts_uid && !selects(self.sts, pod),
         })?;
         if controller(pod).is_none() {
-            return Some(adopt(key, pod, controller_ref(self.key, self.set)));
+            return Some(adopt(key, pod, controller_ref(self.key, self.sts)));
         }
-        Some(release(key, pod, self.set))
+        Some(release(key, pod, self.sts))
     }
 
     /// Ensures that the template's revision exists and has the highest number.
-    fn revision(&self, store: &Store) -> Option<Write> {
+    fn sync_revision(&self, store: &Store) -> Option<Write> {
         let namespace = &self.key.namespace;
         let key = Key::new(Kind::ControllerRevision, namespace, &self.update);
         let number_of = |revision: &Value| number(revision, "/revision");
@@ -158,17 +158,17 @@ impl Sync<'_> {
         if store.get(&key).is_some() {
             return None;
         }
-        let mut labels = self.set["spec"]["template"]["metadata"]["labels"].clone();
-        labels[HASH] = json!(hash(&self.set["spec"]["template"]));
-        let metadata = json!({"labels": labels, "annotations": self.set["metadata"]["annotations"],
-            "ownerReferences": [controller_ref(self.key, self.set)]});
-        let body = json!({"metadata": metadata, "data": {"spec": {"template": self.set["spec"]["template"]}}, "revision": newest + 1});
+        let mut labels = self.sts["spec"]["template"]["metadata"]["labels"].clone();
+        labels[HASH] = json!(hash(&self.sts["spec"]["template"]));
+        let metadata = json!({"labels": labels, "annotations": self.sts["metadata"]["annotations"],
+            "ownerReferences": [controller_ref(self.key, self.sts)]});
+        let body = json!({"metadata": metadata, "data": {"spec": {"template": self.sts["spec"]["template"]}}, "revision": newest + 1});
         Some(Write::Create(key, body))
     }
 
-    fn pod(&self, store: &Store, gate: bool) -> Option<Write> {
+    fn sync_pods(&self, store: &Store, feature_gate: bool) -> Option<Write> {
         if self.is_ordered() {
-            return self.pod_in_order(store, gate);
+            return self.sync_pods_in_order(store, feature_gate);
         }
         let condemned = self.pods.iter().rev().find(|(n, pod)| {
             !is_terminating(pod) && (!self.ordinals().contains(n) || !is_live(pod))
@@ -178,13 +178,13 @@ impl Sync<'_> {
         }
         match self.ordinals().find(|n| !self.pods.contains_key(n)) {
             Some(missing) => Some(self.create(store, missing)),
-            None => self.update(gate),
+            None => self.update(feature_gate),
         }
     }
 
     /// Implements `OrderedReady`: each pod waits for its predecessors, and scale-down waits for
     /// all.
-    fn pod_in_order(&self, store: &Store, gate: bool) -> Option<Write> {
+    fn sync_pods_in_order(&self, store: &Store, feature_gate: bool) -> Option<Write> {
         for n in self.ordinals() {
             match self.pods.get(&n) {
                 None => return Some(self.create(store, n)),
@@ -207,21 +207,21 @@ impl Sync<'_> {
             Some((_, pod)) if is_terminating(pod) => None,
             Some((n, pod)) if !is_ready(pod) && first_unavailable != Some(n) => None,
             Some((_, pod)) => Some(self.delete(pod)),
-            None => self.update(gate),
+            None => self.update(feature_gate),
         }
     }
 
     fn claims<'a>(&'a self, pod: &'a str, ordinal: i64) -> Claims<'a> {
         Claims {
             key: self.key,
-            set: self.set,
+            sts: self.sts,
             pod,
             is_desired: self.ordinals().contains(&ordinal),
         }
     }
 
     /// Updates the owners of claims, which must happen before their pods are deleted.
-    fn claim(&self, store: &Store) -> Option<Write> {
+    fn update_claim_owners(&self, store: &Store) -> Option<Write> {
         self.pods.iter().find_map(|(ordinal, pod)| {
             let name = str_at(pod, "/metadata/name").unwrap_or_default();
             self.claims(name, *ordinal).update_owners(store, pod)
@@ -247,9 +247,9 @@ impl Sync<'_> {
         labels[REVISION] = json!(revision);
         let mut spec = template["spec"].clone();
         spec["hostname"] = json!(name);
-        spec["subdomain"] = self.set["spec"]["serviceName"].clone();
+        spec["subdomain"] = self.sts["spec"]["serviceName"].clone();
         let metadata = json!({"namespace": &*self.key.namespace, "name": name, "generateName": format!("{}-", self.key.name),
-            "labels": labels, "annotations": template["metadata"]["annotations"], "ownerReferences": [controller_ref(self.key, self.set)]});
+            "labels": labels, "annotations": template["metadata"]["annotations"], "ownerReferences": [controller_ref(self.key, self.sts)]});
         let body = json!({"metadata": metadata, "spec": spec});
         Write::Create(Key::new(Kind::Pod, &self.key.namespace, name), body)
     }
@@ -258,14 +258,14 @@ impl Sync<'_> {
         let key = Key::new(Kind::ControllerRevision, &self.key.namespace, revision);
         let source = store
             .get(&key)
-            .map_or(self.set, |revision| &revision["data"]);
+            .map_or(self.sts, |revision| &revision["data"]);
         &source["spec"]["template"]
     }
 
-    fn update(&self, gate: bool) -> Option<Write> {
-        if self.set["spec"]["updateStrategy"]["type"] == "OnDelete" {
+    fn update(&self, feature_gate: bool) -> Option<Write> {
+        if self.sts["spec"]["updateStrategy"]["type"] == "OnDelete" {
             None
-        } else if gate {
+        } else if feature_gate {
             self.update_many()
         } else {
             self.update_one()
@@ -276,6 +276,7 @@ impl Sync<'_> {
         label(pod, REVISION) != self.update
     }
 
+    /// Deletes the outdated pod with the highest ordinal, once all pods above it are available.
     fn update_one(&self) -> Option<Write> {
         let from = self.start() + self.partition();
         for n in self.ordinals().rev().filter(|n| *n >= from) {
@@ -291,7 +292,7 @@ impl Sync<'_> {
     }
 
     /// Deletes outdated pods within `maxUnavailable`. With `Parallel`, unavailable ones are deleted
-    /// first and regardless of the budget.
+    /// first and regardless of that limit.
     fn update_many(&self) -> Option<Write> {
         let from = self.start() + self.partition();
         let desired_pods = || self.ordinals().filter_map(|n| self.pods.get(&n));
@@ -307,13 +308,15 @@ impl Sync<'_> {
             return Some(self.delete(pod));
         }
         let pod = old().next()?;
-        (i64::try_from(unavailable).unwrap_or(i64::MAX) < self.budget()).then(|| self.delete(pod))
+        (i64::try_from(unavailable).unwrap_or(i64::MAX) < self.max_unavailable())
+            .then(|| self.delete(pod))
     }
 
     /// Returns `maxUnavailable`, rounded up and at least 1.
-    fn budget(&self) -> i64 {
-        let budget = &self.set["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"];
-        resolve(budget, self.replicas(), true).max(1)
+    fn max_unavailable(&self) -> i64 {
+        let max_unavailable =
+            &self.sts["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"];
+        resolve(max_unavailable, self.replicas(), true).max(1)
     }
 
     fn delete(&self, pod: &Value) -> Write {
@@ -331,17 +334,17 @@ impl Sync<'_> {
         let updated = count(&self.update);
         let desired = usize::try_from(self.replicas()).unwrap_or(0);
         let is_complete = [updated, ready, self.pods.len()] == [desired; 3];
-        let (current, number_of_current) = if is_complete {
+        let (current, current_replicas) = if is_complete {
             (&self.update, updated)
         } else {
             (&self.current, count(&self.current))
         };
         let status = json!({
-            "observedGeneration": number(self.set, "/metadata/generation"),
+            "observedGeneration": number(self.sts, "/metadata/generation"),
             "replicas": self.pods.len(), "readyReplicas": ready, "availableReplicas": ready,
-            "currentReplicas": number_of_current, "updatedReplicas": updated,
+            "currentReplicas": current_replicas, "updatedReplicas": updated,
             "currentRevision": current, "updateRevision": self.update,
         });
-        update_status(self.key, self.set, status)
+        update_status(self.key, self.sts, status)
     }
 }

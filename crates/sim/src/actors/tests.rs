@@ -24,7 +24,7 @@ fn next(store: &Store) -> Option<Write> {
 }
 
 /// Runs until convergence. Returns the maximum number of pods and the minimum number of ready pods.
-fn settle(store: &mut Store) -> (usize, usize) {
+fn converge(store: &mut Store) -> (usize, usize) {
     let (mut max_pods, mut min_ready) = (0, usize::MAX);
     for _ in 0..2000 {
         let all = pods(store);
@@ -52,7 +52,7 @@ fn deployed(replicas: i64, unavailable: &Value, surge: &Value) -> Store {
     store
         .create("test", key(Kind::Deployment, "demo"), body)
         .unwrap();
-    settle(&mut store);
+    converge(&mut store);
     store
 }
 
@@ -80,7 +80,7 @@ fn rollout_respects_max_surge_and_max_unavailable() {
         let mut store = deployed(replicas, &unavailable, &surge);
         edit(&mut store, &image("v2"));
         assert_eq!(
-            settle(&mut store),
+            converge(&mut store),
             (max_pods, min_ready),
             "{replicas} {unavailable} {surge}"
         );
@@ -94,16 +94,16 @@ fn rollback_reuses_the_old_replica_set() {
     let mut store = deployed(2, &json!(1), &json!(0));
     let first: Vec<String> = store
         .list(Kind::ReplicaSet)
-        .map(|(_, set)| uid(set).to_owned())
+        .map(|(_, rs)| uid(rs).to_owned())
         .collect();
     edit(&mut store, &image("v2"));
-    settle(&mut store);
+    converge(&mut store);
     edit(&mut store, &image("v1"));
-    settle(&mut store);
+    converge(&mut store);
     let active = store
         .list(Kind::ReplicaSet)
-        .filter(|(_, set)| number(set, "/spec/replicas") > 0);
-    let active: Vec<String> = active.map(|(_, set)| uid(set).to_owned()).collect();
+        .filter(|(_, rs)| number(rs, "/spec/replicas") > 0);
+    let active: Vec<String> = active.map(|(_, rs)| uid(rs).to_owned()).collect();
     assert_eq!(active, first);
     assert_eq!(store.list(Kind::ReplicaSet).count(), 2);
 }
@@ -134,27 +134,27 @@ fn history_limit_prunes_old_replica_sets() {
     edit(&mut store, &json!({"revisionHistoryLimit": 2}));
     for number in 2..7 {
         edit(&mut store, &image(&format!("v{number}")));
-        settle(&mut store);
+        converge(&mut store);
     }
     assert_eq!(store.list(Kind::ReplicaSet).count(), 3);
 }
 
 #[test]
-fn scale_down_prefers_cheap_unbound_and_unready_pods() {
+fn scale_down_prefers_unbound_and_unready_pods_and_a_low_deletion_cost() {
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
     let running = json!({"phase": "Running"});
     let mut store = Store::new(Timestamp::UNIX_EPOCH);
     let labels = json!({"app": "demo"});
-    let set = json!({"metadata": {"labels": labels}, "spec": {"replicas": 0, "selector": {"matchLabels": labels}}});
-    let set_key = key(Kind::ReplicaSet, "demo");
-    store.create("test", set_key.clone(), set).unwrap();
+    let rs = json!({"metadata": {"labels": labels}, "spec": {"replicas": 0, "selector": {"matchLabels": labels}}});
+    let rs_key = key(Kind::ReplicaSet, "demo");
+    store.create("test", rs_key.clone(), rs).unwrap();
     for (name, node, cost, status) in [
         ("a", Some("n"), None, &ready),
         ("b", Some("m"), None, &running),
         ("c", None, None, &json!({})),
         ("d", None, Some("-100"), &json!({})),
     ] {
-        let mut pod = json!({"metadata": {"labels": labels, "annotations": {replica_set::COST: cost}}, "spec": {"nodeName": node}});
+        let mut pod = json!({"metadata": {"labels": labels, "annotations": {replica_set::DELETION_COST: cost}}, "spec": {"nodeName": node}});
         if node.is_none() {
             pod["spec"] = json!({});
         }
@@ -167,12 +167,12 @@ fn scale_down_prefers_cheap_unbound_and_unready_pods() {
             .patch_status("test", &key(Kind::Pod, name), &status)
             .unwrap();
     }
-    let mut gone = Vec::new();
-    while let Some(write) = replica_set::next(&store, &set_key).into_iter().next() {
+    let mut deleted = Vec::new();
+    while let Some(write) = replica_set::next(&store, &rs_key).into_iter().next() {
         if let Write::Delete(key, _) = &write {
-            gone.push(key.name.to_string());
+            deleted.push(key.name.to_string());
         }
         write.perform(&mut store, "test").unwrap();
     }
-    assert_eq!(gone, ["d", "c", "b", "a"]);
+    assert_eq!(deleted, ["d", "c", "b", "a"]);
 }

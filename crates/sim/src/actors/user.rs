@@ -105,7 +105,8 @@ pub enum UserAction {
     Create(Key, Value),
     /// Edits the DisaggregatedSet or one of its scalers.
     EditDs(DsEdit),
-    /// Waits until the DisaggregatedSet controller has observed this many distinct replica counts.
+    /// Waits until the DisaggregatedSet controller has observed this many successive combinations
+    /// of its LeaderWorkerSets' replica counts.
     UntilRolloutStep(usize),
     /// Waits until fault injection has ended and the cluster has converged, then checks it.
     Settle,
@@ -117,15 +118,15 @@ pub enum UserAction {
     StallWatch(Kind, u64),
     /// Applies a kubelet event to a pod.
     Pod(Key, Event),
-    /// Applies a fault to the pod selected by group (oldest leader first) and worker index.
-    Group(usize, usize, PodFault),
-    /// Kills the active manager.
+    /// Disrupts the pod selected by its group (0 has the oldest leader) and its worker index.
+    DisruptPod(usize, usize, PodFault),
+    /// Kills the `lws-manager` replica that runs the controllers.
     CrashManager,
     /// Shuts the active manager down gracefully. Requires leader election.
     StopManager,
     /// Changes the capacity of the nodes.
     SetCapacity(NodeCapacity),
-    /// Enables the autoscaler and sets the load, in groups.
+    /// Enables the autoscaler and sets the number of groups that the load needs.
     SetLoad(i64),
     /// Rejects all pod creations for a while.
     RejectPods(u64),
@@ -146,7 +147,7 @@ pub enum PodFault {
     NodeOutage(u64),
     /// Makes the pod permanently unready.
     StayUnready,
-    /// Requests recovery of the pod's group.
+    /// Sets the annotation that restarts a group that has exceeded `maxGroupRestarts`.
     Recover,
 }
 
@@ -228,21 +229,21 @@ pub fn place_exclusively(enabled: bool) -> UserAction {
 /// Returns a random edit of a LeaderWorkerSet with `groupIdentity: Ordinal`.
 pub fn random_ordinal_edit(rng: &mut Rng) -> UserAction {
     let patch = LwsSpec(json!({}));
-    match rng.below(6) {
-        0 | 1 => scale(rng.between(0, 3)),
+    match rng.u64(..6) {
+        0 | 1 => scale(rng.i64(0..=3)),
         2 => image(rng.choose(&["v1", "v2", "v3"])),
-        3 => resize(rng.between(1, 3)),
-        4 => UserAction::Edit(patch.budget(rng.between(0, 2), rng.between(1, 2)).0),
-        _ => UserAction::Edit(patch.partition(rng.between(0, 2)).0),
+        3 => resize(rng.i64(1..=3)),
+        4 => UserAction::Edit(patch.budget(rng.i64(0..=2), rng.i64(1..=2)).0),
+        _ => UserAction::Edit(patch.partition(rng.i64(0..=2)).0),
     }
 }
 
 /// Returns a random edit of a LeaderWorkerSet with `groupIdentity: Hash`.
 pub fn random_hash_edit(rng: &mut Rng) -> UserAction {
-    match rng.below(9) {
-        0 | 1 => scale(rng.between(0, 3)),
+    match rng.u64(..9) {
+        0 | 1 => scale(rng.i64(0..=3)),
         2 | 3 => image(rng.choose(&["v1", "v2", "v3"])),
-        4 => resize(rng.between(1, 3)),
+        4 => resize(rng.i64(1..=3)),
         5 => {
             let (unavailable, surge) = rng.choose(&[
                 (json!(1), json!(0)),
@@ -261,8 +262,8 @@ pub fn random_hash_edit(rng: &mut Rng) -> UserAction {
         }
         7 => {
             let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
-            UserAction::Edit(json!({"placementPolicy": rng.chance(500).then_some(exclusive)}))
+            UserAction::Edit(json!({"placementPolicy": rng.random_bool(0.5).then_some(exclusive)}))
         }
-        _ => place_exclusively(rng.chance(500)),
+        _ => place_exclusively(rng.random_bool(0.5)),
     }
 }

@@ -47,8 +47,8 @@ pub fn update_status(key: &Key, workload: &Value, status: Value) -> Option<Write
 }
 
 /// Returns the ordinal in the name of a StatefulSet's pod.
-pub fn ordinal(set: &Key, pod: &Key) -> Option<i64> {
-    let suffix = pod.name.strip_prefix(&*set.name)?.strip_prefix('-')?;
+pub fn ordinal(sts: &Key, pod: &Key) -> Option<i64> {
+    let suffix = pod.name.strip_prefix(&*sts.name)?.strip_prefix('-')?;
     suffix.parse().ok()
 }
 

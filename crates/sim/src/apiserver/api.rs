@@ -150,7 +150,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             require_valid(lws::validate(new, Some(old), &capabilities))?;
         }
         if key.kind == Kind::StatefulSet
-            && let Some(patch) = stateful_set::mutate(new, old)
+            && let Some(patch) = stateful_set::admit_update(new, old).map_err(rejected)?
         {
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }

@@ -36,9 +36,9 @@ pub fn apply(by: &str, body: &Value, object: &mut Value) {
             .find(|e| e["manager"] == manager && e["operation"] == operation)
             .map(|e| e["fieldsV1"].clone())
     };
-    let posted = owned_by(&entries, "Update").unwrap_or_default();
-    if let Some(last) = owned_by(&entries, "Apply") {
-        remove_omitted(object, &last, &body, &posted);
+    let created = owned_by(&entries, "Update").unwrap_or_default();
+    if let Some(last_applied) = owned_by(&entries, "Apply") {
+        remove_omitted(object, &last_applied, &body, &created);
     }
     merge(object, &body);
     entries.retain(|e| !(e["manager"] == manager && e["operation"] == "Apply"));
@@ -50,30 +50,32 @@ fn manager(by: &str) -> &str {
     if by.starts_with(MANAGER) { MANAGER } else { by }
 }
 
-fn remove_omitted(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
-    match (live, last) {
-        (Value::Object(live), Value::Object(last)) => {
-            for (name, old) in last {
-                let owned_by_post = posted.get(name).unwrap_or(&Value::Null);
+/// Removes from `live` the fields of `last_applied` that are in neither `new` nor `created`.
+fn remove_omitted(live: &mut Value, last_applied: &Value, new: &Value, created: &Value) {
+    match (live, last_applied) {
+        (Value::Object(live), Value::Object(last_applied)) => {
+            for (name, old) in last_applied {
+                let owned_by_create = created.get(name).unwrap_or(&Value::Null);
                 match (new.get(name), live.get_mut(name)) {
-                    (None, Some(_)) if owned_by_post.is_null() => {
+                    (None, Some(_)) if owned_by_create.is_null() => {
                         live.remove(name);
                     }
-                    (Some(new), Some(live)) => remove_omitted(live, old, new, owned_by_post),
+                    (Some(new), Some(live)) => remove_omitted(live, old, new, owned_by_create),
                     (None, Some(_)) | (None | Some(_), None) => {}
                 }
             }
         }
-        (Value::Array(live), Value::Array(last)) if is_keyed(last) => {
-            let last = index(last);
-            let [new, posted] =
-                [new, posted].map(|list| index(list.as_array().map_or(&[], Vec::as_slice)));
+        (Value::Array(live), Value::Array(last_applied)) if is_keyed(last_applied) => {
+            let last_applied = index(last_applied);
+            let [new, created] =
+                [new, created].map(|list| index(list.as_array().map_or(&[], Vec::as_slice)));
             live.retain_mut(|item| {
-                let [last, new, posted] = [&last, &new, &posted].map(|list| find(list, item));
-                if let (Some(last), Some(new)) = (last, new) {
-                    remove_omitted(item, last, new, posted.unwrap_or(&Value::Null));
+                let [last_applied, new, created] =
+                    [&last_applied, &new, &created].map(|list| find(list, item));
+                if let (Some(last_applied), Some(new)) = (last_applied, new) {
+                    remove_omitted(item, last_applied, new, created.unwrap_or(&Value::Null));
                 }
-                last.is_none() || new.is_some() || posted.is_some()
+                last_applied.is_none() || new.is_some() || created.is_some()
             });
         }
         _ => {}
@@ -137,12 +139,12 @@ mod tests {
 
     #[test]
     fn omitted_field_is_removed_only_after_managed_fields_upgrade() {
-        let posted_body =
+        let created_body =
             json!({"metadata": {"labels": {"team": "x", "name": "demo"}}, "spec": {"replicas": 1}});
         let new = json!({"metadata": {"labels": {"name": "demo"}}, "spec": {"replicas": 2}});
         for upgraded in [false, true] {
-            let mut object = posted_body.clone();
-            record_create("lws", &posted_body, &mut object);
+            let mut object = created_body.clone();
+            record_create("lws", &created_body, &mut object);
             if upgraded {
                 object["metadata"]["managedFields"][0]["operation"] = json!("Apply");
             }

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{finalizers, metadata};
 
 /// The finalizer that keeps a PodGroup while a non-terminal pod references it.
-pub const PROTECTION: &str = "scheduling.k8s.io/podgroup-protection";
+pub const PROTECTION_FINALIZER: &str = "scheduling.k8s.io/podgroup-protection";
 
 const MAX_TEMPLATES: usize = 8;
 
@@ -15,8 +15,8 @@ pub(super) fn init_pod_group(object: &mut Value) {
         fields.remove("status");
     }
     let mut all: Vec<String> = finalizers(object).into_iter().map(str::to_owned).collect();
-    if !all.iter().any(|one| one == PROTECTION) {
-        all.push(PROTECTION.to_owned());
+    if !all.iter().any(|item| item == PROTECTION_FINALIZER) {
+        all.push(PROTECTION_FINALIZER.to_owned());
     }
     metadata(object).insert("finalizers".to_owned(), json!(all));
 }
@@ -25,7 +25,7 @@ pub(super) fn init_pod_group(object: &mut Value) {
 pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let templates = templates(new);
     if new["spec"].get("compositePodGroupTemplates").is_some() {
-        return Some("spec.compositePodGroupTemplates: the feature CompositePodGroup is off");
+        return Some("spec.compositePodGroupTemplates: the CompositePodGroup feature is disabled");
     }
     if templates.is_empty() || templates.len() > MAX_TEMPLATES {
         return Some("spec.podGroupTemplates: must have 1 to 8 items");
@@ -38,11 +38,11 @@ pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'stati
     }
     let class = |template: &Value| template["priorityClassName"].clone();
     let first = templates.first().map(class);
-    if templates.iter().map(class).any(|one| Some(one) != first) {
+    if templates.iter().map(class).any(|item| Some(item) != first) {
         return Some("spec.podGroupTemplates: all must have the same priorityClassName");
     }
     if !templates.iter().all(is_policy_valid) {
-        return Some("spec.podGroupTemplates: exactly one policy with a count of 1 at least");
+        return Some("spec.podGroupTemplates: must have one policy, and minCount must be positive");
     }
     let old = old?;
     if old["spec"]["controllerRef"] != new["spec"]["controllerRef"] {
@@ -53,21 +53,21 @@ pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'stati
         templates.iter().cloned().map(without_min_count).collect()
     };
     (immutable_part(old) != immutable_part(new))
-        .then_some("spec.podGroupTemplates: only counts may change")
+        .then_some("spec.podGroupTemplates: only minCount may change")
 }
 
 /// Returns the first validation error of a PodGroup.
 pub(super) fn check_pod_group(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let spec = &new["spec"];
     if !is_policy_valid(spec) {
-        return Some("spec.schedulingPolicy: exactly one policy with a count of 1 at least");
+        return Some("spec.schedulingPolicy: must have one policy, and minCount must be positive");
     }
     let topology = spec["schedulingConstraints"]["topology"].as_array();
     if topology.is_some_and(|keys| keys.len() > 1) {
         return Some("spec.schedulingConstraints.topology: must have at most 1 item");
     }
     let immutable_part = |group: &Value| without_min_count(group["spec"].clone());
-    (immutable_part(old?) != immutable_part(new)).then_some("spec: only the count may change")
+    (immutable_part(old?) != immutable_part(new)).then_some("spec: only minCount may change")
 }
 
 /// Rejects scheduling gates that are added to an existing pod.
@@ -118,7 +118,7 @@ mod tests {
     use crate::apiserver::{Deletion, Key, Kind, Store};
 
     fn workload(counts: &[i64]) -> Value {
-        let template = |(at, count): (usize, &i64)| json!({"name": format!("t{at}"), "schedulingPolicy": {"gang": {"minCount": count}}});
+        let template = |(index, count): (usize, &i64)| json!({"name": format!("t{index}"), "schedulingPolicy": {"gang": {"minCount": count}}});
         let templates: Vec<Value> = counts.iter().enumerate().map(template).collect();
         json!({"metadata": {}, "spec": {"controllerRef": {"name": "demo"}, "podGroupTemplates": templates}})
     }

@@ -26,6 +26,7 @@ const REVISION: Option<Kind> = Some(Kind::ControllerRevision);
 
 /// The kind, path and treatment of each field. In a path, `*` matches every list item and `~1`
 /// stands for a slash.
+#[rustfmt::skip]
 const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
     // The simulator does not store the type of an object.
     (ANY, "apiVersion", Ignore),
@@ -37,37 +38,18 @@ const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
     (ANY, "metadata/resourceVersion", Ignore),
     (ANY, "metadata/creationTimestamp", Present),
     (ANY, "metadata/deletionTimestamp", Present),
-    (
-        POD,
-        "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids",
-        Ignore,
-    ),
-    (
-        POD,
-        "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader",
-        Ignore,
-    ),
-    (
-        POD,
-        "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending",
-        Present,
-    ),
-    (
-        ANY,
-        "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
-        Present,
-    ),
+    (POD, "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids", Ignore),
+    (POD, "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader", Ignore),
+    (POD, "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending", Present),
+    (ANY, "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
+        Present),
     (LWS, "status/recentFailures", Present),
     (POD, "status/conditions/*/lastProbeTime", Ignore),
     (POD, "status/conditions/*/lastTransitionTime", Ignore),
     (POD, "status/startTime", Ignore),
-    (
-        REVISION,
-        "metadata/labels/controller.kubernetes.io~1hash",
-        Present,
-    ),
+    (REVISION, "metadata/labels/controller.kubernetes.io~1hash", Present),
     (LWS, "status/conditions/*/lastTransitionTime", Ignore),
-    // Stored in a different format; its effects are compared.
+    // The simulator stores these in a different format. Their effects are still compared.
     (ANY, "metadata/managedFields", Ignore),
     // Defaults that no simulated component reads.
     (ANY, "metadata/selfLink", Ignore),
@@ -77,20 +59,12 @@ const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
     (POD, "spec/enableServiceLinks", Ignore),
     (POD, "status/qosClass", Ignore),
     (STATEFUL_SET, "spec/revisionHistoryLimit", IgnoreIf("10")),
-    (
-        SERVICE,
-        "spec/internalTrafficPolicy",
-        IgnoreIf("\"Cluster\""),
-    ),
+    (SERVICE, "spec/internalTrafficPolicy", IgnoreIf("\"Cluster\"")),
     (SERVICE, "spec/ipFamilyPolicy", IgnoreIf("\"SingleStack\"")),
     (SERVICE, "spec/ipFamilies", IgnoreIf("[\"IPv4\"]")),
     // Nodes and addresses are up to the scheduler.
     (POD, "metadata/labels/topology.kubernetes.io~1zone", Ignore),
-    (
-        POD,
-        "metadata/labels/topology.kubernetes.io~1region",
-        Ignore,
-    ),
+    (POD, "metadata/labels/topology.kubernetes.io~1region", Ignore),
     (POD, "spec/nodeName", Present),
     (POD, "status/hostIP", Ignore),
     (POD, "status/hostIPs", Ignore),
@@ -111,7 +85,7 @@ const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
     (POD, "status/containerStatuses", Ignore),
     (POD, "status/initContainerStatuses", Ignore),
     (POD, "status/observedGeneration", Ignore),
-    // The hash of the simulated cluster does not collide.
+    // Revision hashes never collide in the simulator.
     (STATEFUL_SET, "status/collisionCount", IgnoreIf("0")),
     // The simulator stores the template instead of a patch.
     (REVISION, "data/spec/template/$patch", Ignore),
@@ -120,6 +94,7 @@ const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
 ];
 
 /// Defaults that are ignored in every pod spec.
+#[rustfmt::skip]
 const POD_DEFAULTS: [(&str, &str); 14] = [
     ("dnsPolicy", "\"ClusterFirst\""),
     ("restartPolicy", "\"Always\""),
@@ -127,17 +102,11 @@ const POD_DEFAULTS: [(&str, &str); 14] = [
     ("securityContext", "{}"),
     ("containers/*/imagePullPolicy", "\"IfNotPresent\""),
     ("containers/*/resources", "{}"),
-    (
-        "containers/*/terminationMessagePath",
-        "\"/dev/termination-log\"",
-    ),
+    ("containers/*/terminationMessagePath", "\"/dev/termination-log\""),
     ("containers/*/terminationMessagePolicy", "\"File\""),
     ("initContainers/*/imagePullPolicy", "\"IfNotPresent\""),
     ("initContainers/*/resources", "{}"),
-    (
-        "initContainers/*/terminationMessagePath",
-        "\"/dev/termination-log\"",
-    ),
+    ("initContainers/*/terminationMessagePath", "\"/dev/termination-log\""),
     ("initContainers/*/terminationMessagePolicy", "\"File\""),
     ("terminationGracePeriodSeconds", "30"),
     ("containers/*/ports/*/protocol", "\"TCP\""),
@@ -150,7 +119,7 @@ const POD_SPECS: [(Kind, &str); 3] = [
     (Kind::ControllerRevision, "data/spec/template/spec"),
 ];
 
-/// Masks an object.
+/// Removes the ignored fields from an object.
 pub fn apply(kind: Kind, object: &mut Value) {
     for &(only, path, action) in RULES {
         if only.is_none_or(|only| only == kind) {

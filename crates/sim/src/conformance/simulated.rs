@@ -14,23 +14,27 @@ use crate::world::{Setup, World};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiServerBug {
     /// Ignores UID and resourceVersion preconditions.
-    Preconditions,
+    IgnoresPreconditions,
     /// Always uses background propagation.
-    Propagation,
+    IgnoresPropagation,
     /// Treats server-side apply as a merge patch.
-    Ownership,
+    AppliesAsMergePatch,
 }
 
 impl ApiServerBug {
     /// All variants.
-    pub const ALL: [Self; 3] = [Self::Preconditions, Self::Propagation, Self::Ownership];
+    pub const ALL: [Self; 3] = [
+        Self::IgnoresPreconditions,
+        Self::IgnoresPropagation,
+        Self::AppliesAsMergePatch,
+    ];
 }
 
 /// A simulated cluster that executes a trace.
 pub struct Simulated {
     world: World,
     namespace: String,
-    names: Aliases,
+    aliases: Aliases,
     bug: Option<ApiServerBug>,
 }
 
@@ -45,7 +49,7 @@ impl Simulated {
         Self {
             world: World::new(setup),
             namespace: namespace.to_owned(),
-            names: Aliases::default(),
+            aliases: Aliases::default(),
             bug: None,
         }
     }
@@ -62,22 +66,22 @@ impl Simulated {
         self.bug == Some(bug)
     }
 
-    fn key(&self, named: &ObjectName) -> Key {
-        Key::new(named.kind, &self.namespace, &named.name)
+    fn key(&self, id: &ObjectName) -> Key {
+        Key::new(id.kind, &self.namespace, &id.name)
     }
 
     /// Sends a request. Returns the status code and reason, or whether the object changed.
     pub fn execute(&mut self, operation: &Operation) -> String {
         let key = self.key(operation.target());
         let live = self.world.store.get(&key).cloned();
-        let owner = |named: &ObjectName| {
-            let owner = self.world.store.get(&self.key(named))?;
+        let owner = |id: &ObjectName| {
+            let owner = self.world.store.get(&self.key(id))?;
             str_at(owner, "/metadata/uid").map(str::to_owned)
         };
         let mut body = operation.body(live.as_deref(), owner);
         let is_patch = !matches!(operation, Operation::Apply(..));
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut)
-            && self.has_bug(ApiServerBug::Preconditions)
+            && self.has_bug(ApiServerBug::IgnoresPreconditions)
             && is_patch
         {
             metadata.remove("uid");
@@ -99,9 +103,9 @@ impl Simulated {
         live: Option<&Value>,
         body: Value,
     ) -> Response {
-        let checks_preconditions = !self.has_bug(ApiServerBug::Preconditions);
-        let propagates = !self.has_bug(ApiServerBug::Propagation);
-        let merges = self.has_bug(ApiServerBug::Ownership);
+        let checks_preconditions = !self.has_bug(ApiServerBug::IgnoresPreconditions);
+        let propagates = !self.has_bug(ApiServerBug::IgnoresPropagation);
+        let merges = self.has_bug(ApiServerBug::AppliesAsMergePatch);
         let store = &mut self.world.store;
         match operation {
             Operation::Apply(..) if merges => store.patch("applier", &key, &body),
@@ -140,17 +144,17 @@ impl Simulated {
         let outcome = self.world.run();
         outcome.map_err(|violation| format!("the simulated cluster: {violation:?}"))?;
         let objects = self.world.store.all();
-        let here = objects.filter(|(key, _)| *key.namespace == *self.namespace);
-        let objects: Vec<(ObjectName, Value)> = here
+        let in_namespace = objects.filter(|(key, _)| *key.namespace == *self.namespace);
+        let objects: Vec<(ObjectName, Value)> = in_namespace
             .map(|(key, object)| {
-                let named = ObjectName {
+                let id = ObjectName {
                     kind: key.kind,
                     name: key.name.to_string(),
                 };
-                (named, (**object).clone())
+                (id, (**object).clone())
             })
             .collect();
-        Ok(View::new(&objects, &mut self.names))
+        Ok(View::new(&objects, &mut self.aliases))
     }
 }
 

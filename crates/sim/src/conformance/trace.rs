@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::{Value, json};
 use strum::IntoEnumIterator;
 
-use super::{families, mask};
+use super::{generators, mask};
 use crate::apiserver::{Cascade, Kind};
 use crate::random::Rng;
 
@@ -20,7 +20,7 @@ pub struct Trace {
     /// The seed.
     pub seed: u64,
     /// The name of the generator.
-    pub family: &'static str,
+    pub generator: &'static str,
     /// True if the manager must run.
     pub needs_manager: bool,
     /// The requests, in order.
@@ -31,13 +31,13 @@ impl Trace {
     /// Generates a trace. Consecutive seeds cycle through all generators.
     pub fn generate(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
-        let index = usize::try_from(seed).unwrap_or(0) % families::ALL.len();
-        let (family, needs_manager, make) = families::ALL[index];
+        let index = usize::try_from(seed).unwrap_or(0) % generators::ALL.len();
+        let (generator, needs_manager, generate) = generators::ALL[index];
         Self {
             seed,
-            family,
+            generator,
             needs_manager,
-            operations: make(&mut rng),
+            operations: generate(&mut rng),
         }
     }
 }
@@ -57,7 +57,7 @@ impl fmt::Display for ObjectName {
     }
 }
 
-/// A precondition.
+/// The value to send as a UID or resourceVersion precondition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precondition {
     /// No precondition.
@@ -108,13 +108,13 @@ impl Operation {
     /// Returns the target object.
     pub fn target(&self) -> &ObjectName {
         match self {
-            Self::Create(named, ..)
-            | Self::Generate(named, ..)
-            | Self::Apply(named, ..)
-            | Self::Patch(named, ..)
-            | Self::PatchStatus(named, ..)
-            | Self::Scale(named, ..)
-            | Self::Delete(named, ..) => named,
+            Self::Create(target, ..)
+            | Self::Generate(target, ..)
+            | Self::Apply(target, ..)
+            | Self::Patch(target, ..)
+            | Self::PatchStatus(target, ..)
+            | Self::Scale(target, ..)
+            | Self::Delete(target, ..) => target,
         }
     }
 
@@ -151,13 +151,12 @@ impl Operation {
             Self::Delete(..) => json!({}),
         };
         let (required_uid, required_version) = match self {
-            Self::Apply(_, by_uid, _) => (by_uid.value(uid, UNKNOWN_UID), None),
-            Self::Patch(_, by_uid, by_version, _) | Self::PatchStatus(_, by_uid, by_version, _) => {
-                (
-                    by_uid.value(uid, UNKNOWN_UID),
-                    by_version.value(version, UNKNOWN_VERSION),
-                )
-            }
+            Self::Apply(_, uid_precondition, _) => (uid_precondition.value(uid, UNKNOWN_UID), None),
+            Self::Patch(_, uid_precondition, version_precondition, _)
+            | Self::PatchStatus(_, uid_precondition, version_precondition, _) => (
+                uid_precondition.value(uid, UNKNOWN_UID),
+                version_precondition.value(version, UNKNOWN_VERSION),
+            ),
             Self::Create(..) | Self::Generate(..) | Self::Scale(..) | Self::Delete(..) => {
                 (None, None)
             }

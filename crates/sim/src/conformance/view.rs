@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use super::{ObjectName, mask};
 use crate::apiserver::{FOREGROUND, Kind, finalizers, is_terminating, str_at};
 
-/// Stable aliases for the UIDs, revision names and generated names observed in a cluster.
+/// Stable aliases for the UIDs, revision names and generated names observed in a cluster. For
+/// example, `s@2` is the second revision of the StatefulSet `s`, and `g-*1` the first generated
+/// name.
 #[derive(Clone, Debug, Default)]
 pub struct Aliases {
     uids: BTreeMap<ObjectName, Vec<String>>,
@@ -21,24 +23,24 @@ pub struct View(BTreeMap<String, Value>);
 
 impl View {
     /// Masks and normalizes objects.
-    pub fn new(objects: &[(ObjectName, Value)], names: &mut Aliases) -> Self {
+    pub fn new(objects: &[(ObjectName, Value)], aliases: &mut Aliases) -> Self {
         let (live, terminating) = (
             uids(objects, |_| true),
             uids(objects, is_in_foreground_deletion),
         );
         let objects: Vec<_> = objects
             .iter()
-            .filter(|(named, object)| !is_racy(named, object, &terminating))
+            .filter(|(id, object)| !is_racy(id, object, &terminating))
             .collect();
-        names.record(&objects);
-        let masked = objects.iter().map(|(named, object)| {
+        aliases.record(&objects);
+        let masked = objects.iter().map(|(id, object)| {
             let mut object = object.clone();
-            if named.kind == Kind::StatefulSet {
+            if id.kind == Kind::StatefulSet {
                 remove_timing_dependent_fields(&mut object);
             }
-            mask::apply(named.kind, &mut object);
-            names.replace(named, &mut object, &live);
-            let name = format!("{} {}", named.kind.name(), names.name(&named.name));
+            mask::apply(id.kind, &mut object);
+            aliases.replace(id, &mut object, &live);
+            let name = format!("{} {}", id.kind.name(), aliases.name(&id.name));
             (name, object)
         });
         Self(masked.collect())
@@ -57,22 +59,23 @@ fn is_in_foreground_deletion(object: &Value) -> bool {
     is_terminating(object) && finalizers(object).contains(&FOREGROUND)
 }
 
-/// Returns whether an object's existence is a race. During foreground deletion of a StatefulSet,
-/// the garbage collector deletes its revisions while the StatefulSet controller recreates them.
-fn is_racy(named: &ObjectName, object: &Value, terminating: &BTreeSet<&str>) -> bool {
-    named.kind == Kind::ControllerRevision
+/// Returns whether an object's existence depends on timing. During foreground deletion of a
+/// StatefulSet, the garbage collector deletes its revisions while the StatefulSet controller
+/// recreates them.
+fn is_racy(id: &ObjectName, object: &Value, terminating: &BTreeSet<&str>) -> bool {
+    id.kind == Kind::ControllerRevision
         && str_at(object, "/metadata/ownerReferences/0/uid")
             .is_some_and(|uid| terminating.contains(uid))
 }
 
 /// Removes timing-dependent fields: the revisions of a terminating StatefulSet, and the generation
 /// of a leader StatefulSet, which depends on how many groups become ready between reconciles.
-fn remove_timing_dependent_fields(set: &mut Value) {
-    let is_deleting = is_in_foreground_deletion(set);
+fn remove_timing_dependent_fields(sts: &mut Value) {
+    let is_deleting = is_in_foreground_deletion(sts);
     let is_leader_sts =
-        str_at(set, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
+        str_at(sts, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
     let mut remove_fields = |parent: &str, fields: &[&str]| {
-        if let Some(parent) = set.get_mut(parent).and_then(Value::as_object_mut) {
+        if let Some(parent) = sts.get_mut(parent).and_then(Value::as_object_mut) {
             parent.retain(|name, _| !fields.contains(&name.as_str()));
         }
     };
@@ -87,39 +90,39 @@ fn remove_timing_dependent_fields(set: &mut Value) {
 
 impl Aliases {
     fn record(&mut self, objects: &[&(ObjectName, Value)]) {
-        for (named, object) in objects {
+        for (id, object) in objects {
             let uid = str_at(object, "/metadata/uid")
                 .unwrap_or_default()
                 .to_owned();
-            let uids = self.uids.entry(named.clone()).or_default();
+            let uids = self.uids.entry(id.clone()).or_default();
             if !uids.contains(&uid) {
                 uids.push(uid);
             }
             // The API server appends 5 characters, whereas a StatefulSet appends an ordinal.
             if let Some(prefix) = str_at(object, "/metadata/generateName")
-                && named.name.len() == prefix.len() + 5
+                && id.name.len() == prefix.len() + 5
             {
                 let number = self.generated.len() + 1;
                 self.generated
-                    .entry(named.name.clone())
+                    .entry(id.name.clone())
                     .or_insert(format!("{prefix}*{number}"));
             }
         }
         let mut revisions: Vec<(i64, &str, &str)> = objects
             .iter()
-            .filter(|(named, _)| named.kind == Kind::ControllerRevision)
-            .filter_map(|(named, object)| {
-                let set = str_at(object, "/metadata/ownerReferences/0/name")?;
-                let is_of_stateful_set =
+            .filter(|(id, _)| id.kind == Kind::ControllerRevision)
+            .filter_map(|(id, object)| {
+                let sts = str_at(object, "/metadata/ownerReferences/0/name")?;
+                let is_owned_by_sts =
                     str_at(object, "/metadata/ownerReferences/0/kind") == Some("StatefulSet");
                 let number = object["revision"].as_i64().unwrap_or_default();
-                is_of_stateful_set.then_some((number, named.name.as_str(), set))
+                is_owned_by_sts.then_some((number, id.name.as_str(), sts))
             })
             .collect();
         revisions.sort_unstable();
-        for (_, name, set) in revisions {
+        for (_, name, sts) in revisions {
             let known = self.revisions.values();
-            let prefix = format!("{set}@");
+            let prefix = format!("{sts}@");
             let number = known.filter(|known| known.starts_with(&prefix)).count() + 1;
             self.revisions
                 .entry(name.to_owned())
@@ -133,9 +136,9 @@ impl Aliases {
         known.map_or_else(|| name.to_owned(), Clone::clone)
     }
 
-    fn replace(&self, named: &ObjectName, object: &mut Value, live: &BTreeSet<&str>) {
+    fn replace(&self, id: &ObjectName, object: &mut Value, live: &BTreeSet<&str>) {
         let uid = str_at(object, "/metadata/uid").unwrap_or_default();
-        let uids = self.uids.get(named);
+        let uids = self.uids.get(id);
         let instance = uids.and_then(|uids| uids.iter().position(|known| known == uid));
         object["metadata"]["uid"] = json!(format!("of instance {}", instance.unwrap_or(0) + 1));
         let references = object.pointer_mut("/metadata/ownerReferences");
@@ -215,19 +218,19 @@ mod tests {
     use super::*;
 
     fn objects(finalizer: &str) -> [(ObjectName, Value); 2] {
-        let set = json!({"metadata": {
+        let sts = json!({"metadata": {
             "uid": "1", "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer],
         }, "status": {"currentRevision": "s-1"}});
         let revision = json!({"metadata": {
             "uid": "2", "ownerReferences": [{"kind": "StatefulSet", "name": "s", "uid": "1"}],
         }});
-        let named = |kind, name: &str| ObjectName {
+        let id = |kind, name: &str| ObjectName {
             kind,
             name: name.to_owned(),
         };
         [
-            (named(Kind::StatefulSet, "s"), set),
-            (named(Kind::ControllerRevision, "s-1"), revision),
+            (id(Kind::StatefulSet, "s"), sts),
+            (id(Kind::ControllerRevision, "s-1"), revision),
         ]
     }
 
@@ -247,18 +250,18 @@ mod tests {
 
     #[test]
     fn generation_of_leader_statefulset_is_ignored() {
-        let set = |generation: i64, owner: &str| {
-            let set = json!({
+        let sts = |generation: i64, owner: &str| {
+            let sts = json!({
                 "metadata": {"generation": generation, "ownerReferences": [{"kind": owner}]},
                 "status": {"observedGeneration": generation},
             });
-            let named = ObjectName {
+            let id = ObjectName {
                 kind: Kind::StatefulSet,
                 name: "s".into(),
             };
-            View::new(&[(named, set)], &mut Aliases::default())
+            View::new(&[(id, sts)], &mut Aliases::default())
         };
-        assert_eq!(set(5, "LeaderWorkerSet"), set(7, "LeaderWorkerSet"));
-        assert_ne!(set(5, "Pod"), set(7, "Pod"));
+        assert_eq!(sts(5, "LeaderWorkerSet"), sts(7, "LeaderWorkerSet"));
+        assert_ne!(sts(5, "Pod"), sts(7, "Pod"));
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that a PersistentVolumeClaim is deleted only as its retention policy specifies.
 //!
-//! The check reads only the history of the user's resource. For the claims of a role, that is the
-//! DisaggregatedSet and not its children.
+//! The check reads only the history of the resource that the user created. For the claims of a
+//! DisaggregatedSet role, that is the DisaggregatedSet and not its child LeaderWorkerSets.
 
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;
@@ -50,7 +50,8 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         }
         let is_deleted = entry.change == Change::Deleted || is_terminating(resource);
         let is_scaled_down = !is_desired && desired_by == Some(uid(resource));
-        // A deletion that was due at some time in the claim's life may still be in flight.
+        // If the policy allowed the deletion at any time since the claim was created, the request
+        // may still have been in flight.
         is_allowed = (is_allowed && exists)
             || (is_deleted && policy["whenDeleted"] == "Delete")
             || (is_scaled_down && policy["whenScaled"] == "Delete");
@@ -59,7 +60,7 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         return Ok(());
     }
     Invariant::ClaimRetention.fail(format!(
-        "{} was deleted against the policy of its set",
+        "{} was deleted in violation of its retention policy",
         commit.key
     ))
 }

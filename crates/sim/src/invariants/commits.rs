@@ -15,20 +15,20 @@ use serde_json::Value;
 use super::convergence::USER_PARTITION;
 use super::failure_policy::{has_action, is_overdue, policy};
 use super::objects::{
-    controller_uid, elements, group_size, is_by_manager, is_exhausted, starts_deletion,
+    controller_uid, elements, group_size, is_by_manager, is_exhausted, lws_of, starts_deletion,
 };
 use super::status::check_status_update;
 use super::updated::{awaits_restart, is_restarted};
 use super::{History, Invariant, ObjectRecord, Violation, claims};
-use crate::actors::kubelet::{CONTAINERS, is_condition_true};
-use crate::actors::scheduler::node_name;
+use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
+use crate::actors::scheduler::{is_live, node_name};
 use crate::actors::{annotation, controller, is_leader, is_ready, label, number, restarts, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
 
-/// The manager's state behind a write. It is empty for writes by other actors.
+/// What the manager knew when it planned a write. It is empty for writes by other clients.
 #[derive(Clone, Debug, Default)]
 pub struct WriteContext {
-    /// The reason of the step.
+    /// The reason that the manager gave for the write.
     pub reason: Option<Reason>,
     /// The UID that a deletion was planned for.
     pub planned_uid: Option<String>,
@@ -75,7 +75,7 @@ fn record(history: &mut History, commit: &Commit) {
     let object = &commit.object;
     let owner = controller_uid(object);
     let known = history
-        .known
+        .objects
         .entry(uid(object).to_owned())
         .or_insert_with(|| ObjectRecord {
             kind: commit.key.kind,
@@ -97,14 +97,16 @@ fn record(history: &mut History, commit: &Commit) {
 /// Records deletions and restarts of a pod as failures of its group.
 fn record_pod(history: &mut History, commit: &Commit) {
     let pod = &commit.object;
-    // A gated leader's Ready condition includes its workers, so use container readiness.
+    // With a readiness gate, a leader's Ready condition includes its workers, so use container
+    // readiness.
     let is_gated = pod["spec"]["readinessGates"].is_array();
-    let is_ready = is_ready(pod) || (is_gated && is_condition_true(pod, CONTAINERS));
+    let is_ready = is_ready(pod) || (is_gated && is_condition_true(pod, CONTAINERS_READY));
     if is_ready && is_leader(pod) {
         history.ready_leaders.insert(uid(pod).to_owned());
     }
     let Some(before) = &commit.before else { return };
-    // A restart before adoption counts as a failure of the adopting group.
+    // A container restart before the pod was adopted counts as a failure of the group that adopts
+    // it.
     let leader = history.leader_of(pod);
     if restarts(pod) > 0 && leader != history.leader_of(before) {
         history
@@ -161,21 +163,19 @@ fn check_ownership(
     let Some(before) = &commit.before else {
         return Ok(());
     };
-    if let Some(planned_uid) = context
-        .planned_uid
-        .as_deref()
-        .filter(|id| *id != uid(before))
+    if let Some(planned_uid) = &context.planned_uid
+        && planned_uid != uid(before)
     {
         return Invariant::Preconditions.fail(format!(
-            "{} was deleted as {planned_uid}, but is {}",
+            "{} should have had UID {planned_uid} when it was deleted, but had {}",
             commit.key,
             uid(before)
         ));
     }
-    let runs_leaders = matches!(commit.key.kind, Kind::StatefulSet | Kind::Deployment);
+    let is_workload = matches!(commit.key.kind, Kind::StatefulSet | Kind::Deployment);
     let lws_name = label(before, labels::NAME);
-    let is_named_after_set = !lws_name.is_empty() && commit.key.name.contains(lws_name);
-    let is_orphan = (runs_leaders || is_named_after_set) && controller(before).is_none();
+    let is_named_after_lws = !lws_name.is_empty() && commit.key.name.contains(lws_name);
+    let is_orphan = (is_workload || is_named_after_lws) && controller(before).is_none();
     if !is_orphan && !history.is_managed(uid(before)) {
         return Invariant::Ownership.fail(format!("{} is not owned by the controller", commit.key));
     }
@@ -238,7 +238,7 @@ fn check_restart_counts(
                 return Invariant::RestartBudget.fail(message);
             }
             (Some(_), _) => {}
-            (None, Some((successor, _))) => history.inherit(&key, successor),
+            (None, Some((successor, _))) => history.move_recreation_count(&key, successor),
             (None, None) => history
                 .recreations
                 .retain(|(_, revision, group), _| format!("{revision}/{group}") != key),
@@ -264,10 +264,10 @@ fn check_worker_sts(store: &Store, history: &History, commit: &Commit) -> Result
         return Ok(());
     };
     let is_worker = controller_uid(leader)
-        .and_then(|workload| history.known.get(workload)?.controller.as_deref())
+        .and_then(|workload| history.objects.get(workload)?.controller.as_deref())
         .is_some_and(|owner| history.is_pod(owner));
     if !is_leader(leader) || is_worker {
-        return Invariant::NoExtraObjects.fail(format!("{} is for a worker", commit.key));
+        return Invariant::NoExtraObjects.fail(format!("{} is owned by a worker pod", commit.key));
     }
     if label(leader, labels::REVISION) != label(sts, labels::REVISION) {
         return Invariant::RevisionConsistency.fail(format!(
@@ -319,8 +319,8 @@ fn check_leader_template(before: &Value, new: &Value) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that the partition does not rise. A manager whose snapshot still had the previous
-/// revision is starting a rollout, so it may raise the partition.
+/// Checks that the partition does not increase. A manager whose snapshot still had the previous
+/// revision is starting a rollout, so it may increase the partition.
 fn check_partition(
     history: &History,
     before: &Value,
@@ -363,9 +363,8 @@ fn check_pod(
         return check_recreation(store, history, pod, commit, context);
     }
     // The manager never scales down by deleting pods. Kubernetes selects those.
-    let is_terminal = matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"));
     match context.reason {
-        Some(Reason::LeaderTerminated) if is_terminal => Ok(()),
+        Some(Reason::LeaderTerminated) if !is_live(pod) => Ok(()),
         Some(Reason::OrphanObsolete) if controller(pod).is_none() && !is_leader(pod) => Ok(()),
         Some(Reason::GroupCrashed)
             if policy(store, commit)["terminationGracePeriodSeconds"].is_number()
@@ -491,13 +490,10 @@ fn check_recreation(
     context: &WriteContext,
 ) -> Result<(), Violation> {
     let id = uid(leader).to_owned();
-    let was_live = commit
-        .before
-        .as_deref()
-        .is_some_and(|pod| !is_terminating(pod));
+    let was_live = commit.before.as_deref().map(is_terminating) == Some(false);
     if !history.deleted_leaders.insert(id.clone()) {
         // A manager that never received the response repeats the deletion.
-        if history.may_repeat {
+        if history.writes_may_repeat {
             return Ok(());
         }
         return Invariant::RecreateOnlyAfterFailure
@@ -511,10 +507,13 @@ fn check_recreation(
     }
     if was_live
         && context.reason == Some(Reason::BudgetExhausted)
-        && !history.may_repeat
-        && !is_retained(leader)
+        && !history.writes_may_repeat
+        && !is_kept_as_exhausted(leader)
     {
-        let message = format!("{} is exhausted but not retained", commit.key);
+        let message = format!(
+            "{} exceeded maxGroupRestarts but lacks the finalizer or annotation",
+            commit.key
+        );
         return Invariant::RestartBudget.fail(message);
     }
     if !was_live
@@ -523,11 +522,7 @@ fn check_recreation(
     {
         return Ok(());
     }
-    let lws_name = label(leader, labels::NAME);
-    let found = store
-        .list(Kind::LeaderWorkerSet)
-        .find(|(key, _)| *key.name == *lws_name);
-    let Some((_, lws)) = found else {
+    let Some(lws) = lws_of(store, commit) else {
         return Ok(());
     };
     let group = (
@@ -549,7 +544,7 @@ fn check_recreation(
             previous + 1
         ));
     }
-    if history.clock_stepped {
+    if history.clock_jumped {
         return Ok(());
     }
     check_backoff(template, previous, leader, commit)
@@ -557,7 +552,7 @@ fn check_recreation(
 
 /// Returns whether a leader is marked as exhausted and has the finalizer that blocks its
 /// recreation.
-fn is_retained(leader: &Value) -> bool {
+fn is_kept_as_exhausted(leader: &Value) -> bool {
     elements(&leader["metadata"]["finalizers"]).any(|name| name == BUDGET_FINALIZER)
         && is_exhausted(leader)
 }

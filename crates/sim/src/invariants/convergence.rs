@@ -21,38 +21,38 @@ use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 pub(super) const USER_PARTITION: &str =
     "/spec/rolloutStrategy/rollingUpdateConfiguration/partition";
 
-/// Checks a converged cluster. `leading` holds the indexes of the active managers.
+/// Checks a converged cluster. `active_managers` holds the indexes of the active managers.
 pub fn check_converged(
     store: &Store,
     history: &History,
-    leading: &BTreeSet<usize>,
+    active_managers: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
-    check_nothing_left_behind(store)?;
+    check_no_objects_remain(store)?;
     for (key, lws) in store.list(Kind::LeaderWorkerSet) {
         Converged { store, key, lws }.check()?;
         super::updated::check_updated(store, lws)?;
     }
-    check_recreated(store, history, leading)
+    check_recreated(store, history, active_managers)
 }
 
 /// Checks only cleanup and recreation, for clusters in which groups cannot become ready.
 pub fn check_deletions(
     store: &Store,
     history: &History,
-    leading: &BTreeSet<usize>,
+    active_managers: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
-    check_nothing_left_behind(store)?;
-    check_recreated(store, history, leading)
+    check_no_objects_remain(store)?;
+    check_recreated(store, history, active_managers)
 }
 
-fn check_nothing_left_behind(store: &Store) -> Result<(), Violation> {
-    let sets = store.list(Kind::LeaderWorkerSet);
-    let alive: BTreeSet<&str> = sets.map(|(key, _)| &*key.name).collect();
+fn check_no_objects_remain(store: &Store) -> Result<(), Violation> {
+    let all_lws = store.list(Kind::LeaderWorkerSet);
+    let lws_names: BTreeSet<&str> = all_lws.map(|(key, _)| &*key.name).collect();
     let left = store.all().find(|(key, object)| {
         let lws_name = label(object, labels::NAME);
         key.kind != Kind::LeaderWorkerSet
             && !lws_name.is_empty()
-            && !alive.contains(lws_name)
+            && !lws_names.contains(lws_name)
             && !descends_from_orphan(store, object)
             && !is_referenced_pod_group(store, key)
     });
@@ -71,7 +71,7 @@ fn descends_from_orphan(store: &Store, object: &Value) -> bool {
     owner.is_some_and(|(_, owner)| descends_from_orphan(store, owner))
 }
 
-/// Returns whether an object is a PodGroup that a pod's reference still protects.
+/// Returns whether an object is a PodGroup whose finalizer stays because a pod references it.
 fn is_referenced_pod_group(store: &Store, key: &Key) -> bool {
     key.kind == Kind::PodGroup && members(store, &key.namespace, &key.name).next().is_some()
 }
@@ -80,11 +80,11 @@ fn is_referenced_pod_group(store: &Store, key: &Key) -> bool {
 fn check_recreated(
     store: &Store,
     history: &History,
-    leading: &BTreeSet<usize>,
+    active_managers: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
     let must_recreate = |pod: &Value| {
         let observers = history.required_recreations.get(uid(pod));
-        observers.is_some_and(|observers| !observers.is_disjoint(leading))
+        observers.is_some_and(|observers| !observers.is_disjoint(active_managers))
     };
     // Orphans are exempt: a ReplicaSet adopts neither terminal pods nor those of another template.
     let kept = store
@@ -131,7 +131,8 @@ impl Converged<'_> {
         }
         let user_partition = number(self.lws, USER_PARTITION);
         if current_replicas != replicas && user_partition == 0 {
-            return Invariant::Converges.fail(format!("{current_replicas} groups of {replicas}"));
+            return Invariant::Converges
+                .fail(format!("{current_replicas} groups, expected {replicas}"));
         }
         if partition != user_partition {
             return Invariant::RolloutCompletes
@@ -163,7 +164,8 @@ impl Converged<'_> {
         objects.filter(|object| label(object, labels::NAME) == &*self.key.name)
     }
 
-    /// Includes orphans, because a terminating leader is never adopted but still holds its name.
+    /// Returns whether a group is exhausted. Orphans count, because a terminating leader is never
+    /// adopted but still occupies its name.
     fn has_exhausted(&self) -> bool {
         self.labeled(Kind::Pod).any(|pod| is_exhausted(pod))
     }
@@ -197,7 +199,7 @@ impl Converged<'_> {
                 || size != number(self.lws, "/spec/leaderWorkerTemplate/size"))
         {
             return Invariant::RolloutCompletes
-                .fail(format!("group {index} is not of revision {revision}"));
+                .fail(format!("group {index} does not have revision {revision}"));
         }
         let workers = self.store.get(&self.child_key(Kind::StatefulSet, &name));
         let is_owned = workers.is_some_and(|s| controller_uid(s) == Some(uid(leader)));
@@ -210,13 +212,13 @@ impl Converged<'_> {
 
     /// Checks that there are no surplus leaders or worker StatefulSets.
     fn check_children(&self, current_replicas: i64) -> Result<(), Violation> {
-        let sets = self.labeled(Kind::StatefulSet).count();
+        let stateful_sets = self.labeled(Kind::StatefulSet).count();
         let leaders = self.pods().filter(|pod| is_leader(pod)).count();
         // An orphaned, terminating leader still owns its worker StatefulSet.
         let owners = self.labeled(Kind::Pod).filter(|pod| is_leader(pod)).count();
-        if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > current_replicas {
+        if stateful_sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > current_replicas {
             return Invariant::NoExtraObjects.fail(format!(
-                "{sets} StatefulSets, {leaders} leaders of {current_replicas}"
+                "{stateful_sets} StatefulSets, {leaders} leaders, {current_replicas} replicas"
             ));
         }
         Ok(())
@@ -227,7 +229,7 @@ impl Converged<'_> {
             str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
         let services = self.store.list(Kind::Service).count();
         let leaders = self.pods().filter(|pod| is_leader(pod));
-        // The Service of an exhausted group may already have been collected.
+        // The garbage collector may already have deleted the Service of an exhausted group.
         let (terminating, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
         let (min, max) = if unique {
             (live.len(), live.len() + terminating.len() + 1)

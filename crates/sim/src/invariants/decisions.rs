@@ -16,17 +16,22 @@ use lws_core::plan::{Intent, Reason, Step};
 use serde_json::Value;
 
 use super::objects::controller_uid;
-use super::{Invariant, Violation};
+use super::{Invariant, Violation, ds};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::number;
 use crate::apiserver::str_at;
 use crate::replica::Decision;
 
-/// Checks a plan.
-pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
+/// Checks a plan. For a DisaggregatedSet, also records its replica counts in `ds_history`.
+pub fn check_decision(
+    ds_history: &mut ds::History,
+    decision: &Decision<'_>,
+) -> Result<(), Violation> {
     match decision {
-        // The `ds` module checks these.
-        Decision::Ds(..) => Ok(()),
+        Decision::Ds(snapshot, steps, now) => {
+            ds_history.record_snapshot(snapshot);
+            ds::check_decision(snapshot, steps, *now)
+        }
         Decision::Lws(snapshot, steps) => {
             let is_terminating = snapshot.lws.meta.is_terminating();
             check_creates(steps, snapshot.lws.meta.uid.as_str(), is_terminating)?;
@@ -62,15 +67,16 @@ pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
     }
 }
 
-/// Checks that `RecreateGroupAfterStart` spares a group with a pending pod, unless the group had
-/// already started or was marked for recreation.
+/// Checks that `RecreateGroupAfterStart` does not recreate a group with a pending pod, unless the
+/// group had already started or was marked for recreation.
 fn check_pending_group_kept(
     snapshot: &GroupSnapshot,
     leader: &Pod,
     steps: &[Step],
 ) -> Result<(), Violation> {
-    // With a failure policy, the decision is recorded first. Deadlines apply to pending groups too.
-    let terminates = |step: &Step| match (step.reason, &step.intent) {
+    // With `failurePolicy`, the manager annotates the leader before it deletes it. The startup and
+    // unready deadlines apply to pending groups too.
+    let recreates = |step: &Step| match (step.reason, &step.intent) {
         (Reason::GroupFailed, Intent::Delete { .. }) => true,
         (Reason::FailureRecorded, Intent::Patch { body, .. }) => {
             !body.to_string().contains("Deadline")
@@ -105,7 +111,7 @@ fn check_pending_group_kept(
         && is_pending
         && steps
             .iter()
-            .any(|step| terminates(step) || step.reason == Reason::WorkersRecorded)
+            .any(|step| recreates(step) || step.reason == Reason::WorkersRecorded)
     {
         return Invariant::PendingGroupKept.fail(format!(
             "{} is recreated or marked as started while a pod is pending",
@@ -122,8 +128,9 @@ fn check_creates(steps: &[Step], owner: &str, is_terminating: bool) -> Result<()
             && is_terminating
             && controller_uid(body) == Some(owner)
         {
-            return Invariant::NoCreateWhileTerminating
-                .fail(format!("a child for {owner}, which is terminating"));
+            return Invariant::NoCreateWhileTerminating.fail(format!(
+                "a dependent is created for {owner}, which is terminating"
+            ));
         }
     }
     Ok(())
@@ -141,13 +148,13 @@ fn leader_workload(step: &Step) -> Option<&Value> {
 struct GroupState {
     ready: bool,
     /// The group is terminating, although it may still be ready.
-    terminates: bool,
+    terminating: bool,
     updated: bool,
 }
 
 impl GroupState {
-    fn keeps_serving(&self) -> bool {
-        self.ready && !self.terminates
+    fn is_serving(&self) -> bool {
+        self.ready && !self.terminating
     }
 }
 
@@ -161,7 +168,7 @@ fn group_state(snapshot: &Snapshot, index: i64, revision: &str) -> Option<GroupS
     let workers_ready = sts.is_some_and(|s| s.replicas == s.status.available);
     Some(GroupState {
         ready: leader.is_running_and_ready() && (has_no_workers || workers_ready),
-        terminates: leader.meta.is_terminating()
+        terminating: leader.meta.is_terminating()
             || sts.is_some_and(|sts| sts.meta.is_terminating()),
         updated: leader.meta.label(label::REVISION) == revision
             && (has_no_workers || sts.is_some_and(|s| s.meta.label(label::REVISION) == revision)),
@@ -170,16 +177,16 @@ fn group_state(snapshot: &Snapshot, index: i64, revision: &str) -> Option<GroupS
 
 /// Checks that replicas stay within `maxSurge` and that surge groups are not removed early.
 fn check_surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let Ok(budget) = RolloutLimits::from_spec(&snapshot.lws.spec) else {
+    let Ok(limits) = RolloutLimits::from_spec(&snapshot.lws.spec) else {
         return Ok(());
     };
-    let desired = i64::from(budget.desired_replicas);
+    let desired = i64::from(limits.desired_replicas);
     let replicas = number(body, "/spec/replicas");
-    if replicas > desired + i64::from(budget.max_surge) {
-        return Invariant::MaxSurge.fail(format!("{replicas} groups of {desired}"));
+    if replicas > desired + i64::from(limits.max_surge) {
+        return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
     }
     if replicas < desired {
-        return Invariant::MaxSurge.fail(format!("only {replicas} groups of {desired}"));
+        return Invariant::MaxSurge.fail(format!("only {replicas} groups, {desired} desired"));
     }
     let Some(current) = &snapshot.leader_sts else {
         return Ok(());
@@ -192,20 +199,20 @@ fn check_surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     }
     let pending = (0..desired)
         .filter(|i| {
-            !group_state(snapshot, *i, revision).is_some_and(|s| s.keeps_serving() && s.updated)
+            !group_state(snapshot, *i, revision).is_some_and(|s| s.is_serving() && s.updated)
         })
         .count();
-    let missing = i64::try_from(pending).unwrap_or(i64::MAX) - i64::from(budget.max_unavailable);
-    if replicas - desired < missing.min(i64::from(budget.max_surge)) {
+    let missing = i64::try_from(pending).unwrap_or(i64::MAX) - i64::from(limits.max_unavailable);
+    if replicas - desired < missing.min(i64::from(limits.max_surge)) {
         return Invariant::MaxSurge.fail(format!("surge is removed with {pending} groups pending"));
     }
     Ok(())
 }
 
-/// Checks that the new partition and replicas leave the ready groups that `maxUnavailable` requires
-/// (the floor), or at least as many as before.
+/// Checks that the new partition and replicas leave the ready groups that `maxUnavailable`
+/// requires, or at least as many as before.
 fn check_max_unavailable(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let (Ok(budget), Some(current)) = (
+    let (Ok(limits), Some(current)) = (
         RolloutLimits::from_spec(&snapshot.lws.spec),
         &snapshot.leader_sts,
     ) else {
@@ -215,7 +222,7 @@ fn check_max_unavailable(snapshot: &Snapshot, body: &Value) -> Result<(), Violat
     let serving = |replicas: i64, partition: i64| {
         let stays = |index: &i64| {
             group_state(snapshot, *index, revision)
-                .is_some_and(|group| group.keeps_serving() && (group.updated || *index < partition))
+                .is_some_and(|group| group.is_serving() && (group.updated || *index < partition))
         };
         let groups = 0..replicas.min(current.replicas.into());
         u32::try_from(groups.filter(stays).count()).unwrap_or(u32::MAX)
@@ -227,13 +234,14 @@ fn check_max_unavailable(snapshot: &Snapshot, body: &Value) -> Result<(), Violat
         current.partition
     };
     let new = body["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_i64();
-    let before = serving(budget.max_replicas().into(), old.into());
+    let before = serving(limits.max_replicas().into(), old.into());
     let after = serving(number(body, "/spec/replicas"), new.unwrap_or(i64::MAX));
     let recorded = |name| current.meta.annotation(name).parse().ok();
-    let floor =
-        budget.floor(recorded(annotation::ROLLOUT_BASELINE).or(recorded(annotation::REPLICAS)));
-    if after < before.min(floor) {
-        let message = format!("partition {old} → {new:?} leaves {after} of {floor} needed groups");
+    let min_ready =
+        limits.floor(recorded(annotation::ROLLOUT_BASELINE).or(recorded(annotation::REPLICAS)));
+    if after < before.min(min_ready) {
+        let message =
+            format!("partition {old} → {new:?} leaves {after} of {min_ready} needed groups");
         return Invariant::MaxUnavailable.fail(message);
     }
     Ok(())

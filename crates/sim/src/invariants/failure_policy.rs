@@ -4,15 +4,14 @@ use jiff::Timestamp;
 use lws_api::names::label as labels;
 use serde_json::Value;
 
-use crate::actors::kubelet::{CONTAINERS, is_condition_true};
+use super::objects::lws_of;
+use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
 use crate::actors::label;
-use crate::apiserver::{Commit, Key, Kind, Store, str_at};
+use crate::apiserver::{Commit, Kind, Store, str_at};
 
-/// Returns the policy that applies to the pod of a commit, or null.
+/// Returns the `failurePolicy` that applies to a written pod, or null.
 pub fn policy<'a>(store: &'a Store, pod: &Commit) -> &'a Value {
-    let name = label(&pod.object, labels::NAME);
-    let lws = store.get(&Key::new(Kind::LeaderWorkerSet, &pod.key.namespace, name));
-    lws.map_or(&Value::Null, |lws| &lws["spec"]["failurePolicy"])
+    lws_of(store, pod).map_or(&Value::Null, |lws| &lws["spec"]["failurePolicy"])
 }
 
 /// Returns whether container restarts have this action. Scenarios use one rule for all of them.
@@ -33,7 +32,7 @@ pub fn is_overdue(store: &Store, leader: &Commit) -> bool {
         let created = str_at(pod, "/metadata/creationTimestamp")
             .and_then(|time| time.parse::<Timestamp>().ok());
         label(pod, labels::GROUP_INDEX) == label(&leader.object, labels::GROUP_INDEX)
-            && !is_condition_true(pod, CONTAINERS)
+            && !is_condition_true(pod, CONTAINERS_READY)
             && created.is_some_and(|time| leader.at.as_second() - time.as_second() >= seconds)
     })
 }

@@ -13,8 +13,8 @@ pub use convergence::check_converged;
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// UIDs of the PodGroups that were scheduled as a gang.
-    pub placed: BTreeSet<String>,
-    /// Names of the PodGroups that another actor deleted, by UID.
+    pub scheduled: BTreeSet<String>,
+    /// Names of the PodGroups that a client other than the manager deleted, by UID.
     pub deleted_externally: BTreeMap<String, String>,
     /// Names of all PodGroups ever created.
     pub names: BTreeSet<String>,

@@ -1,10 +1,10 @@
 //! Predicates and accessors for stored objects and writes, shared by invariants and scenarios.
 
-use lws_api::names::{REPLACEMENT_GATE, annotation as annotations};
+use lws_api::names::{REPLACEMENT_GATE, annotation as annotations, label as labels};
 use serde_json::Value;
 
-use crate::actors::{annotation, controller, is_ready};
-use crate::apiserver::{Change, Commit, is_terminating};
+use crate::actors::{annotation, controller, is_ready, label};
+use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 
 /// Returns whether a replica of `lws-manager` made the write.
 pub fn is_by_manager(commit: &Commit) -> bool {
@@ -15,6 +15,13 @@ pub fn is_by_manager(commit: &Commit) -> bool {
 pub fn starts_deletion(commit: &Commit) -> bool {
     commit.before.as_deref().map(is_terminating) == Some(false)
         && (commit.change == Change::Deleted || is_terminating(&commit.object))
+}
+
+/// Returns the LeaderWorkerSet that a written pod belongs to.
+pub fn lws_of<'a>(store: &'a Store, pod: &Commit) -> Option<&'a Value> {
+    let name = label(&pod.object, labels::NAME);
+    let key = Key::new(Kind::LeaderWorkerSet, &pod.key.namespace, name);
+    store.get(&key).map(|lws| &**lws)
 }
 
 /// Returns the UID in an object's controller reference.
@@ -28,7 +35,7 @@ pub fn elements(array: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns whether a pod is ready and not terminating.
-pub fn serves(pod: &Value) -> bool {
+pub fn is_serving(pod: &Value) -> bool {
     is_ready(pod) && !is_terminating(pod)
 }
 

@@ -21,7 +21,9 @@ pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violatio
         for new in elements(&after["status"]["conditions"]) {
             let same = |field: &str| old[field] == new[field];
             if same("type") && same("status") && !same("lastTransitionTime") {
-                return Invariant::AccurateStatus.fail(format!("false transition: {old} → {new}"));
+                return Invariant::AccurateStatus.fail(format!(
+                    "lastTransitionTime changed without a transition: {old} → {new}"
+                ));
             }
         }
     }

@@ -34,7 +34,8 @@ pub(crate) fn is_restarted(pod: &Value) -> bool {
     !annotation(pod, annotations::RESTARTED_AT).is_empty()
 }
 
-/// Returns whether `pod` is a leader that predates a restart of its workload.
+/// Returns whether `pod` is a leader that predates a `kubectl rollout restart` of its StatefulSet
+/// or Deployment.
 pub(crate) fn awaits_restart(store: &Store, pod: &Value) -> bool {
     let is_requested = [Kind::StatefulSet, Kind::Deployment]
         .into_iter()
@@ -43,6 +44,7 @@ pub(crate) fn awaits_restart(store: &Store, pod: &Value) -> bool {
     is_requested && is_leader(pod) && !is_restarted(pod)
 }
 
+/// Returns whether a pod has the image and the group size that the spec requires.
 pub(crate) fn matches_spec(pod: &Value, lws: &Value) -> bool {
     let group = &lws["spec"]["leaderWorkerTemplate"];
     let leader_template = group.get("leaderTemplate").filter(|_| is_leader(pod));
@@ -63,7 +65,7 @@ fn groups<'a>(pods: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = Vec
 }
 
 /// Counts the groups whose pods all exist and satisfy `predicate`.
-pub(crate) fn whole_groups<'a>(
+pub(crate) fn count_complete_groups<'a>(
     pods: impl Iterator<Item = &'a Value>,
     predicate: impl Fn(&Value) -> bool,
 ) -> i64 {

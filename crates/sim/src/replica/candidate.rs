@@ -23,6 +23,7 @@ enum LeaseRequest {
 enum RequestState {
     Idle,
     Sent(LeaseRequest, Duration),
+    /// The API server has processed the request, and the response is in flight.
     Committed(LeaseRequest, Duration, Result<Option<Record>, Failed>),
 }
 
@@ -31,7 +32,7 @@ enum RequestState {
 enum ReleaseState {
     /// No shutdown has started.
     NotStarted,
-    /// The Lease must be read first, because a cancelled renewal may have been committed.
+    /// The Lease must be read first, because a cancelled renewal may have taken effect.
     Reading,
     /// The release must be sent.
     Releasing,
@@ -48,7 +49,7 @@ pub struct Candidate {
     request_state: RequestState,
     release_state: ReleaseState,
     /// Number of Lease writes that the watch has delivered, or `None` without a watch.
-    watched: Option<u64>,
+    delivered_writes: Option<u64>,
     mutation: Mutation,
 }
 
@@ -72,11 +73,13 @@ impl Candidate {
             identity,
             request_state: RequestState::Idle,
             release_state: ReleaseState::NotStarted,
-            watched: None,
+            delivered_writes: None,
             mutation,
         }
     }
 
+    /// Returns the elector's next action. The injected bug `StealsLease` advances a standby's clock
+    /// so that the Lease appears to have expired.
     fn decide(&self, now: Duration) -> Decision {
         let is_candidate = !self.elector.is_leader();
         let clock_skew = Duration::from_secs(if is_candidate { 3600 } else { 0 });
@@ -135,17 +138,17 @@ impl Candidate {
 
     /// Returns whether the Lease watch must start or has an undelivered event.
     pub fn has_pending_event(&self, store: &Store) -> bool {
-        self.watched
+        self.delivered_writes
             .is_none_or(|delivered| delivered < store.writes(Kind::Lease))
     }
 
     /// Delivers the current Lease to a new watch, or otherwise the next event.
     pub fn deliver_event(&mut self, store: &Store, now: Duration) {
-        let (delivered, record) = match self.watched {
+        let (delivered, record) = match self.delivered_writes {
             None => (store.writes(Kind::Lease), store.get(&key()).cloned()),
             Some(delivered) => (delivered + 1, lease_at(store, delivered + 1)),
         };
-        self.watched = Some(delivered);
+        self.delivered_writes = Some(delivered);
         self.elector
             .observe(record.map(|lease| read(&lease)), now, JITTER);
         self.elector.watching(true, now, JITTER);
@@ -153,7 +156,7 @@ impl Candidate {
 
     /// Disconnects the watch.
     pub fn disconnect_watch(&mut self, now: Duration) {
-        self.watched = None;
+        self.delivered_writes = None;
         self.elector.watching(false, now, JITTER);
     }
 
@@ -162,7 +165,8 @@ impl Candidate {
         self.elector.is_leader()
     }
 
-    /// Returns the deadlines for writes, or `None` if it must not write.
+    /// Returns the deadlines for starting and finishing writes, which keep them from outliving the
+    /// Lease, or `None` if the replica must not write.
     pub fn fence(&self) -> Option<Fence> {
         if self.is_releasing() {
             None
@@ -171,35 +175,37 @@ impl Candidate {
         }
     }
 
-    /// Advances the current request. `failure` applies if the request reaches the API server now.
+    /// Advances the current request. `fault` applies if the request reaches the API server now.
     pub fn step(
         &mut self,
         store: &mut Store,
         by: &'static str,
-        (now, wall): (Duration, Timestamp),
-        failure: Option<RequestFault>,
+        (now, wall_clock): (Duration, Timestamp),
+        fault: Option<RequestFault>,
     ) {
         let request_state = std::mem::replace(&mut self.request_state, RequestState::Idle);
         match request_state {
-            RequestState::Idle if self.is_releasing() => self.advance_release(now, wall),
+            RequestState::Idle if self.is_releasing() => self.advance_release(now, wall_clock),
             RequestState::Idle => match self.decide(now) {
                 Decision::Read => self.request_state = RequestState::Sent(LeaseRequest::Read, now),
                 Decision::Acquire | Decision::Renew => {
-                    self.request_state =
-                        RequestState::Sent(LeaseRequest::Write(self.elector.claim(wall)), now);
+                    self.request_state = RequestState::Sent(
+                        LeaseRequest::Write(self.elector.desired_record(wall_clock)),
+                        now,
+                    );
                 }
                 Decision::Wait(_) | Decision::Lost => {}
             },
             RequestState::Sent(request, sent) => {
-                let done = if failure == Some(RequestFault::NotCommitted) {
+                let result = if fault == Some(RequestFault::NotCommitted) {
                     Err(Failed::Other)
                 } else {
                     perform(store, by, &request)
                 };
-                let response = if failure == Some(RequestFault::ResponseLost) {
+                let response = if fault == Some(RequestFault::ResponseLost) {
                     Err(Failed::Other)
                 } else {
-                    done
+                    result
                 };
                 self.request_state = RequestState::Committed(request, sent, response);
             }
@@ -209,8 +215,8 @@ impl Candidate {
         }
     }
 
-    fn advance_release(&mut self, now: Duration, wall: Timestamp) {
-        let release = self.elector.release(wall);
+    fn advance_release(&mut self, now: Duration, wall_clock: Timestamp) {
+        let release = self.elector.release(wall_clock);
         match (self.release_state, release) {
             (ReleaseState::Reading, Some(_)) => {
                 self.release_state = ReleaseState::Releasing;
@@ -246,9 +252,9 @@ impl Candidate {
 /// An injected failure of a Lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestFault {
-    /// The request fails before it is committed.
+    /// The request fails before it takes effect.
     NotCommitted,
-    /// The request is committed, but the response is lost.
+    /// The request takes effect, but the response is lost.
     ResponseLost,
 }
 

@@ -35,6 +35,7 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
     }
 }
 
+/// Converts a kind to that of `lws-core`, or returns `None` if no reconcile writes to it.
 pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
     use lws_core::model::Kind as Core;
     match kind {

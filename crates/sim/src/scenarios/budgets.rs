@@ -1,4 +1,5 @@
-//! Rollout budgets on full clusters, checked from the pods alone and without the planners.
+//! Checks that rollouts respect `maxUnavailable` on full clusters and with permanently unready
+//! groups. The checks read only the pods and share no code with the controllers.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
@@ -11,7 +12,8 @@ use super::prelude::*;
 /// Pairs of maxSurge and maxUnavailable.
 const BUDGETS: [(i64, i64); 6] = [(0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1)];
 
-/// The size and budget of a role or LeaderWorkerSet.
+/// The replicas, `maxSurge` and `maxUnavailable` of a pool of groups: a role, a sub-role or a
+/// LeaderWorkerSet.
 #[derive(Clone, Copy)]
 struct Pool {
     replicas: i64,
@@ -20,7 +22,7 @@ struct Pool {
 }
 
 impl Pool {
-    fn draw(rng: &mut Rng, sizes: &[i64]) -> Self {
+    fn random(rng: &mut Rng, sizes: &[i64]) -> Self {
         let (surge, unavailable) = rng.choose(&BUDGETS);
         Self {
             replicas: rng.choose(sizes),
@@ -34,6 +36,7 @@ impl Pool {
     }
 }
 
+/// A test case, with the pools that it rolls out and their number of pods per group (`size`).
 struct Rollout {
     pools: Vec<Pool>,
     size: i64,
@@ -42,11 +45,12 @@ struct Rollout {
 
 impl Rollout {
     fn leader_worker_set(rng: &mut Rng) -> Self {
-        let pool = Pool::draw(rng, &[1, 2, 3]);
+        let pool = Pool::random(rng, &[1, 2, 3]);
         let size = rng.choose(&[1, 2, 3]);
         let spec = LwsSpec::new(pool.replicas, size).budget(pool.surge, pool.unavailable);
-        let case = Case::lws(if rng.chance(500) { spec.hash() } else { spec })
-            .with(|setup| setup.max_unavailable_gate = rng.chance(700))
+        let is_hash = rng.random_bool(0.5);
+        let case = Case::lws(if is_hash { spec.hash() } else { spec })
+            .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.7))
             .then([UntilAvailable]);
         Self {
             pools: vec![pool],
@@ -55,13 +59,14 @@ impl Rollout {
         }
     }
 
-    /// Builds a set with the roles `a` and `b`. Some run the real controllers below the children.
+    /// Builds a DisaggregatedSet with the roles `a` and `b`. In a third of the runs, the real
+    /// controllers run its LeaderWorkerSets instead of a simplified model.
     fn disaggregated_set(rng: &mut Rng, pools: [Pool; 2]) -> Self {
         let roles = ["a", "b"].into_iter().zip(pools);
         let roles = roles
             .map(|(name, pool)| Role::new(name, pool.replicas, (pool.surge, pool.unavailable)));
         let mut manifest = DsSpec::new(roles.collect::<Vec<_>>()).manifest();
-        let (children, size, identity) = match rng.below(6) {
+        let (children, size, identity) = match rng.u64(..6) {
             0 => (ChildMode::Real, 2, "Ordinal"),
             1 => (ChildMode::Real, 2, "Hash"),
             _ => (ChildMode::Modeled, 1, "Ordinal"),
@@ -72,7 +77,7 @@ impl Rollout {
         }
         let case = Case::ds(manifest)
             .with_ds(|ds| ds.children = children)
-            .with(|setup| setup.hash = identity == "Hash")
+            .with(|setup| setup.hash_identity = identity == "Hash")
             .then([UntilAvailable]);
         Self {
             pools: pools.into(),
@@ -82,7 +87,7 @@ impl Rollout {
     }
 
     fn random_roles(rng: &mut Rng) -> Self {
-        let pools = [Pool::draw(rng, &[1, 2, 4]), Pool::draw(rng, &[2, 3, 4])];
+        let pools = [Pool::random(rng, &[1, 2, 4]), Pool::random(rng, &[2, 3, 4])];
         Self::disaggregated_set(rng, pools)
     }
 
@@ -119,10 +124,11 @@ impl Rollout {
         self
     }
 
+    /// Makes one random pod permanently unready.
     fn with_broken_group(self, rng: &mut Rng) -> Self {
         let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
-        let mut index = |count: i64| usize::try_from(rng.below(count.unsigned_abs())).unwrap();
-        let broken = Group(index(groups), index(self.size), PodFault::StayUnready);
+        let mut index = |count: i64| usize::try_from(rng.u64(..count.unsigned_abs())).unwrap();
+        let broken = DisruptPod(index(groups), index(self.size), PodFault::StayUnready);
         self.then([broken, Wait(30)])
     }
 
@@ -137,9 +143,9 @@ impl Rollout {
         self
     }
 
-    /// Checks that after the user's first edit, whole ready groups never fall below the budget, or
-    /// below their number at that edit.
-    fn keeps_budget(&self, world: &World) -> Result<(), String> {
+    /// Checks that after the user's first edit, each pool keeps `replicas - maxUnavailable` ready
+    /// groups, or as many as it had at that edit.
+    fn check_max_unavailable(&self, world: &World) -> Result<(), String> {
         let mut pods = BTreeMap::new();
         let mut minimums: Option<Vec<i64>> = None;
         for commit in world.store.log() {
@@ -153,7 +159,7 @@ impl Rollout {
                             .collect(),
                     );
                 }
-            } else if commit.change != Change::Deleted && serves(object) {
+            } else if commit.change != Change::Deleted && is_serving(object) {
                 pods.insert(uid(object), object);
             } else if pods.remove(uid(object)).is_some()
                 && let Some(minimums) = &minimums
@@ -171,11 +177,12 @@ impl Rollout {
                 }
             }
         }
-        minimums.map(drop).ok_or("the set was never edited".into())
+        minimums.map(drop).ok_or("the spec was never edited".into())
     }
 
-    /// Counts whole ready groups per pool. They serve only together with the other role of their
-    /// revision, unless a budget allows a role to go down completely.
+    /// Counts the groups of each pool whose pods are all ready. A group counts only if its revision
+    /// also has a ready group of the other role, unless `maxUnavailable` covers all groups of a
+    /// role.
     fn serving(&self, ready_pods: &BTreeMap<&str, &Value>) -> Vec<i64> {
         let mut members: BTreeMap<_, i64> = BTreeMap::new();
         let mut revisions = BTreeMap::new();
@@ -198,13 +205,13 @@ impl Rollout {
     }
 }
 
-fn scenario(name: &str, seeds: u64, draw: fn(&mut Rng) -> Rollout) -> Scenario {
+fn scenario(name: &str, seeds: u64, generate: fn(&mut Rng) -> Rollout) -> Scenario {
     Scenario::random(name, [seeds, seeds * 20], move |rng| {
-        let rollout = draw(rng);
+        let rollout = generate(rng);
         rollout
             .case
             .clone()
-            .check(move |world| rollout.keeps_budget(world))
+            .check(move |world| rollout.check_max_unavailable(world))
     })
 }
 
@@ -229,7 +236,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 .with_faults()
                 .then([rename])
         }),
-        scenario("third_image_or_rollback_on_full_cluster", 21, |rng| {
+        scenario("second_update_or_rollback_on_full_cluster", 21, |rng| {
             let pool = Pool {
                 replicas: 4,
                 surge: 1,
@@ -247,18 +254,19 @@ pub fn scenarios() -> Vec<Scenario> {
                 .then([images("v2")])
         }),
         scenario("broken_group_on_full_nodes", 12, |rng| {
-            let decode = rng.choose(&[2, 3]);
-            let pools = [1, decode].map(|replicas| Pool {
+            let replicas_of_b = rng.choose(&[2, 3]);
+            let pools = [1, replicas_of_b].map(|replicas| Pool {
                 replicas,
                 surge: 0,
                 unavailable: 1,
             });
             let mut rollout = Rollout::disaggregated_set(rng, pools);
             rollout.case.setup.capacity =
-                Capacity::Nodes(((1 + decode) * rollout.size).try_into().unwrap());
-            // The broken group uses up the budget, so freeing a node takes one more.
+                Capacity::Nodes(((1 + replicas_of_b) * rollout.size).try_into().unwrap());
+            // The broken group already counts against `maxUnavailable`, so the controller must take
+            // down one more group to free a node.
             rollout.pools[1].unavailable += 1;
-            let broken = Group(rng.choose(&[0, 1, 2]), 0, PodFault::StayUnready);
+            let broken = DisruptPod(rng.choose(&[0, 1, 2]), 0, PodFault::StayUnready);
             rollout.then([broken, Wait(30), images("v2")])
         }),
         scenario("sub_roles_on_full_cluster", 21, |rng| {

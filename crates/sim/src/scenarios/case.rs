@@ -36,13 +36,14 @@ impl Scenario {
         }
     }
 
-    /// Creates a scenario that draws its cases at random.
+    /// Creates a scenario that generates its cases at random. `seeds` holds the number of runs at
+    /// the standard and the full test level.
     pub fn random(
         name: &str,
         seeds: [u64; 2],
         generate: impl Fn(&mut Rng) -> Case + Sync + 'static,
     ) -> Self {
-        // The multiplier keeps these draws independent of the run's own random numbers.
+        // The multiplier keeps the case independent of the random numbers of its run.
         Self::seeded(name, seeds, move |seed| {
             generate(&mut Rng::new(seed.wrapping_mul(7919))).seed(seed)
         })
@@ -71,7 +72,7 @@ impl Case {
     /// Creates a LeaderWorkerSet in a cluster with the features that it needs.
     pub fn lws(spec: LwsSpec) -> Self {
         let mut case = Self::default();
-        case.setup.hash = spec.0["groupIdentity"] == "Hash";
+        case.setup.hash_identity = spec.0["groupIdentity"] == "Hash";
         case.setup.gangs = spec.0.get("scheduling").map(|_| GangConfig::default());
         case.setup.claims = spec.0["leaderWorkerTemplate"]["volumeClaimTemplates"].is_array();
         case.then([UserAction::Apply(spec)])
@@ -112,7 +113,7 @@ impl Case {
         self.then([UserAction::Wait(seconds), delete(key)])
     }
 
-    /// Fails a worker and deletes the namespace shortly afterwards.
+    /// Deletes a worker, and shortly afterwards the namespace.
     pub fn then_delete_namespace(self) -> Self {
         let key = Key::new(Kind::Namespace, "", "default");
         let object = json!({"metadata": {"finalizers": [namespace::FINALIZER]}});
@@ -164,24 +165,25 @@ impl Case {
         self.checks.iter().try_for_each(|check| check(world))
     }
 
-    /// Turns a fixed script into a scenario with 8 standard and 12 full seeds. Odd seeds start with
-    /// unreliable watches, at the rates in thousandths that [`Faults`] describes.
+    /// Turns a fixed script into a scenario that runs with 8 seeds at the standard test level and
+    /// 12 at the full one. Odd seeds start with unreliable watches.
     pub fn named(self, name: &str) -> Scenario {
         Scenario::seeded(name, [8, 12], move |seed| {
             let mut case = self.clone().seed(seed);
             let setup = &mut case.setup;
-            // Without the feature gate, Kubernetes itself waits for an unschedulable surge group.
+            // Without `MaxUnavailableStatefulSet`, the StatefulSet controller itself waits for an
+            // unschedulable surge group, so the runs that can have one enable the feature gate.
             setup.max_unavailable_gate =
                 seed % 4 < 2 || setup.gated_from.is_some() || setup.gangs.is_some();
             let (lag, disconnect, steps) = if setup.ds.is_some() {
-                (10, 0, 3000)
+                (0.01, 0.0, 3000)
             } else {
-                (20, 5, 1500)
+                (0.02, 0.005, 1500)
             };
             let faults = Faults {
                 lag,
                 disconnect,
-                coalesce: 300,
+                coalesce: 0.3,
                 slow: true,
                 ..Faults::default()
             };

@@ -11,7 +11,7 @@ use super::case::Check;
 pub use crate::actors::is_leader;
 use crate::actors::{number, uid};
 use crate::apiserver::{Change, Commit, Kind, str_at};
-use crate::invariants::objects::serves;
+use crate::invariants::objects::is_serving;
 use crate::invariants::updated::IMAGE;
 use crate::world::World;
 
@@ -77,7 +77,7 @@ pub fn count(kind: Kind, expected: usize) -> impl Check {
 
 pub fn serving_pods(expected: usize) -> impl Check {
     move |world: &World| {
-        let serving = objects(world, Kind::Pod).filter(|pod| serves(pod));
+        let serving = objects(world, Kind::Pod).filter(|pod| is_serving(pod));
         equal("serving pods", serving.count(), expected)
     }
 }
@@ -110,7 +110,7 @@ pub fn keeps_serving(replicas: usize, min: usize) -> impl Check {
     move |world: &World| {
         let (mut serving, mut was_available) = (BTreeSet::new(), false);
         for commit in commits(world, Kind::Pod).filter(|commit| is_leader(&commit.object)) {
-            if commit.change != Change::Deleted && serves(&commit.object) {
+            if commit.change != Change::Deleted && is_serving(&commit.object) {
                 serving.insert(uid(&commit.object));
             } else {
                 serving.remove(uid(&commit.object));

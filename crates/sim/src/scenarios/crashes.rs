@@ -1,5 +1,5 @@
-//! A manager crash at every stage ([`CrashPoint`]) of every request, followed by fresh or stale
-//! initial LISTs.
+//! Scenarios that crash the manager at every stage ([`CrashPoint`]) of every request. The initial
+//! LISTs of the restarted manager are either current or stale.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
@@ -17,7 +17,7 @@ const POINTS: [CrashPoint; 4] = [
 ];
 const STAGES: u64 = POINTS.len() as u64;
 /// The numbers of resource versions by which the next manager's initial LISTs are behind.
-const STALENESS: [u64; 3] = [0, 1, 3];
+const LIST_LAGS: [u64; 3] = [0, 1, 3];
 
 fn small() -> LwsSpec {
     LwsSpec::new(2, 2)
@@ -34,7 +34,7 @@ pub fn scenarios() -> Vec<Scenario> {
         at_every_request(
             "hash_recreation",
             small().hash(),
-            [Group(0, 1, PodFault::Delete)],
+            [DisruptPod(0, 1, PodFault::Delete)],
         ),
         Scenario::seeded(
             "ds_rollouts",
@@ -50,9 +50,10 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
+#[rustfmt::skip]
 pub fn more_scenarios() -> Vec<Scenario> {
     let v2 = || image("v2");
-    let delete_worker = || Group(0, 1, PodFault::Delete);
+    let delete_worker = || DisruptPod(0, 1, PodFault::Delete);
     let delete_leader = || delete_pod("demo-0");
     let sts = |name| key(Kind::StatefulSet, name);
     let [hold, flap] = hold_unready("demo-0");
@@ -60,71 +61,37 @@ pub fn more_scenarios() -> Vec<Scenario> {
     let leader_ready = small().with(json!({"startupPolicy": "LeaderReady"}));
     let parallel = small().with(json!({"podTerminationPolicy": "Parallel"}));
     vec![
-        at_every_request(
-            "hash_eviction",
-            small().hash(),
-            [Group(1, 0, PodFault::Event(Event::Evict))],
-        ),
+        at_every_request("hash_eviction", small().hash(),
+            [DisruptPod(1, 0, PodFault::Event(Event::Evict))]),
         at_every_request("hash_rollout", small().hash(), [v2()]),
         at_every_request("hash_surge", small().hash().budget(1, 0), [v2()]),
         at_every_request("hash_scaling", small().hash(), [scale(4), Settle, scale(1)]),
-        at_every_request(
-            "hash_restart_budget",
-            small().hash().max_restarts(1),
-            [delete_worker(), Settle, delete_worker()],
-        ),
+        at_every_request("hash_restart_budget", small().hash().max_restarts(1),
+            [delete_worker(), Settle, delete_worker()]),
         at_every_request("surge", small().budget(1, 0), [v2()]),
-        at_every_request(
-            "surge_with_one_replica",
-            LwsSpec::new(1, 2).budget(1, 0),
-            [v2()],
-        ),
+        at_every_request("surge_with_one_replica", LwsSpec::new(1, 2).budget(1, 0), [v2()]),
         at_every_request("partition", LwsSpec::new(3, 2).partition(1), [v2()]),
         at_every_request("rollback", small(), [v2(), image("v1")]),
-        at_every_request("third_image", small(), [v2(), image("v3")]),
-        at_every_request(
-            "broken_image",
-            small(),
-            [image(BROKEN), Wait(60), image("v3")],
-        ),
+        at_every_request("second_update", small(), [v2(), image("v3")]),
+        at_every_request("broken_image", small(), [image(BROKEN), Wait(60), image("v3")]),
         at_every_request("broken_creation", small().image(BROKEN), []),
-        at_every_request(
-            "unready_group",
-            small(),
-            [hold, flap, v2(), Wait(60), allow_ready("demo-0")],
-        ),
+        at_every_request("unready_group", small(),
+            [hold, flap, v2(), Wait(60), allow_ready("demo-0")]),
         at_every_request("resize", small(), [resize(1), Settle, resize(3)]),
         at_every_request("scale_during_surge", small().budget(1, 0), [v2(), scale(3)]),
         at_every_request("unique_subdomains", unique, [delete_leader()]),
         at_every_request("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
         at_every_request("parallel_termination", parallel, [delete_leader()]),
-        at_every_request(
-            "restart_budget",
-            small().max_restarts(1),
-            [delete_pod("demo-0-1"), Settle, delete_pod("demo-0-1")],
-        ),
-        at_every_request(
-            "restart_backoff",
-            small().backoff(20, 80),
-            [delete_pod("demo-0-1"), Wait(25), delete_pod("demo-0-1")],
-        ),
+        at_every_request("restart_budget", small().max_restarts(1),
+            [delete_pod("demo-0-1"), Settle, delete_pod("demo-0-1")]),
+        at_every_request("restart_backoff", small().backoff(20, 80),
+            [delete_pod("demo-0-1"), Wait(25), delete_pod("demo-0-1")]),
         at_every_request("workers_deleted", small(), [delete(sts("demo-0"))]),
-        at_every_request(
-            "leaders_orphaned",
-            small(),
-            [Delete(sts("demo"), Cascade::Orphan, None)],
-        ),
+        at_every_request("leaders_orphaned", small(), [Delete(sts("demo"), Cascade::Orphan, None)]),
         at_every_request("background_deletion", small(), [delete(demo())]),
-        at_every_request(
-            "foreground_deletion",
-            small(),
-            [Delete(demo(), Cascade::Foreground, None)],
-        ),
-        at_every_request(
-            "from_zero",
-            LwsSpec::new(0, 2),
-            [scale(2), Settle, scale(0)],
-        ),
+        at_every_request("foreground_deletion", small(),
+            [Delete(demo(), Cascade::Foreground, None)]),
+        at_every_request("from_zero", LwsSpec::new(0, 2), [scale(2), Settle, scale(0)]),
     ]
 }
 
@@ -135,7 +102,7 @@ pub fn at_every_request<const N: usize>(
     actions: [UserAction; N],
 ) -> Scenario {
     let reference = Case::running(spec).then(actions);
-    let seeds = run(&reference).requests * STAGES * STALENESS.len() as u64;
+    let seeds = run(&reference).requests * STAGES * LIST_LAGS.len() as u64;
     let baseline = OnceLock::new();
     let case = reference.clone().check(move |world| {
         // After a stale LIST, the manager may briefly recreate the children of a deleted resource.
@@ -146,7 +113,7 @@ pub fn at_every_request<const N: usize>(
         at_most("group deletions", world.group_deletions(), max)
     });
     Scenario::seeded(name, [seeds; 2], move |seed| {
-        crash_at(&case, seed % seeds / 3, STALENESS[seed as usize % 3])
+        crash_at(&case, seed % seeds / 3, LIST_LAGS[seed as usize % 3])
     })
 }
 
@@ -154,17 +121,17 @@ pub fn at_every_request<const N: usize>(
 pub fn case_at_every_request(name: &str, case: Case) -> Scenario {
     let points = run(&case).requests * STAGES;
     Scenario::seeded(name, [points, points * 3], move |seed| {
-        let staleness = STALENESS[(seed % points + seed / points) as usize % 3];
-        crash_at(&case, seed % points, staleness)
+        let list_lag = LIST_LAGS[(seed % points + seed / points) as usize % 3];
+        crash_at(&case, seed % points, list_lag)
     })
 }
 
 /// Crashes the manager at `point`, which numbers the stages of all requests consecutively.
-fn crash_at(case: &Case, point: u64, behind: u64) -> Case {
+fn crash_at(case: &Case, point: u64, list_lag: u64) -> Case {
     let crash = Crash {
         request: point / STAGES,
         point: POINTS[(point % STAGES) as usize],
-        behind,
+        list_lag,
     };
     case.clone()
         .with(|setup| setup.crash = Some(crash))
@@ -176,7 +143,7 @@ fn crash_at(case: &Case, point: u64, behind: u64) -> Case {
 /// One run is not enough, because the effect of an edit during a rollout depends on its timing.
 fn max_deletions(case: &Case) -> u64 {
     let lag = Faults {
-        lag: 40,
+        lag: 0.04,
         ..Faults::default()
     };
     (1..=24)

@@ -85,7 +85,7 @@ fn deleted_pods(expected: usize) -> impl Check {
     }
 }
 
-/// Checks the name and `minAvailable` of every budget.
+/// Checks the name and `minAvailable` of every PodDisruptionBudget.
 fn min_available(expected: &'static [(&str, i64)]) -> impl Check {
     move |world: &World| {
         let pdbs = world.store.list(PDB);

@@ -1,4 +1,4 @@
-//! DisaggregatedSets.
+//! Rollouts, scaling, sub-roles and deletion of DisaggregatedSets.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
@@ -30,7 +30,7 @@ fn started(spec: &DsSpec) -> Case {
     Case::ds(spec.manifest()).then([Wait(30)])
 }
 
-/// Starts a DisaggregatedSet whose budgets must hold after every write.
+/// Starts a DisaggregatedSet whose `maxUnavailable` is also checked against the stored pods.
 fn strict(sizes: &[i64], budget: (i64, i64)) -> Case {
     started(&DsSpec::uniform(sizes, budget)).with_ds(|ds| ds.strict_budgets = true)
 }
@@ -46,7 +46,7 @@ fn rollouts() -> Vec<Scenario> {
             .check(at_every_step(|counts| {
                 counts.len() <= 1 || counts.values().filter(|groups| **groups > 0).count() != 1
             }))
-            .named("no_role_is_left_alone"),
+            .named("one_role_never_runs_alone"),
         overlapping_rollouts().named("overlapping_rollouts"),
         strict(&[2, 4], (0, 1))
             .then([images("v2")])
@@ -103,9 +103,10 @@ fn scaling() -> Vec<Scenario> {
                 let counts = steps
                     .find(|counts| revisions(counts).len() == 3)
                     .ok_or("three revisions never coexisted")?;
-                let serves = |role: &str| counts.get(&(first.clone(), role.to_owned())) > Some(&0);
+                let is_serving =
+                    |role: &str| counts.get(&(first.clone(), role.to_owned())) > Some(&0);
                 ensure(
-                    serves("a") && serves("b"),
+                    is_serving("a") && is_serving("b"),
                     format!("drained early: {counts:?}"),
                 )
             })
@@ -114,7 +115,11 @@ fn scaling() -> Vec<Scenario> {
             .then([EditDs(DsEdit::Remove(1))])
             .named("scaler_is_deleted_with_its_role"),
         started(&DsSpec::uniform(&[2, 3], (0, 1)))
-            .then([EditDs(DsEdit::All(0)), Settle, EditDs(DsEdit::All(2))])
+            .then([
+                EditDs(DsEdit::AllReplicas(0)),
+                Settle,
+                EditDs(DsEdit::AllReplicas(2)),
+            ])
             .named("scale_to_zero_and_back"),
     ]
 }
@@ -142,11 +147,14 @@ fn sub_roles() -> Vec<Scenario> {
         started(&split(surging(&[2, 2]), 2, 1))
             .then([EditDs(DsEdit::Replicas(0, 1)), Settle, images("v2")])
             .named("sub_roles_shrink_and_roll"),
-        with_broken_group((0, 1)).named("sub_roles_roll_past_a_broken_group"),
-        with_broken_group((1, 0)).named("sub_roles_surge_past_a_broken_group"),
+        with_broken_group((0, 1)).named("sub_roles_roll_out_despite_a_broken_group"),
+        with_broken_group((1, 0)).named("sub_roles_surge_despite_a_broken_group"),
         Case::ds_with_real_children(hash(2, 2))
             .then([Settle, apply_spec(hash(1, 2)), Settle])
-            .then([Group(0, 0, PodFault::StayUnready), apply_spec(hash(2, 1))])
+            .then([
+                DisruptPod(0, 0, PodFault::StayUnready),
+                apply_spec(hash(2, 1)),
+            ])
             .then([Wait(30), images("v2"), Settle])
             .then([EditDs(DsEdit::Replicas(0, 1))])
             .named("hash_sub_roles_shrink_move_and_roll"),
@@ -158,8 +166,8 @@ fn sub_roles() -> Vec<Scenario> {
 }
 
 fn lifecycle() -> Vec<Scenario> {
-    let (pair, single) = (surging(&[2, 2]), surging(&[2]));
-    let delete_child = || Delete(first_child(&pair), Cascade::Foreground, None);
+    let (two_roles, one_role) = (surging(&[2, 2]), surging(&[2]));
+    let delete_child = || Delete(first_child(&two_roles), Cascade::Foreground, None);
     let two_slices = DsSpec {
         slices: 2,
         ..surging(&[1])
@@ -171,15 +179,15 @@ fn lifecycle() -> Vec<Scenario> {
     let mut foreign = LwsSpec::new(3, 1).image("other").manifest();
     foreign["metadata"] = json!({
         "labels": {ds_label::NAME: "demo", ds_label::ROLE: "a", ds_label::SLICE: "0",
-            ds_label::REVISION: revision(&pair)},
+            ds_label::REVISION: revision(&two_roles)},
         "ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "node-a",
             "uid": "uid-Node-node-a-1", "controller": true}],
     });
     vec![
-        Case::ds(pair.manifest())
-            .blocked_by(first_child(&pair), foreign, 90)
+        Case::ds(two_roles.manifest())
+            .blocked_by(first_child(&two_roles), foreign, 90)
             .named("foreign_child"),
-        started(&pair)
+        started(&two_roles)
             .then([
                 delete_child(),
                 Settle,
@@ -188,15 +196,19 @@ fn lifecycle() -> Vec<Scenario> {
                 delete_child(),
             ])
             .named("child_deleted_before_and_during_rollout"),
-        started(&pair)
+        started(&two_roles)
             .then([images("v2"), Wait(1), delete(ds_user::key())])
-            .then([Create(ds_user::key(), pair.manifest())])
+            .then([Create(ds_user::key(), two_roles.manifest())])
             .check(count(Kind::LeaderWorkerSet, 2))
             .check(serving_pods(4))
             .named("ds_recreated_during_rollout"),
-        started(&pair)
+        started(&two_roles)
             .then([set_finalizers(ds_user::key(), &["example.com/held"])])
-            .then([delete(ds_user::key()), delete(first_child(&pair)), Wait(30)])
+            .then([
+                delete(ds_user::key()),
+                delete(first_child(&two_roles)),
+                Wait(30),
+            ])
             .then([set_finalizers(ds_user::key(), &[])])
             .named("terminating_ds_gets_no_children"),
         Case::ds_with_real_children(with_first_role(
@@ -205,14 +217,14 @@ fn lifecycle() -> Vec<Scenario> {
         ))
         .then([Settle, EditDs(DsEdit::Slices(1)), Settle, images("v2")])
         .named("removal_stops_the_leader_first"),
-        Case::ds(single.manifest())
+        Case::ds(one_role.manifest())
             .then([Settle, images(BROKEN), Settle])
-            .then([Patch(first_child(&single), remove_content_hash), Settle])
+            .then([Patch(first_child(&one_role), remove_content_hash), Settle])
             .then([apply_spec(with_first_role(
-                &single,
+                &one_role,
                 json!({"leaderWorkerTemplate": no_token}),
             ))])
-            .named("takeover_rolls_out_an_explicit_false"),
+            .named("explicit_false_rolls_out_children_created_by_upstream"),
     ]
 }
 
@@ -220,7 +232,11 @@ fn random() -> Vec<Scenario> {
     vec![
         Scenario::random("random", [80, 20_000], generators::ds),
         Scenario::random("random_rollout", [100, 2_000], generators::ds_rollout),
-        Scenario::random("random_full_stack", [24, 200], generators::ds_full_stack),
+        Scenario::random(
+            "random_real_children",
+            [24, 200],
+            generators::ds_with_real_children,
+        ),
     ]
 }
 
@@ -236,11 +252,11 @@ pub fn apply_spec(manifest: Value) -> UserAction {
 }
 
 /// Returns the revision of the initial children.
-fn revision(set: &DsSpec) -> String {
-    let mut object = set.manifest();
+fn revision(spec: &DsSpec) -> String {
+    let mut object = spec.manifest();
     object["metadata"] = json!({"name": ds_user::NAME, "namespace": "default", "uid": "none"});
     let read = lws_api::disaggregatedset::DisaggregatedSet::deserialize(&object);
-    read.map(|set| Target::resolve(&Ds::from(set), &Children::default()).revision)
+    read.map(|ds| Target::resolve(&Ds::from(ds), &Children::default()).revision)
         .unwrap_or_default()
 }
 

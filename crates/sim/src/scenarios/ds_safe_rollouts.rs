@@ -11,34 +11,34 @@ use crate::actors::kubelet::{UNSTABLE, UNSTABLE_WORKERS, is_condition_true};
 use crate::invariants::updated::IMAGE;
 
 pub fn scenarios() -> Vec<Scenario> {
-    let pair = DsSpec::uniform(&[2, 3], (0, 1));
-    let single = DsSpec::uniform(&[2], (0, 1));
+    let two_roles = DsSpec::uniform(&[2, 3], (0, 1));
+    let one_role = DsSpec::uniform(&[2], (0, 1));
     let surging = DsSpec::uniform(&[2, 2], (1, 0));
     let slices = DsSpec {
         slices: 2,
-        ..single.clone()
+        ..one_role.clone()
     };
-    let mut sub_roles = single.clone();
-    // The sub-roles stand for long and short prompts.
+    let mut sub_roles = one_role.clone();
+    // The sub-roles `l` and `s` serve long and short prompts.
     sub_roles.roles[0].sub_roles = vec![("l", 2), ("s", 2)];
     let with_workers = |identity| {
-        let mut manifest = with_deadline(&single);
+        let mut manifest = with_deadline(&one_role);
         let role = &mut manifest["spec"]["roles"][0]["spec"];
         role["groupIdentity"] = json!(identity);
         role["leaderWorkerTemplate"]["size"] = json!(2);
         manifest
     };
     vec![
-        late_failure("roles", with_deadline(&pair), UNSTABLE, 1),
-        late_failure("surge", with_deadline(&surging), UNSTABLE, 0),
-        late_failure("slices", with_deadline(&slices), UNSTABLE, 1),
-        late_failure("sub_roles", with_deadline(&sub_roles), UNSTABLE, 2),
-        late_failure("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
-        late_failure("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
-        slow_rollout("roles", &pair),
+        fails_after_ready("roles", with_deadline(&two_roles), UNSTABLE, 1),
+        fails_after_ready("surge", with_deadline(&surging), UNSTABLE, 0),
+        fails_after_ready("slices", with_deadline(&slices), UNSTABLE, 1),
+        fails_after_ready("sub_roles", with_deadline(&sub_roles), UNSTABLE, 2),
+        fails_after_ready("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
+        fails_after_ready("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
+        slow_rollout("roles", &two_roles),
         slow_rollout("sub_roles", &sub_roles),
         Scenario::random("history_under_faults", [12, 300], move |_| {
-            let mut manifest = single.manifest();
+            let mut manifest = one_role.manifest();
             manifest["spec"]["revisionHistoryLimit"] = json!(1);
             Case::ds(manifest)
                 .then([UntilAvailable, images("v2"), Wait(5), images("v3"), Settle])
@@ -62,13 +62,18 @@ fn running(manifest: Value) -> Case {
 
 /// Rolls out an image that fails 20 seconds after it is ready, and undoes that. Each role may lose
 /// `max_lost` of its original groups per slice.
-fn late_failure(name: &str, manifest: Value, image: &'static str, max_lost: usize) -> Scenario {
-    Scenario::random(&format!("late_failure_{name}"), [3, 40], move |rng| {
-        // A longer stall would hide the failure until the group seems to be available.
+fn fails_after_ready(
+    name: &str,
+    manifest: Value,
+    image: &'static str,
+    max_lost: usize,
+) -> Scenario {
+    Scenario::random(&format!("fails_after_ready_{name}"), [3, 40], move |rng| {
+        // A longer watch delay would hide the failure until the group appears to be available.
         let stall = StallWatch(rng.choose(&[Kind::Pod, Kind::LeaderWorkerSet]), 5);
         running(manifest.clone())
-            .then([images(image), Wait(rng.below(30)), stall])
-            .then([Wait(rng.below(30))])
+            .then([images(image), Wait(rng.u64(..30)), stall])
+            .then([Wait(rng.u64(..30))])
             .repeat(2, &[CrashManager, Wait(50)])
             .then([EditDs(DsEdit::Undo)])
             .check(|world| ensure(was_stalled(world), "the deadline did not pass"))
@@ -77,7 +82,7 @@ fn late_failure(name: &str, manifest: Value, image: &'static str, max_lost: usiz
     })
 }
 
-/// Rolls out a good image, which takes longer than the deadline but keeps making progress.
+/// Rolls out a working image, which takes longer than the deadline but keeps making progress.
 fn slow_rollout(name: &str, spec: &DsSpec) -> Scenario {
     let case = running(with_deadline(spec))
         .then([images("v2"), Wait(15), CrashManager])
@@ -93,6 +98,7 @@ fn was_stalled(world: &World) -> bool {
         .any(|commit| is_condition_true(&commit.object, "Stalled"))
 }
 
+/// Checks that at most `max` groups with the original image were deleted from each child.
 fn loses_at_most(max: usize) -> impl Check {
     move |world: &World| {
         let mut lost: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();

@@ -12,109 +12,67 @@ use lws_core::preview::slice::simulate;
 use super::ds::{first_child, steps};
 use super::prelude::*;
 
+#[rustfmt::skip]
 pub fn scenarios() -> Vec<Scenario> {
     use DsEdit::*;
     vec![
-        two_role_steps(
-            "single_replicas_in_place",
-            rollout(&[1, 1], (0, 1)),
-            "1/1 0/0, 0/0 0/0, 0/0 1/1",
-        ),
-        two_role_steps(
-            "single_replicas_with_surge",
-            rollout(&[1, 1], (1, 0)),
-            "1/1 0/0, 1/1 1/1, 0/0 1/1",
-        ),
-        two_role_steps(
-            "one_and_two_in_place",
-            rollout(&[1, 2], (0, 1)),
-            "1/2 0/0, 0/1 0/0, 0/1 1/1, 0/0 1/1, 0/0 1/2",
-        ),
-        two_role_steps(
-            "uneven_roles",
-            rollout(&[3, 7], (1, 1)),
-            "3/7 0/0, 2/6 1/1, 2/5 1/2, 1/4 2/3, 1/3 2/4, 1/2 3/5, 1/1 3/6, 0/0 3/7",
-        ),
-        two_role_steps(
-            "one_and_five_in_place",
-            rollout(&[1, 5], (0, 1)),
+        two_role_steps("single_replicas_without_surge", rollout(&[1, 1], (0, 1)),
+            "1/1 0/0, 0/0 0/0, 0/0 1/1"),
+        two_role_steps("single_replicas_with_surge", rollout(&[1, 1], (1, 0)),
+            "1/1 0/0, 1/1 1/1, 0/0 1/1"),
+        two_role_steps("one_and_two_without_surge", rollout(&[1, 2], (0, 1)),
+            "1/2 0/0, 0/1 0/0, 0/1 1/1, 0/0 1/1, 0/0 1/2"),
+        two_role_steps("uneven_roles", rollout(&[3, 7], (1, 1)),
+            "3/7 0/0, 2/6 1/1, 2/5 1/2, 1/4 2/3, 1/3 2/4, 1/2 3/5, 1/1 3/6, 0/0 3/7"),
+        two_role_steps("one_and_five_without_surge", rollout(&[1, 5], (0, 1)),
             "1/5 0/0, 0/4 0/0, 0/4 1/1, 0/3 1/1, 0/3 1/2, 0/2 1/2, 0/2 1/3, 0/1 1/3, \
-             0/1 1/4, 0/0 1/4, 0/0 1/5",
-        ),
-        expect_steps(
-            "single_role",
-            rollout(&[3], (0, 1)),
-            &["a"],
-            "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3",
-        ),
-        two_role_steps(
-            "large_budgets",
-            rollout(&[8, 4], (2, 2)),
-            "8/4 0/0, 6/2 2/2, 4/1 4/3, 2/1 6/4, 0/0 8/4",
-        ),
-        two_role_steps(
-            "surge_of_two",
-            rollout(&[4, 4], (2, 0)),
-            "4/4 0/0, 4/4 2/2, 2/2 2/2, 2/2 4/4, 0/0 4/4",
-        ),
-        two_role_steps(
-            "scale_up_with_new_image",
+             0/1 1/4, 0/0 1/4, 0/0 1/5"),
+        expect_steps("single_role", rollout(&[3], (0, 1)), &["a"],
+            "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3"),
+        two_role_steps("large_budgets", rollout(&[8, 4], (2, 2)),
+            "8/4 0/0, 6/2 2/2, 4/1 4/3, 2/1 6/4, 0/0 8/4"),
+        two_role_steps("surge_of_two", rollout(&[4, 4], (2, 0)),
+            "4/4 0/0, 4/4 2/2, 2/2 2/2, 2/2 4/4, 0/0 4/4"),
+        two_role_steps("scale_up_with_new_image",
             edited(&[2, 4], [Images("v2"), Replicas(0, 4), Replicas(1, 8)]),
             "2/4 0/0, 2/4 1/1, 2/4 2/2, 2/4 2/3, 2/4 3/4, 1/4 3/5, 1/3 3/5, 1/3 4/6, \
-             1/2 4/6, 1/2 4/7, 1/1 4/7, 1/1 4/8, 0/0 4/8",
-        ),
-        two_role_steps(
-            "scale_down_with_new_image",
+             1/2 4/6, 1/2 4/7, 1/1 4/7, 1/1 4/8, 0/0 4/8"),
+        two_role_steps("scale_down_with_new_image",
             edited(&[4, 8], [Images("v2"), Replicas(0, 2), Replicas(1, 4)]),
-            "4/8 0/0, 2/4 1/1, 1/3 2/2, 1/2 2/3, 1/1 2/4, 0/0 2/4",
-        ),
-        expect_steps(
-            "role_added",
-            edited(&[2, 2], [Add("c", 2)]),
-            &["a", "b", "c"],
-            "2/2/0 0/0/0, 2/2/0 1/1/2, 1/1/0 1/1/2, 1/1/0 2/2/2, 0/0/0 2/2/2",
-        ),
-        expect_steps(
-            "role_removed",
-            edited(&[2, 2, 2], [Remove(2)]),
-            &["a", "b", "c"],
-            "2/2/2 0/0/0, 2/2/1 1/1/0, 1/1/1 1/1/0, 1/1/1 2/2/0, 0/0/0 2/2/0",
-        ),
-        expect_steps(
-            "role_renamed",
-            edited(&[2, 2], [Rename(1, "c")]),
-            &["a", "c", "b"],
-            "2/0/2 0/0/0, 2/0/2 1/1/0, 1/0/1 1/1/0, 1/0/1 2/2/0, 0/0/0 2/2/0",
-        ),
-        expect_steps(
-            "all_roles_renamed",
+            "4/8 0/0, 2/4 1/1, 1/3 2/2, 1/2 2/3, 1/1 2/4, 0/0 2/4"),
+        expect_steps("role_added", edited(&[2, 2], [Add("c", 2)]), &["a", "b", "c"],
+            "2/2/0 0/0/0, 2/2/0 1/1/2, 1/1/0 1/1/2, 1/1/0 2/2/2, 0/0/0 2/2/2"),
+        expect_steps("role_removed", edited(&[2, 2, 2], [Remove(2)]), &["a", "b", "c"],
+            "2/2/2 0/0/0, 2/2/1 1/1/0, 1/1/1 1/1/0, 1/1/1 2/2/0, 0/0/0 2/2/0"),
+        expect_steps("role_renamed", edited(&[2, 2], [Rename(1, "c")]), &["a", "c", "b"],
+            "2/0/2 0/0/0, 2/0/2 1/1/0, 1/0/1 1/1/0, 1/0/1 2/2/0, 0/0/0 2/2/0"),
+        expect_steps("all_roles_renamed",
             edited(&[2, 2], [Rename(0, "c"), Rename(1, "e")]),
             &["c", "e", "a", "b"],
-            "0/0/2/2 0/0/0/0, 0/0/2/2 1/1/0/0, 0/0/1/1 2/2/0/0, 0/0/0/0 2/2/0/0",
-        ),
-        two_role_steps(
-            "third_image",
-            interrupted("Deferred", 5, Images("v3")),
+            "0/0/2/2 0/0/0/0, 0/0/2/2 1/1/0/0, 0/0/1/1 2/2/0/0, 0/0/0/0 2/2/0/0"),
+        two_role_steps("second_update", interrupted("Deferred", 5, Images("v3")),
             "3/3 2/2 0/0, 3/3 1/1 0/0, 3/3 1/1 1/1, 3/3 0/0 1/1, 3/3 0/0 2/2, \
-             2/2 0/0 2/2, 2/2 0/0 3/3, 1/1 0/0 3/3, 1/1 0/0 4/4, 0/0 0/0 4/4",
-        ),
-        two_role_steps(
-            "rollback",
-            interrupted("Deferred", 5, Images("v1")),
-            "3/3 2/2, 3/3 1/1, 4/4 1/1, 4/4 0/0",
-        ),
-        two_role_steps(
-            "deferred_scale_down",
-            interrupted("Deferred", 7, All(1)),
-            "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
-        ),
-        two_role_steps(
-            "immediate_scale_down",
-            interrupted("Immediate", 7, All(1)),
-            "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
-        ),
+             2/2 0/0 2/2, 2/2 0/0 3/3, 1/1 0/0 3/3, 1/1 0/0 4/4, 0/0 0/0 4/4"),
+        two_role_steps("rollback", interrupted("Deferred", 5, Images("v1")),
+            "3/3 2/2, 3/3 1/1, 4/4 1/1, 4/4 0/0"),
+        scale_down("deferred_scale_down", "Deferred"),
+        scale_down("immediate_scale_down", "Immediate"),
         Scenario::random("matches_preview", [100, 1_500], matches_preview),
     ]
+}
+
+/// Scales both roles from 4 to 1 replica during a rollout.
+///
+/// The replica counts are the same under both policies, because both remove old groups first, and
+/// here all old groups can be removed in one step. Only the cause of the last step differs:
+/// `Immediate` shrinks the new revision as part of the rollout, and `Deferred` after the rollout
+/// has completed. The planner's `mid_rollout_changes` tests check that difference.
+fn scale_down(name: &str, policy: &'static str) -> Scenario {
+    two_role_steps(
+        name,
+        interrupted(policy, 7, DsEdit::AllReplicas(1)),
+        "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
+    )
 }
 
 fn two_role_steps(name: &str, case: Case, expected: &'static str) -> Scenario {
@@ -153,6 +111,7 @@ fn rollout(sizes: &[i64], budget: (i64, i64)) -> Case {
     lockstep(&DsSpec::uniform(sizes, budget)).then([images("v2")])
 }
 
+/// Applies edits that start a rollout, with `maxSurge: 1` and `maxUnavailable: 0`.
 fn edited<const N: usize>(sizes: &[i64], edits: [DsEdit; N]) -> Case {
     lockstep(&DsSpec::uniform(sizes, (1, 0))).then(edits.map(EditDs))
 }
@@ -164,12 +123,13 @@ fn interrupted(policy: &'static str, step: usize, edit: DsEdit) -> Case {
     lockstep(&spec).then([images("v2"), UntilRolloutStep(step), EditDs(edit)])
 }
 
-/// Compares a random rollout with its preview. Sometimes a user first scales an old role to zero.
+/// Compares a random rollout with the prediction of `kubectl lws preview`. Sometimes a user first
+/// scales an old role to zero.
 fn matches_preview(rng: &mut Rng) -> Case {
     let names: &[&str] = &["a", "b", "d"][..rng.choose(&[1, 2, 3])];
     let (mut roles, mut planned, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
     for name in names {
-        let desired = 1 + rng.below(6);
+        let desired = 1 + rng.u64(..6);
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0)]);
         planned.push(planner::Role {
             desired,
@@ -187,7 +147,7 @@ fn matches_preview(rng: &mut Rng) -> Case {
     let spec = DsSpec::new(roles);
     let mut case = lockstep(&spec);
     let mut rollout = Rollout::from_steady_state(&sizes, planned);
-    if names.len() > 1 && rng.chance(300) {
+    if names.len() > 1 && rng.random_bool(0.3) {
         case = case.then([Patch(first_child(&spec), json!({"spec": {"replicas": 0}}))]);
         rollout.old[0][0].groups = Default::default();
         sizes[0] = 0;

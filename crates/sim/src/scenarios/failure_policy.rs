@@ -2,7 +2,7 @@
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
-use super::crashes::case_at_every_request;
+use super::crashes;
 use super::prelude::*;
 use crate::invariants::objects::starts_deletion;
 
@@ -24,7 +24,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
         let rule = json!({"action": action, "containerNames": ["main"]});
         with(json!({"terminationGracePeriodSeconds": 2, "rules": [rule]}))
     };
-    let crash = || Group(0, 1, PodFault::Event(Event::Restart));
+    let crash = || DisruptPod(0, 1, PodFault::Event(Event::Restart));
     let crashed = |spec| {
         Case::running(spec)
             .termination_seconds(2)
@@ -34,20 +34,20 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
     };
     let deadlines = json!({"startupDeadlineSeconds": 900, "unreadyDeadlineSeconds": 60});
     vec![
-        case_at_every_request(
+        crashes::case_at_every_request(
             &name("crash"),
             crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),
         ),
-        case_at_every_request(
+        crashes::case_at_every_request(
             &name("fail_group"),
             crashed(on_crash("FailGroup")).check(serving_pods(0)),
         ),
         crashed(on_crash("RecreateGroupAndIgnoreMaxRestarts").max_restarts(0))
             .check(serving_pods(3))
-            .named(&name("uncounted")),
+            .named(&name("restart_is_not_counted")),
         Case::running(on_crash("RecreateGroup"))
             .then([
-                Group(0, 1, PodFault::Delete),
+                DisruptPod(0, 1, PodFault::Delete),
                 Settle,
                 image("v2"),
                 Settle,
@@ -63,23 +63,27 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
         Case::lws(with(deadlines.clone()).image(BROKEN).max_restarts(1))
             .then([Wait(500), CrashManager])
             .check(failures(&["StartupDeadlineExceeded"; 2]))
-            .named(&name("hung_start")),
+            .named(&name("startup_deadline")),
         Case::running(spec.clone())
             .then([Edit(json!({"failurePolicy": deadlines})), Settle])
-            .then([Group(0, 2, PodFault::StayUnready), Wait(30), CrashManager])
+            .then([
+                DisruptPod(0, 2, PodFault::StayUnready),
+                Wait(30),
+                CrashManager,
+            ])
             .check(failures(&["UnreadyDeadlineExceeded"]))
-            .named(&name("unready")),
+            .named(&name("unready_deadline")),
         Case::running(with(deadlines))
-            .then([Group(0, 1, PodFault::Event(Event::Flap)), Settle])
+            .then([DisruptPod(0, 1, PodFault::Event(Event::Flap)), Settle])
             .check(no_pod_deleted)
-            .named(&name("flap")),
+            .named(&name("briefly_unready")),
         Case::running(spec.clone())
             .then([
                 crash(),
                 Settle,
                 CrashManager,
                 Settle,
-                Group(0, 1, PodFault::Delete),
+                DisruptPod(0, 1, PodFault::Delete),
             ])
             .check(failures(&["Deleted", "Error"]))
             .named(&name("no_policy")),

@@ -28,6 +28,7 @@ fn gang_per_group() -> LwsSpec {
     scheduled(json!({}))
 }
 
+/// Returns a spec in which all pods of the LeaderWorkerSet form one gang.
 fn single_gang() -> LwsSpec {
     scheduled(json!({"schedulingPolicy": {"gang": {}}}))
 }
@@ -183,7 +184,8 @@ fn deletion() -> Vec<Scenario> {
     ]
 }
 
-/// Returns the key of the first Workload of `demo`, whose suffix is an FNV hash of its UID.
+/// Returns the key of the first Workload of `demo`. Its suffix is the FNV-1a hash of the UID, in
+/// the form in which Go prints it.
 fn workload() -> Key {
     let printed = "(types.UID)uid-LeaderWorkerSet-demo-1";
     let hash = printed.bytes().fold(0x811c_9dc5_u32, |hash, byte| {

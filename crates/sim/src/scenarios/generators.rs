@@ -4,25 +4,25 @@
 
 use super::prelude::*;
 
-/// Adds faults, and draws their duration and the cluster configuration.
+/// Adds faults for a random number of steps, and chooses a random cluster configuration.
 pub fn add_faults(faults: Faults, case: Case, rng: &mut Rng) -> Case {
     let is_ds = case.setup.ds.is_some();
     let min_steps = if is_ds { 500 } else { 300 };
-    case.faults(faults, min_steps + rng.below(1200))
+    case.faults(faults, min_steps + rng.u64(..1200))
         .with(|setup| {
-            setup.processes = 1 + usize::from(rng.chance(400));
-            setup.max_unavailable_gate = rng.chance(700);
-            setup.election = !is_ds && setup.processes > 1 && rng.chance(500);
+            setup.processes = 1 + usize::from(rng.random_bool(0.4));
+            setup.max_unavailable_gate = rng.random_bool(0.7);
+            setup.election = !is_ds && setup.processes > 1 && rng.random_bool(0.5);
         })
 }
 
 /// Returns faults that crash the manager and fail its requests, but do not delay its watches.
 pub fn unreliable_manager() -> Faults {
     Faults {
-        crash: 2,
-        error: 20,
-        lost_response: 15,
-        coalesce: 300,
+        crash: 0.002,
+        error: 0.02,
+        lost_response: 0.015,
+        coalesce: 0.3,
         ..Faults::default()
     }
 }
@@ -30,25 +30,25 @@ pub fn unreliable_manager() -> Faults {
 /// Deletes an object after a random delay, and creates it again in half of the cases.
 fn delete_and_recreate(key: Key, manifest: Value, rng: &mut Rng) -> Vec<UserAction> {
     let cascade = rng.choose(&[Cascade::Background, Cascade::Foreground]);
-    let mut actions = vec![Wait(rng.below(20)), Delete(key.clone(), cascade, None)];
-    if rng.chance(500) {
-        actions.extend([Wait(rng.below(5)), Create(key, manifest)]);
+    let mut actions = vec![Wait(rng.u64(..20)), Delete(key.clone(), cascade, None)];
+    if rng.random_bool(0.5) {
+        actions.extend([Wait(rng.u64(..5)), Create(key, manifest)]);
     }
     actions
 }
 
 /// Generates a LeaderWorkerSet with at most one non-default feature.
-pub fn lws_spec(hash: bool, rng: &mut Rng) -> LwsSpec {
+pub fn lws_spec(is_hash: bool, rng: &mut Rng) -> LwsSpec {
     let base = LwsSpec::default();
-    let spec = match rng.below(12) {
+    let spec = match rng.u64(..12) {
         0 => base,
-        1 if hash => LwsSpec::new(3, 2).budget("25%", "25%"),
+        1 if is_hash => LwsSpec::new(3, 2).budget("25%", "25%"),
         1 => LwsSpec::new(3, 2),
         2 => base.budget(1, 0),
-        3 if hash => base.with(json!({"groupReplacementPolicy": "Immediate"})),
+        3 if is_hash => base.with(json!({"groupReplacementPolicy": "Immediate"})),
         3 => LwsSpec::new(3, 2).partition(1),
-        4 => base.max_restarts(if hash { 1 } else { 2 }),
-        5 if hash => base.backoff(20, 60),
+        4 => base.max_restarts(if is_hash { 1 } else { 2 }),
+        5 if is_hash => base.backoff(20, 60),
         5 => base.backoff(2, 8),
         6 => base.template(json!({"restartPolicy": "RecreateGroupAfterStart"})),
         7 => base.with(json!({"startupPolicy": "LeaderReady"})),
@@ -57,26 +57,26 @@ pub fn lws_spec(hash: bool, rng: &mut Rng) -> LwsSpec {
         10 => LwsSpec::new(2, 1),
         _ => base.template(json!({"restartPolicy": "None"})),
     };
-    if hash { spec.hash() } else { spec }
+    if is_hash { spec.hash() } else { spec }
 }
 
 /// Generates a LeaderWorkerSet and a subset of all faults, including random edits and deletions.
-pub fn lws(hash: bool, rng: &mut Rng) -> Case {
-    let spec = lws_spec(hash, rng);
+pub fn lws(is_hash: bool, rng: &mut Rng) -> Case {
+    let spec = lws_spec(is_hash, rng);
     let mut faults = Faults::random_subset(rng);
     let has = |field| spec.0["leaderWorkerTemplate"].get(field).is_some();
-    if hash && (has("maxGroupRestarts") || has("restartBackoff")) {
-        // Restart counts are handed over only if groups fail repeatedly.
-        faults.pod_failure = 50;
+    if is_hash && (has("maxGroupRestarts") || has("restartBackoff")) {
+        // A replacement group inherits a restart count only if groups fail repeatedly.
+        faults.pod_failure = 0.05;
     }
     add_faults(faults, Case::lws(spec), rng)
 }
 
 /// Adds an autoscaler with a changing load, and node outages, to [`lws`].
-pub fn autoscaled(hash: bool, rng: &mut Rng) -> Case {
-    lws(hash, rng)
+pub fn autoscaled(is_hash: bool, rng: &mut Rng) -> Case {
+    lws(is_hash, rng)
         .then([SetLoad(3)])
-        .with(|setup| setup.faults.node_outage = 3)
+        .with(|setup| setup.faults.node_outage = 0.003)
 }
 
 /// Rolls out a new image after `delay` seconds, without pod failures or further edits.
@@ -99,62 +99,62 @@ pub fn gang(rng: &mut Rng) -> Case {
         "rollout",
         "max_restarts",
     ]);
-    let replicas = rng.between(1, 3);
+    let replicas = rng.i64(1..=3);
     let size = if variant == "leader_only" {
         1
     } else {
-        rng.between(2, 3)
+        rng.i64(2..=3)
     };
-    let surge = i64::from(rng.chance(300));
+    let surge = i64::from(rng.random_bool(0.3));
     let scheduling = scheduling(variant, size, rng);
     let mut spec = LwsSpec::new(replicas, size)
-        .budget(surge, 1 - surge * i64::from(rng.chance(500)))
-        .partition(rng.chance(100).into())
+        .budget(surge, 1 - surge * i64::from(rng.random_bool(0.5)))
+        .partition(rng.random_bool(0.1).into())
         .with(json!({"scheduling": scheduling}));
-    if allows_leader_ready(&scheduling) && rng.chance(300) {
+    if allows_leader_ready(&scheduling) && rng.random_bool(0.3) {
         spec = spec.with(json!({"startupPolicy": "LeaderReady"}));
     }
-    if rng.chance(200) {
+    if rng.random_bool(0.2) {
         spec = spec.with(json!({"podTerminationPolicy": "Parallel"}));
     }
-    if rng.chance(150) {
+    if rng.random_bool(0.15) {
         spec = spec.with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     }
     if variant == "max_restarts" {
         spec = spec.max_restarts(2);
-    } else if rng.chance(300) {
+    } else if rng.random_bool(0.3) {
         let policy = rng.choose(&["None", "RecreateGroupAfterStart"]);
         spec = spec.template(json!({"restartPolicy": policy}));
     }
     let mut faults = Faults::random_subset(rng);
     let mut case = Case::lws(spec.clone());
     match variant {
-        "full_cluster" => faults.edit = 0,
+        "full_cluster" => faults.edit = 0.0,
         "deleted" => case = case.then(delete_and_recreate(demo(), spec.manifest(), rng)),
         "rollout" => {
-            case = case.then([Wait(rng.below(10)), image("v2")]);
-            if rng.chance(500) {
-                case = case.then([Wait(rng.below(5)), scale(rng.between(0, 3))]);
+            case = case.then([Wait(rng.u64(..10)), image("v2")]);
+            if rng.random_bool(0.5) {
+                case = case.then([Wait(rng.u64(..5)), scale(rng.i64(0..=3))]);
             }
         }
         _ => {}
     }
     case.setup.gangs = Some(GangConfig {
-        capacity: if rng.chance(500) {
+        capacity: if rng.random_bool(0.5) {
             GangConfig::AMPLE
         } else {
-            [(); 3].map(|()| rng.between(0, 6))
+            [(); 3].map(|()| rng.i64(0..=6))
         },
-        final_capacity: Some(match (variant, rng.below(10)) {
-            ("full_cluster", _) | (_, 0) => spread(rng.between(0, replicas * size - 1), rng),
+        final_capacity: Some(match (variant, rng.u64(..10)) {
+            ("full_cluster", _) | (_, 0) => spread(rng.i64(0..=replicas * size - 1), rng),
             (_, 1 | 2) if variant != "rack" => spread((replicas + surge) * size, rng),
             _ => GangConfig::AMPLE,
         }),
-        capacity_changes: rng.chance(500),
-        external_edits: rng.chance(500),
+        capacity_changes: rng.random_bool(0.5),
+        external_edits: rng.random_bool(0.5),
     });
-    if rng.chance(300) {
-        case.setup.termination_seconds = rng.below(30);
+    if rng.random_bool(0.3) {
+        case.setup.termination_seconds = rng.u64(..30);
     }
     add_faults(faults, case, rng)
 }
@@ -175,7 +175,7 @@ fn scheduling(variant: &str, size: i64, rng: &mut Rng) -> Value {
         json!({"replica": {"leader": gang, "worker": gang}}),
         json!({"replica": {"leader": {}}}),
     ];
-    let sets = [
+    let whole_lws = [
         gang,
         json!({"schedulingPolicy": {"gang": {}}, "disruptionMode": {"all": {}}}),
     ];
@@ -192,13 +192,13 @@ fn scheduling(variant: &str, size: i64, rng: &mut Rng) -> Value {
     let list: &[Value] = match variant {
         "per_group" | "leader_only" => &groups,
         "per_role" => &roles,
-        "per_lws" => &sets,
+        "per_lws" => &whole_lws,
         "basic" => &basics,
         "rack" => &racks,
-        _ => match rng.below(5) {
+        _ => match rng.u64(..5) {
             0 | 1 => &groups,
             2 => &roles,
-            3 => &sets,
+            3 => &whole_lws,
             _ => &basics,
         },
     };
@@ -227,7 +227,7 @@ fn spread(pods: i64, rng: &mut Rng) -> NodeCapacity {
 fn role(name: &'static str, max_replicas: i64, rng: &mut Rng) -> Role {
     Role {
         budget: ds_user::budget(rng),
-        ..Role::new(name, rng.between(1, max_replicas), (0, 1))
+        ..Role::new(name, rng.i64(1..=max_replicas), (0, 1))
     }
 }
 
@@ -249,13 +249,13 @@ pub fn ds(rng: &mut Rng) -> Case {
         "slices" => spec.slices = 2,
         "external" => {
             for role in &mut spec.roles {
-                role.external = rng.chance(700);
+                role.external = rng.random_bool(0.7);
             }
         }
         "immediate" => spec.policy = "Immediate",
         "sub-roles" => {
-            // The sub-roles stand for short and long prompts.
-            spec.roles[0].sub_roles = vec![("s", rng.between(1, 2)), ("l", rng.between(1, 2))]
+            // The sub-roles `s` and `l` serve short and long prompts.
+            spec.roles[0].sub_roles = vec![("s", rng.i64(1..=2)), ("l", rng.i64(1..=2))]
         }
         _ => {}
     }
@@ -264,14 +264,14 @@ pub fn ds(rng: &mut Rng) -> Case {
     match variant {
         "full_cluster" => {
             let groups: i64 = spec.roles.iter().map(|role| role.replicas).sum();
-            case.setup.capacity = Capacity::Nodes((groups + rng.between(0, 1)) as usize);
+            case.setup.capacity = Capacity::Nodes((groups + rng.i64(0..=1)) as usize);
             case = case.with_ds(|ds| ds.may_stall = true);
-            (faults.tampering, faults.edit) = (0, 0);
+            (faults.tampering, faults.edit) = (0.0, 0.0);
         }
         "deleted" => case = case.then(delete_and_recreate(ds_user::key(), spec.manifest(), rng)),
         _ => {
-            for _ in 0..rng.below(3) {
-                case = case.then([Wait(rng.below(30)), EditDs(DsEdit::random(rng))]);
+            for _ in 0..rng.u64(..3) {
+                case = case.then([Wait(rng.u64(..30)), EditDs(DsEdit::random(rng))]);
             }
         }
     }
@@ -281,12 +281,12 @@ pub fn ds(rng: &mut Rng) -> Case {
 /// Generates a DisaggregatedSet rollout in which only the controller removes groups.
 pub fn ds_rollout(rng: &mut Rng) -> Case {
     let mut spec = DsSpec::new([role("a", 4, rng), role("b", 4, rng)]);
-    if rng.chance(300) {
+    if rng.random_bool(0.3) {
         spec.roles.push(role("d", 3, rng));
     }
-    spec.slices = 1 + i64::from(rng.chance(200));
+    spec.slices = 1 + i64::from(rng.random_bool(0.2));
     let faults = Faults {
-        reject_pods: 0,
+        reject_pods: 0.0,
         ..Faults::control_plane()
     };
     let case = Case::ds(spec.manifest())
@@ -296,14 +296,14 @@ pub fn ds_rollout(rng: &mut Rng) -> Case {
 }
 
 /// Generates a DisaggregatedSet rollout whose children are run by the real controllers.
-pub fn ds_full_stack(rng: &mut Rng) -> Case {
+pub fn ds_with_real_children(rng: &mut Rng) -> Case {
     let mut manifest = DsSpec::new([role("a", 2, rng), Role::new("b", 1, (1, 0))]).manifest();
-    manifest["spec"]["roles"][1]["spec"]["leaderWorkerTemplate"]["size"] = json!(rng.between(1, 2));
+    manifest["spec"]["roles"][1]["spec"]["leaderWorkerTemplate"]["size"] = json!(rng.i64(1..=2));
     let faults = Faults {
-        tampering: 0,
-        pod_failure: 0,
-        edit: 0,
-        reject_pods: 0,
+        tampering: 0.0,
+        pod_failure: 0.0,
+        edit: 0.0,
+        reject_pods: 0.0,
         ..Faults::random_subset(rng)
     };
     let case = Case::ds_with_real_children(manifest).then([Wait(5), images("v2")]);

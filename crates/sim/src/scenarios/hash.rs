@@ -84,16 +84,16 @@ fn rollouts() -> Vec<Scenario> {
     vec![
         surging(4, 2)
             .then([image("v2")])
-            .check(rolled(4, 0))
+            .check(rolled_out(4, 0))
             .named("surge_keeps_all_groups_serving"),
         surging(20, 1)
             .then([image("v2")])
-            .check(rolled(20, 0))
+            .check(rolled_out(20, 0))
             .named("surge_with_twenty_groups"),
         running(3, 3)
             .then([image("v2")])
-            .check(rolled(3, 1))
-            .named("rollout_in_place"),
+            .check(rolled_out(3, 1))
+            .named("rollout_without_surge"),
         surging(2, 2)
             .then([place_exclusively(true)])
             .check(deleted_leaders(2))
@@ -119,7 +119,7 @@ fn rollouts() -> Vec<Scenario> {
             .check(all_updated)
             .named("broken_image_is_repaired"),
         running(3, 2)
-            .then([image(BROKEN), Wait(300), Group(0, 1, PodFault::Delete)])
+            .then([image(BROKEN), Wait(300), DisruptPod(0, 1, PodFault::Delete)])
             .then([Wait(300), image("v2")])
             .check(|world| {
                 let served: BTreeSet<_> = commits(world, Kind::Pod)
@@ -140,24 +140,24 @@ fn rollouts() -> Vec<Scenario> {
         running(3, 2)
             .termination_seconds(20)
             .then([image("v2")])
-            .check(rolled(3, 1))
+            .check(rolled_out(3, 1))
             .check(max_scheduled_groups(3))
             .named("replacement_waits_for_termination"),
         running(2, 2)
             .then([pause(true), image("v2"), Wait(300), pause(false)])
-            .check(rolled(2, 1))
+            .check(rolled_out(2, 1))
             .named("paused_deployment"),
     ]
 }
 
 fn failures() -> Vec<Scenario> {
-    let evict = |group| Group(group, 0, PodFault::Event(Event::Evict));
-    let lose_worker = || Group(0, 1, PodFault::Delete);
+    let evict = |group| DisruptPod(group, 0, PodFault::Event(Event::Evict));
+    let lose_worker = || DisruptPod(0, 1, PodFault::Delete);
     let fail =
         |times| Case::running(spec(1, 3).max_restarts(1)).repeat(times, &[lose_worker(), Settle]);
     vec![
         running(3, 2)
-            .then([Group(1, 1, PodFault::StayUnready), Wait(200), scale(2)])
+            .then([DisruptPod(1, 1, PodFault::StayUnready), Wait(200), scale(2)])
             .check(deleted_leaders(1))
             .check(|world| {
                 let deletion = commits(world, Kind::Pod)
@@ -183,7 +183,7 @@ fn failures() -> Vec<Scenario> {
             .check(deleted_leaders(1))
             .named("worker_deleted"),
         running(2, 3)
-            .then([Group(1, 2, PodFault::ForceDelete)])
+            .then([DisruptPod(1, 2, PodFault::ForceDelete)])
             .check(deleted_leaders(1))
             .named("worker_force_deleted"),
         running(2, 3)
@@ -199,7 +199,7 @@ fn failures() -> Vec<Scenario> {
             }))
             .named("replacement_inherits_restart_count"),
         fail(2)
-            .then([Group(0, 0, PodFault::Recover)])
+            .then([DisruptPod(0, 0, PodFault::Recover)])
             .check(deleted_leaders(2))
             .check(leaders_where(0, is_terminating))
             .named("exhausted_group_is_recovered"),
@@ -235,8 +235,8 @@ fn leaders_where(expected: usize, predicate: fn(&Value) -> bool) -> impl Check {
     }
 }
 
-/// Checks that a rollout replaced each group once and kept its budget.
-fn rolled(replicas: usize, max_unavailable: usize) -> impl Check {
+/// Checks that a rollout replaced each group once and respected `maxUnavailable`.
+fn rolled_out(replicas: usize, max_unavailable: usize) -> impl Check {
     move |world: &World| {
         deleted_leaders(replicas)(world)?;
         all_updated(world)?;

@@ -27,11 +27,12 @@ pub fn scenarios() -> Vec<Scenario> {
             .then([Edit(spec().image("v2").0)])
             .check(all_updated)
             .check(|world| equal("stalls", stalls(world).len(), 0))
-            .named("partition_stops_the_clock"),
+            .named("partition_suspends_the_progress_deadline"),
         Scenario::random("history", [8, 120], |rng| {
             let spec = spec().with(json!({"replicas": 1, "revisionHistoryLimit": 2}));
             let rollouts = ["v2", "v3", "v4", "v2"].map(|name| [image(name), Wait(600)]);
-            Case::lws(if rng.chance(500) { spec.hash() } else { spec })
+            let is_hash = rng.random_bool(0.5);
+            Case::lws(if is_hash { spec.hash() } else { spec })
                 .faults(unreliable_manager(), 3000)
                 .then([Wait(600)])
                 .then(rollouts.concat())
@@ -53,10 +54,11 @@ fn unstable(spec: LwsSpec, rng: &mut Rng) -> Case {
     let spec = spec
         .budget(surge, unavailable)
         .template(json!({"restartPolicy": restart_policy}));
-    // In an outage, the manager misses both the failure and the end of `minReadySeconds`.
+    // While its requests fail, the manager cannot act on the crash or on the end of
+    // `minReadySeconds`.
     let outage = FailRequests(rng.choose(&[0, 30]));
     Case::lws(spec)
-        .with(|setup| setup.max_unavailable_gate = rng.chance(500))
+        .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.5))
         .faults(unreliable_manager(), rng.choose(&[0, 3000]))
         .then([Wait(600), image(rng.choose(&[UNSTABLE, UNSTABLE_WORKERS]))])
         .then([Wait(15), CrashManager, outage, Wait(85), CrashManager])

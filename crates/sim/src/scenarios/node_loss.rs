@@ -4,12 +4,11 @@
 
 use lws_api::names::GROUP_READY;
 
-use super::crashes::at_every_request;
-use super::generators;
 use super::prelude::*;
+use super::{crashes, generators};
 use crate::actors::kubelet::is_condition_true;
 
-/// The length of an outage that outlasts the eviction of its pods, in seconds.
+/// The duration of a node outage that is long enough for the pods to be evicted, in seconds.
 const LONG_OUTAGE: u64 = 1200;
 
 fn with_readiness_gate(spec: LwsSpec) -> LwsSpec {
@@ -23,7 +22,7 @@ fn with_policy(spec: LwsSpec) -> LwsSpec {
 }
 
 fn outage(pod_index: usize, seconds: u64) -> UserAction {
-    Group(0, pod_index, PodFault::NodeOutage(seconds))
+    DisruptPod(0, pod_index, PodFault::NodeOutage(seconds))
 }
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -32,7 +31,7 @@ pub fn scenarios() -> Vec<Scenario> {
         ("ordinal", LwsSpec::new(1, 2)),
         ("hash", LwsSpec::new(1, 2).hash()),
     ] {
-        let hash = identity == "hash";
+        let is_hash = identity == "hash";
         let protected = with_policy(spec.clone()).max_restarts(0);
         for (pod_index, role) in ["leader", "worker"].into_iter().enumerate() {
             let name = |name: &str| format!("{identity}_{role}_{name}");
@@ -52,41 +51,41 @@ pub fn scenarios() -> Vec<Scenario> {
                 Case::running(protected.clone())
                     .then([outage(pod_index, 20), Wait(10), StallWatch(Kind::Node, 300)])
                     .check(no_pod_deleted)
-                    .named(&name("returns_unobserved")),
+                    .named(&name("recovers_while_node_watch_stalls")),
                 Case::running(with_readiness_gate(spec.clone()))
                     .then([outage(pod_index, LONG_OUTAGE)])
                     .check(serving_after(5, 0))
                     // Only a Hash group can be replaced while its old pods exist.
-                    .check(serving_after(400, if hash { 2 } else { 0 }))
+                    .check(serving_after(400, if is_hash { 2 } else { 0 }))
                     .check(|world| {
                         let live = pods_after(world, 400).filter(|pod| !is_terminating(pod));
-                        equal("idle pods", live.filter(|pod| !is_ready(pod)).count(), 0)
+                        equal("unready pods", live.filter(|pod| !is_ready(pod)).count(), 0)
                     })
                     .check(|world| {
                         let mut versions = commits(world, Kind::LeaderWorkerSet);
                         let is_reported = |lws: &Value| is_condition_true(lws, "NodeLost");
                         ensure(
                             versions.any(|commit| is_reported(&commit.object)),
-                            "not reported",
+                            "NodeLost was never True",
                         )?;
                         ensure(
                             !objects(world, Kind::LeaderWorkerSet).any(is_reported),
-                            "not cleared",
+                            "NodeLost is still True",
                         )
                     })
                     .named(&name("without_policy")),
             ]);
         }
         all.extend([
-            at_every_request(
+            crashes::at_every_request(
                 &format!("{identity}_crashes"),
                 protected,
                 [outage(1, LONG_OUTAGE)],
             ),
             Scenario::random(&format!("{identity}_random"), [40, 2_000], move |rng| {
-                let case = Case::lws(with_policy(generators::lws_spec(hash, rng)));
+                let case = Case::lws(with_policy(generators::lws_spec(is_hash, rng)));
                 let faults = Faults {
-                    node_outage: 3,
+                    node_outage: 0.003,
                     ..Faults::random_subset(rng)
                 };
                 generators::add_faults(faults, case, rng)
@@ -95,7 +94,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 &format!("{identity}_gated_rollout"),
                 [20, 1_000],
                 move |rng| {
-                    let spec = with_readiness_gate(generators::lws_spec(hash, rng));
+                    let spec = with_readiness_gate(generators::lws_spec(is_hash, rng));
                     generators::rollout(spec.with(json!({"startupPolicy": "LeaderReady"})), 30, rng)
                 },
             ),
@@ -122,7 +121,7 @@ fn pods_after(world: &World, seconds: i64) -> impl Iterator<Item = &Value> {
 
 fn serving_after(seconds: i64, expected: usize) -> impl Check {
     move |world: &World| {
-        let serving = pods_after(world, seconds).filter(|pod| serves(pod));
+        let serving = pods_after(world, seconds).filter(|pod| is_serving(pod));
         equal(
             &format!("serving pods after {seconds} s"),
             serving.count(),

@@ -105,6 +105,7 @@ fn rollouts() -> Vec<Scenario> {
             .check(deletions_per_group([1, 1, 1]))
             .named("surge_group_is_kept_until_the_end"),
         rollout(spec().budget(1, 1))
+            // A third-party scheduling gate keeps the surge group from being scheduled.
             .with(|setup| setup.gated_from = Some(2))
             .check(deletions_per_group([1, 1]))
             .named("gated_surge_group_does_not_block"),
@@ -125,7 +126,7 @@ fn rollouts() -> Vec<Scenario> {
             .check(all_updated)
             .named("autoscaling_during_rollout"),
         rollout(spec())
-            .then([Wait(1), Group(1, 0, PodFault::NodeOutage(900))])
+            .then([Wait(1), DisruptPod(1, 0, PodFault::NodeOutage(900))])
             .check(all_updated)
             .named("node_outage_during_rollout"),
         running()
@@ -187,18 +188,18 @@ fn failures() -> Vec<Scenario> {
             .named("exhausted_group_is_retained"),
         exhausted()
             .then([Settle, Delete(sts("demo"), Cascade::Foreground, None)])
-            .check(leader_is("demo-1", serves))
+            .check(leader_is("demo-1", is_serving))
             .named("exhausted_group_does_not_block_foreground_deletion"),
         Case::running(spec().backoff(20, 80))
             .repeat(3, &[delete_pod("demo-0-1"), Wait(30)])
             .check(|world| equal("deletions of group 1", deletions(world, 1), 0))
             .named("restart_backoff"),
         running()
-            .then([Group(0, 1, PodFault::NodeOutage(60))])
+            .then([DisruptPod(0, 1, PodFault::NodeOutage(60))])
             .check(no_pod_deleted)
             .named("short_node_outage"),
         running()
-            .then([Group(0, 1, PodFault::NodeOutage(900))])
+            .then([DisruptPod(0, 1, PodFault::NodeOutage(900))])
             .check(deletions_per_group([1]))
             .check(|world| at_most("deletions of group 1", deletions(world, 1), 1))
             .named("long_node_outage"),
@@ -213,8 +214,8 @@ fn random() -> Vec<Scenario> {
         }),
         Scenario::random("failing_pods", [20, 200], |rng| {
             let faults = Faults {
-                pod_failure: 60,
-                lag: 10,
+                pod_failure: 0.06,
+                lag: 0.01,
                 ..Faults::default()
             };
             Case::lws(generators::lws_spec(false, rng)).faults(faults, 1000)

@@ -49,15 +49,16 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
     } else {
         after_scaling
     };
-    // A group fails while its StatefulSet, as upstream or an earlier release left it, owns a claim.
-    let inherited =
+    // Upstream and earlier releases let the worker StatefulSet own its claims. Restore that state
+    // and fail the group, which deletes the StatefulSet.
+    let upstream_policy =
         json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
     let claim = key(Kind::PersistentVolumeClaim, "data-demo-0-1");
-    let takeover = running
+    let from_upstream = running
         .clone()
         .then([
             FailRequests(30),
-            Patch(key(Kind::StatefulSet, "demo-0"), inherited),
+            Patch(key(Kind::StatefulSet, "demo-0"), upstream_policy),
             Patch(claim, json!({"metadata": {"ownerReferences": null}})),
         ])
         .then([Wait(5), delete_pod("demo-0-1"), Settle, image("v2"), Settle])
@@ -69,7 +70,9 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
             .then([delete_pod("demo-0-1"), Settle, scale(1)])
             .check(first_claims_remain(after_scaling))
             .named(&name("scale_down")),
-        Scenario::random(&name("takeover"), SEEDS, move |_| takeover.clone()),
+        Scenario::random(&name("claims_from_upstream"), SEEDS, move |_| {
+            from_upstream.clone()
+        }),
         Scenario::random(&name("faults"), SEEDS, move |rng| {
             running.clone().faults(Faults::random_subset(rng), 800)
         }),
@@ -103,7 +106,7 @@ fn ds_retention(when_deleted: &str, when_scaled: &str) -> Scenario {
         .then([
             EditDs(DsEdit::Slices(1)),
             Settle,
-            EditDs(DsEdit::All(1)),
+            EditDs(DsEdit::AllReplicas(1)),
             Settle,
         ])
         .then([delete(ds_user::key())])
@@ -143,6 +146,7 @@ fn ds_retention_edits() -> [Scenario; 4] {
     ]
 }
 
+/// Checks that exactly the first `count` claims remain, in the order of groups and workers.
 fn first_claims_remain(count: usize) -> impl Check {
     move |world: &World| {
         let all = ["0", "0-1", "1", "1-1"].map(|pod| format!("data-demo-{pod}"));
@@ -152,7 +156,7 @@ fn first_claims_remain(count: usize) -> impl Check {
     }
 }
 
-/// Returns one case for each combination of kinds of children. Each has four pods.
+/// Returns one case for each combination of dependent objects. Each has four pods.
 fn variants() -> [(&'static str, Case); 8] {
     let base = || LwsSpec::new(2, 2);
     let unique = || base().with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
@@ -227,13 +231,13 @@ fn converged(world: &World, image: &str) -> Result<(), String> {
         .all()
         .filter(|(key, _)| &*key.namespace == "default")
     {
-        // Kubernetes never removes the history of a StatefulSet that does not exist.
+        // Kubernetes never deletes the ControllerRevisions of a StatefulSet that does not exist.
         let is_history = object.pointer("/data/spec/template").is_some();
         if controller(object).is_none() && *key != root(world.setup()) && !is_history {
             return Err(format!("{key} has no controller"));
         }
-        let serves = is_ready(object) && object["spec"]["containers"][0]["image"] == image;
-        if key.kind == Kind::Pod && !serves {
+        let is_serving = is_ready(object) && object["spec"]["containers"][0]["image"] == image;
+        if key.kind == Kind::Pod && !is_serving {
             return Err(format!("{key} is not ready with {image}"));
         }
     }
@@ -247,8 +251,8 @@ fn restore(backup: &World, rng: &mut Rng) -> Vec<UserAction> {
         .all()
         .filter(|(key, _)| &*key.namespace == "default");
     let mut kinds = Vec::from_iter(namespaced.map(|(key, _)| key.kind).collect::<BTreeSet<_>>());
-    kinds.sort_by_cached_key(|_| rng.draw());
-    let keeps_nodes = backup.setup().gangs.is_none() && rng.chance(500);
+    kinds.sort_by_cached_key(|_| rng.next_u64());
+    let keeps_nodes = backup.setup().gangs.is_none() && rng.random_bool(0.5);
     let mut user_actions = Vec::new();
     for kind in kinds {
         for (key, object) in backup.store.list(kind) {
@@ -260,7 +264,7 @@ fn restore(backup: &World, rng: &mut Rng) -> Vec<UserAction> {
             }
             user_actions.push(Create(key.clone(), object));
         }
-        user_actions.push(Wait(rng.below(3)));
+        user_actions.push(Wait(rng.u64(..3)));
     }
     user_actions
 }

@@ -11,7 +11,7 @@ use lws_api::names::annotation::RESTARTED_AT;
 use super::generators::unreliable_manager;
 use super::prelude::*;
 use crate::apiserver::Store;
-use crate::invariants::updated::{IMAGE, awaits_restart, matches_spec, whole_groups};
+use crate::invariants::updated::{IMAGE, awaits_restart, count_complete_groups, matches_spec};
 
 const SEEDS: [u64; 2] = [19, 375];
 
@@ -32,7 +32,7 @@ pub fn scenarios() -> Vec<Scenario> {
             )])
         }),
         scenario("two_images", |case, _, rng| {
-            case.then([image("v2"), Wait(rng.below(7)), image("v3")])
+            case.then([image("v2"), Wait(rng.u64(..7)), image("v3")])
         }),
         scenario("broken_image", |case, _, _| {
             case.then([image(BROKEN), Wait(600), image("v2")])
@@ -50,8 +50,9 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 fn random_spec(rng: &mut Rng) -> LwsSpec {
-    let spec = LwsSpec::new(rng.between(1, 4), 2);
-    if rng.chance(300) { spec.hash() } else { spec }
+    let spec = LwsSpec::new(rng.i64(1..=4), 2);
+    let is_hash = rng.random_bool(0.3);
+    if is_hash { spec.hash() } else { spec }
 }
 
 fn max_unavailable(spec: &LwsSpec) -> i64 {
@@ -64,11 +65,11 @@ fn max_unavailable(spec: &LwsSpec) -> i64 {
 fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
     let min_available = number(&spec.0, "/replicas") - max_unavailable(&spec);
     Case::lws(spec)
-        .with(|setup| setup.max_unavailable_gate = rng.chance(500))
+        .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.5))
         .termination_seconds(2)
         .then([Wait(600)])
-        .check(move |world| kept_budget(&world.store, min_available))
-        .check(finished)
+        .check(move |world| check_max_unavailable(&world.store, min_available))
+        .check(check_finished)
 }
 
 /// Creates a scenario with a random `maxSurge`, `maxUnavailable` and broken group. In half of the
@@ -77,12 +78,12 @@ fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
     Scenario::random(name, SEEDS, move |rng| {
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0), (2, 1)]);
         let mut spec = random_spec(rng).budget(surge, unavailable);
-        let group = rng.between(0, number(&spec.0, "/replicas") - 1) as usize;
+        let group = rng.i64(0..=number(&spec.0, "/replicas") - 1) as usize;
         let broken = match rng.choose(&[0, 1, 2, 3]) {
-            pod @ (0 | 1) => Some(Group(group, pod, PodFault::StayUnready)),
+            pod @ (0 | 1) => Some(DisruptPod(group, pod, PodFault::StayUnready)),
             2 => {
                 spec = spec.max_restarts(0);
-                Some(Group(group, 1, PodFault::Delete))
+                Some(DisruptPod(group, 1, PodFault::Delete))
             }
             _ => None,
         };
@@ -96,7 +97,7 @@ fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
 
 /// Runs `kubectl rollout restart` on the leader workload.
 fn restart(case: Case, patch: fn(Key, Value) -> UserAction) -> Case {
-    let kind = if case.setup.hash {
+    let kind = if case.setup.hash_identity {
         Kind::Deployment
     } else {
         Kind::StatefulSet
@@ -105,12 +106,13 @@ fn restart(case: Case, patch: fn(Key, Value) -> UserAction) -> Case {
     case.then([patch(key(kind, "demo"), body)])
 }
 
-/// Checks that every group was replaced and that the rollout's annotation was removed.
-fn finished(world: &World) -> Result<(), String> {
+/// Checks that every group was replaced, and that the annotation with the number of groups before
+/// the rollout was removed.
+fn check_finished(world: &World) -> Result<(), String> {
     let store = &world.store;
     let lws = store.get(&demo()).ok_or("the LeaderWorkerSet is missing")?;
-    let updated = whole_groups(objects(world, Kind::Pod), |pod| {
-        serves(pod) && matches_spec(pod, lws) && !awaits_restart(store, pod)
+    let updated = count_complete_groups(objects(world, Kind::Pod), |pod| {
+        is_serving(pod) && matches_spec(pod, lws) && !awaits_restart(store, pod)
     });
     equal("updated groups", updated, number(lws, "/spec/replicas"))?;
     store
@@ -120,11 +122,11 @@ fn finished(world: &World) -> Result<(), String> {
         .try_for_each(|baseline| equal("rollout baseline", baseline, ""))
 }
 
-/// Checks that from the first edit on, as many groups serve as the budget requires, or as did
-/// at that time.
-fn kept_budget(store: &Store, min_available: i64) -> Result<(), String> {
+/// Checks that from the first edit on, at least `min_available` groups are serving, or as many as
+/// were at that edit.
+fn check_max_unavailable(store: &Store, min_available: i64) -> Result<(), String> {
     let mut pods = BTreeMap::new();
-    let mut floor = None;
+    let mut min_serving = None;
     let mut is_invalid = false;
     for commit in store.log() {
         match (commit.key.kind, commit.change) {
@@ -142,16 +144,16 @@ fn kept_budget(store: &Store, min_available: i64) -> Result<(), String> {
                 commit.key
             ));
         }
-        let serving = whole_groups(pods.values().copied(), serves);
+        let serving = count_complete_groups(pods.values().copied(), is_serving);
         if commit.by == "user" && commit.key.kind != Kind::Pod && commit.before.is_some() {
-            floor.get_or_insert(serving.min(min_available));
+            min_serving.get_or_insert(serving.min(min_available));
         }
-        if let Some(floor) = floor.filter(|floor| serving < *floor) {
+        if let Some(min_serving) = min_serving.filter(|min_serving| serving < *min_serving) {
             let (by, key, version) = (commit.by, &commit.key, commit.version);
             return Err(format!(
-                "{serving} groups serve instead of {floor} after {by} wrote {key} at {version}"
+                "{serving} groups serve instead of {min_serving} after {by} wrote {key} at {version}"
             ));
         }
     }
-    floor.map(drop).ok_or_else(|| "no edit was made".to_owned())
+    min_serving.map(drop).ok_or("no edit was made".into())
 }

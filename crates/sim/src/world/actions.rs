@@ -1,4 +1,6 @@
 //! Lists the possible next steps of the simulation with their probabilities, and performs one.
+//!
+//! An [`Actor`] is a component of the cluster, and a manager is a replica of `lws-manager`.
 
 use std::sync::Arc;
 
@@ -14,11 +16,11 @@ use crate::apiserver::Kind;
 use crate::invariants::{Violation, WriteContext};
 use crate::replica::{ManagerState, RequestState, RunningReconcile, Watch};
 
-use super::{Action, Actor, World, at};
+use super::{Action, Actor, World, wall_time};
 
 impl World {
     /// Returns the actions that can happen now, each with its weight, a relative probability.
-    pub(super) fn enabled(&mut self) -> Vec<(Arc<Action>, u64)> {
+    pub(super) fn enabled_actions(&mut self) -> Vec<(Arc<Action>, u64)> {
         let is_expired = self.pod_timer.is_some_and(|due| due <= self.now);
         if is_expired || self.cached_actions.0 != self.store.version() {
             self.pod_timer = self.next_pod_timer();
@@ -61,7 +63,7 @@ impl World {
     fn weight(&self, actor: Actor, weight: u64) -> u64 {
         if self.is_paused(actor) {
             0
-        } else if self.setup.faults.slow && self.is_faulty() && self.starved == actor {
+        } else if self.setup.faults.slow && self.is_faulty() && self.slow_actor == actor {
             1
         } else {
             weight * 20
@@ -75,12 +77,13 @@ impl World {
                 continue;
             };
             let is_frozen = self.is_frozen(index);
-            for (position, work) in manager.reconciles.iter().enumerate() {
-                if self.can_advance(manager, work, is_frozen) {
-                    // A pause does not hold back a request that was sent under the Lease. Leader
-                    // election assumes that requests arrive before the Lease expires.
-                    let is_in_transit =
-                        self.setup.election && matches!(work.request_state, RequestState::Sent(_));
+            for (position, reconcile) in manager.reconciles.iter().enumerate() {
+                if self.can_advance(manager, reconcile, is_frozen) {
+                    // With leader election, a request in flight is delivered even while reconciles
+                    // are paused, because the protocol assumes that requests arrive before the
+                    // Lease expires.
+                    let is_in_transit = self.setup.election
+                        && matches!(reconcile.request_state, RequestState::Sent(_));
                     let weight = self.weight(Actor::Reconciles, 6).max(is_in_transit.into());
                     actions.push((Action::Reconcile(index, position), weight));
                 }
@@ -128,8 +131,8 @@ impl World {
         let Some(candidate) = &manager.candidate else {
             return;
         };
-        let is_cut_off = candidate.needs_server() && self.is_server_down();
-        if (candidate.is_due(self.now) || manager.can_release()) && !is_cut_off {
+        let is_blocked = candidate.needs_server() && self.is_server_down();
+        if (candidate.is_due(self.now) || manager.can_release()) && !is_blocked {
             actions.push((Action::Elect(index), self.weight(Actor::Reconciles, 6)));
         }
         if candidate.has_pending_event(&self.store) && !self.is_stalled(manager, Kind::Lease) {
@@ -142,23 +145,23 @@ impl World {
         self.is_server_down() || until.is_some_and(|until| *until > self.now)
     }
 
-    /// Returns whether a manager process is frozen.
+    /// Returns whether a manager process is suspended, as by SIGSTOP.
     fn is_frozen(&self, index: usize) -> bool {
         let until = self.active_faults.frozen.get(&index);
         until.is_some_and(|until| *until > self.now)
     }
 
     /// Returns whether a reconcile can advance. A sent request reaches the API server even if its
-    /// process is frozen, but no request is sent after the Lease's write deadline.
+    /// manager is suspended, but no request is sent once the manager's Lease is about to expire.
     fn can_advance(
         &self,
         manager: &ManagerState,
-        work: &RunningReconcile,
+        reconcile: &RunningReconcile,
         is_frozen: bool,
     ) -> bool {
-        let is_sent = matches!(work.request_state, RequestState::Sent(_));
-        let is_idle = matches!(work.request_state, RequestState::Idle);
-        let waits = work.slow_until > self.now
+        let is_sent = matches!(reconcile.request_state, RequestState::Sent(_));
+        let is_idle = matches!(reconcile.request_state, RequestState::Idle);
+        let waits = reconcile.slow_until > self.now
             || (is_sent && self.is_server_down())
             || (is_frozen && !is_sent);
         !waits && (!is_idle || manager.may_write(self.now))
@@ -167,9 +170,9 @@ impl World {
     /// Returns the possible actions of Kubernetes.
     fn cluster_actions(&self) -> Vec<(Action, Actor)> {
         if let Some(ds) = &self.setup.ds {
-            return self.enabled_with_ds(ds);
+            return self.ds_cluster_actions(ds);
         }
-        let mut actions = self.workload_actions(self.setup.hash);
+        let mut actions = self.workload_actions(self.setup.hash_identity);
         actions.extend(self.garbage_collector_actions());
         actions.extend(self.scheduler_actions());
         for (key, _) in self.store.list(Kind::LeaderWorkerSet) {
@@ -195,14 +198,16 @@ impl World {
         actions
     }
 
-    /// Returns the actions for StatefulSets, and optionally for Deployments and ReplicaSets.
+    /// Returns the actions of the StatefulSet controller, and optionally of the Deployment and
+    /// ReplicaSet controllers.
     pub(super) fn workload_actions(&self, deployments: bool) -> Vec<(Action, Actor)> {
-        let (store, gate) = (&self.store, self.setup.max_unavailable_gate);
+        let (store, feature_gate) = (&self.store, self.setup.max_unavailable_gate);
         let keys = move |kind| store.list(kind).map(|(key, _)| key);
         let mut actions = Vec::new();
         let mut add =
             |actor, by: &'static str, write| actions.push((Action::Write(by, write), actor));
-        for write in keys(Kind::StatefulSet).filter_map(|key| stateful_set::next(store, key, gate))
+        for write in
+            keys(Kind::StatefulSet).filter_map(|key| stateful_set::next(store, key, feature_gate))
         {
             add(Actor::StatefulSets, "statefulset-controller", write);
         }
@@ -232,7 +237,7 @@ impl World {
         let capacity = self.setup.capacity;
         match action {
             _ if self.waits_for_node(action) => true,
-            Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
+            Action::Kubelet(_, Event::Bind) => !capacity.can_bind_pod(&self.store),
             Action::Kubelet(key, Event::Restart) => {
                 let due = self.store.get(key).and_then(|pod| kubelet::crash_time(pod));
                 due.is_some_and(|due| due > self.store.now())
@@ -241,24 +246,25 @@ impl World {
                 self.exit_time(key).is_some_and(|end| end > self.now)
             }
             Action::Child(_, child_lws::Operation::CreateLeader(_)) => {
-                !capacity.admits(&self.store) || self.active_faults.pods_rejected > self.now
+                !capacity.can_create_pod(&self.store) || self.active_faults.pods_rejected > self.now
             }
             // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
             Action::Write(_, Write::Create(key, pod) | Write::Generate(key, pod)) => {
                 key.kind == Kind::Pod
-                    && (!capacity.admits(&self.store) || self.is_backing_off(key, pod))
+                    && (!capacity.can_create_pod(&self.store) || self.is_backing_off(key, pod))
             }
             _ => false,
         }
     }
 
     fn is_available(&self) -> bool {
-        let mut sets = self
+        let mut resources = self
             .store
             .list(Kind::DisaggregatedSet)
             .chain(self.store.list(Kind::LeaderWorkerSet));
-        sets.next()
-            .is_some_and(|(_, set)| kubelet::is_condition_true(set, "Available"))
+        resources
+            .next()
+            .is_some_and(|(_, resource)| kubelet::is_condition_true(resource, "Available"))
     }
 
     pub(super) fn perform(&mut self, action: Action) -> Result<(), Violation> {
@@ -280,7 +286,7 @@ impl World {
             Action::Kubelet(key, event) => self.kubelet(&key, event),
             Action::Child(key, step) => {
                 let is_bound = self.setup.capacity == Capacity::Unlimited;
-                child_lws::perform(&mut self.store, &key, step, is_bound, at(self.now));
+                child_lws::perform(&mut self.store, &key, step, is_bound, wall_time(self.now));
             }
             Action::Schedule(step) => self.schedule(step),
             Action::Evict(key) => self.evict(&key),

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use lws_core::model::ObjectKey;
 
-use super::{World, at};
-use crate::actors::{controller, label, uid};
-use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
-use crate::invariants::{
-    Invariant, Violation, WriteContext, check_commit, check_converged, violated,
-};
+use super::{World, wall_time};
+use crate::actors::{label, uid};
+use crate::apiserver::{Change, Commit, Kind, is_terminating};
+use crate::invariants::objects::{controller_uid, lws_of};
+use crate::invariants::{Invariant, Violation, WriteContext, check_commit, check_converged};
 use crate::invariants::{ds, failure_policy, gang};
 use crate::replica::ManagerState;
 
@@ -37,24 +36,17 @@ impl World {
             self.check_gang_commit(&commit, context)?;
             let is_deleted = commit.change == Change::Deleted || is_terminating(&commit.object);
             if commit.key.kind == Kind::StatefulSet && is_deleted {
-                let leader = controller(&commit.object);
-                self.history
-                    .required_recreations
-                    .remove(leader.and_then(|o| o["uid"].as_str()).unwrap_or_default());
+                let leader = controller_uid(&commit.object).unwrap_or_default();
+                self.history.required_recreations.remove(leader);
             }
             if commit.key.kind == Kind::Pod && self.history.failures != before {
                 self.require_recreation(&commit, &before);
             }
         }
-        match self
-            .history
-            .failed_creates
-            .iter()
-            .find(|(_, at)| at.len() > 10)
-        {
-            Some((name, _)) => Err(violated(
-                Invariant::NoNameConflicts,
-                format!("pod {name} could not be created more than 10 times in a minute"),
+        let mut failed_creates = self.history.failed_creates.iter();
+        match failed_creates.find(|(_, times)| times.len() > 10) {
+            Some((name, _)) => Invariant::NoNameConflicts.fail(format!(
+                "pod {name} could not be created more than 10 times in a minute"
             )),
             None => Ok(()),
         }
@@ -67,26 +59,22 @@ impl World {
     pub fn check_converged(&self) -> Result<(), Violation> {
         let mut namespaces = self.store.list(Kind::Namespace);
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
-            return Err(violated(
-                Invariant::DeletionCompletes,
-                format!("{key} is still terminating"),
-            ));
+            return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));
         }
         if let Some(ds) = &self.setup.ds {
             return ds::check_converged(&self.store, &self.ds_history, ds.may_stall);
         }
         let processes = self.processes.iter().enumerate();
-        let leading =
-            processes.filter(|(_, manager)| manager.as_ref().is_some_and(|m| m.is_active));
-        let leading = leading.map(|(index, _)| index).collect();
+        let active = processes.filter(|(_, manager)| manager.as_ref().is_some_and(|m| m.is_active));
+        let active = active.map(|(index, _)| index).collect();
         if self.setup.gangs.is_some() {
-            return gang::check_converged(&self.store, &self.gang_history, &self.history, &leading);
+            return gang::check_converged(&self.store, &self.gang_history, &self.history, &active);
         }
-        check_converged(&self.store, &self.history, &leading)
+        check_converged(&self.store, &self.history, &active)
     }
 
     /// Records that a group must be recreated, if its restart policy requires that and a synced
-    /// manager had the failed pod in its cache.
+    /// manager had the failed pod in its cache. `before` holds the failure counts before the write.
     fn require_recreation(&mut self, commit: &Commit, before: &BTreeMap<String, u32>) {
         if !is_terminating(&commit.object)
             && failure_policy::has_action(&self.store, commit, "Ignore")
@@ -94,8 +82,8 @@ impl World {
             return;
         }
         let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
-        // A pod can be traced to its leader only while its StatefulSet exists.
-        let owner = controller(&commit.object).and_then(|o| o["uid"].as_str());
+        // The manager can find the leader of a pod only while the pod's controller exists.
+        let owner = controller_uid(&commit.object);
         let has_cached_pod = |manager: &ManagerState| {
             let cached = manager.runtime.cache().pod(&pod);
             manager.is_synced()
@@ -108,20 +96,17 @@ impl World {
         let observers =
             processes.filter(|(_, manager)| manager.as_ref().is_some_and(has_cached_pod));
         let observers: BTreeSet<usize> = observers.map(|(index, _)| index).collect();
-        let set = label(&commit.object, lws_api::names::label::NAME);
-        let lws = self
-            .store
-            .get(&Key::new(Kind::LeaderWorkerSet, &commit.key.namespace, set));
-        let recreates = lws.is_some_and(|lws| {
+        let recreates = lws_of(&self.store, commit).is_some_and(|lws| {
             lws["spec"]["leaderWorkerTemplate"]["restartPolicy"] == "RecreateGroupOnPodRestart"
                 && !is_terminating(lws)
         });
-        let mut sets = self
+        let mut workloads = self
             .store
             .all()
             .filter(|(key, _)| matches!(key.kind, Kind::StatefulSet | Kind::ReplicaSet));
-        let has_set = sets.any(|(_, set)| Some(uid(set)) == owner && !is_terminating(set));
-        if observers.is_empty() || !recreates || !has_set || commit.by == "garbage-collector" {
+        let has_owner =
+            workloads.any(|(_, object)| Some(uid(object)) == owner && !is_terminating(object));
+        if observers.is_empty() || !recreates || !has_owner || commit.by == "garbage-collector" {
             return;
         }
         let new = self
@@ -130,14 +115,14 @@ impl World {
             .iter()
             .filter(|(leader, count)| before.get(*leader) != Some(count))
             .map(|(leader, _)| leader.clone());
-        // A leftover pod of another revision does not belong to this leader.
+        // A pod that remains from another revision does not belong to this leader.
         let revision = label(&commit.object, lws_api::names::label::REVISION);
-        let is_same = |leader: &String| {
+        let has_same_revision = |leader: &String| {
             self.store.list(Kind::Pod).any(|(_, pod)| {
                 uid(pod) == leader && label(pod, lws_api::names::label::REVISION) == revision
             })
         };
-        let new: Vec<String> = new.filter(is_same).collect();
+        let new: Vec<String> = new.filter(has_same_revision).collect();
         for leader in new {
             self.history
                 .required_recreations
@@ -147,18 +132,14 @@ impl World {
         }
     }
 
-    /// Returns the number of pod deletions by any actor.
+    /// Returns the number of pod deletions by any client.
     pub fn pod_deletions(&self) -> u64 {
-        self.history
-            .pod_deletions
-            .values()
-            .map(|n| u64::from(*n))
-            .sum()
+        self.history.pod_deletions.values().sum::<u32>().into()
     }
 
-    /// Returns the number of leader deletions by any actor.
+    /// Returns the number of leader deletions by any client.
     pub fn group_deletions(&self) -> u64 {
-        if self.setup.hash {
+        if self.setup.hash_identity {
             return self.deleted_leaders().len().try_into().unwrap_or(u64::MAX);
         }
         // Leaders are named `demo-0`, and their workers `demo-0-1`.
@@ -189,7 +170,7 @@ impl World {
                 format!(
                     "{:>6} {:>10.3}s {symbol} {:<24} {:<40} {} {reason}\n",
                     c.version,
-                    c.at.duration_since(at(Duration::ZERO)).as_secs_f64(),
+                    c.at.duration_since(wall_time(Duration::ZERO)).as_secs_f64(),
                     c.by,
                     c.key.to_string(),
                     uid(&c.object)

@@ -1,4 +1,4 @@
-//! Single-stepping and state hashing for exhaustive search.
+//! The interface through which [`crate::exhaustive`] chooses each step and hashes the state.
 
 use std::sync::Arc;
 
@@ -29,9 +29,9 @@ impl World {
         self.distinct_actions().len().max(1)
     }
 
-    /// Returns the enabled actions, except for watch deliveries that carry no event.
+    /// Returns the possible actions, except for watch deliveries that carry no event.
     fn distinct_actions(&mut self) -> Vec<(Arc<Action>, u64)> {
-        let mut actions = self.enabled();
+        let mut actions = self.enabled_actions();
         actions.retain(|(action, _)| {
             let Action::Deliver(index, kind) = **action else {
                 return true;
@@ -56,17 +56,17 @@ impl World {
         let is_startup = |(action, _): &(Arc<Action>, u64)| {
             matches!(**action, Action::List(..) | Action::Lead(_))
         };
-        while let Some((action, _)) = self.enabled().into_iter().find(is_startup) {
+        while let Some((action, _)) = self.enabled_actions().into_iter().find(is_startup) {
             self.perform(Arc::unwrap_or_clone(action))?;
         }
         Ok(())
     }
 
-    /// Takes a step and returns its description and result.
-    pub fn choose(&mut self, number: usize) -> (String, Result<(), Violation>) {
+    /// Takes the step with this index, and returns its description and result.
+    pub fn choose(&mut self, index: usize) -> (String, Result<(), Violation>) {
         // Reset the generator so that equal states have equal successors.
         self.rng = Rng::new(0);
-        match self.distinct_actions().into_iter().nth(number) {
+        match self.distinct_actions().into_iter().nth(index) {
             Some((action, _)) => {
                 let name = format!("{action:?}");
                 let result = self.perform(Arc::unwrap_or_clone(action));
@@ -106,7 +106,7 @@ impl World {
         into.hash_debug(&(
             &history.recreations,
             &history.pod_deletions,
-            history.may_repeat,
+            history.writes_may_repeat,
         ));
         into.hash_debug(&history.ready_leaders);
     }

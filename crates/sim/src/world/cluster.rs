@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
 use serde_json::{Value, json};
 
-use super::{NODES, World, at};
+use super::{NODES, World, wall_time};
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, controller, kubelet, label, number, uid, user};
@@ -17,23 +17,23 @@ impl World {
     pub(super) fn write(&mut self, by: &'static str, write: Write) {
         let rejects_pods = self.active_faults.pods_rejected > self.now;
         match write {
-            // Only the StatefulSet controller creates the other kinds by name.
+            // Apart from ReplicaSets, only the StatefulSet controller creates objects by name.
             Write::Create(key, body) if key.kind != Kind::ReplicaSet => {
-                let set = workload_key(&key, &body);
-                let body = self.gated(body);
+                let workload = workload_key(&key, &body);
+                let body = self.add_queue_gate(body);
                 let is_rejected = rejects_pods && key.kind == Kind::Pod;
                 let is_created =
                     !is_rejected && api::create(&mut self.store, by, key.clone(), body).is_ok();
                 if !is_created && !is_rejected {
-                    self.record_name_conflict(&set, &key);
+                    self.record_name_conflict(&workload, &key);
                 }
-                self.update_backoff(set, is_created);
+                self.update_backoff(workload, is_created);
             }
             Write::Generate(key, body) => {
-                let set = workload_key(&key, &body);
+                let workload = workload_key(&key, &body);
                 let is_created =
                     !rejects_pods && api::generate(&mut self.store, by, &key, body).is_ok();
-                self.update_backoff(set, is_created);
+                self.update_backoff(workload, is_created);
             }
             // A failed write is recomputed from the new state in a later step.
             write => drop(write.perform(&mut self.store, by)),
@@ -54,16 +54,19 @@ impl World {
     /// Returns whether a pod's workload is backing off after a failed create.
     pub(super) fn is_backing_off(&self, key: &Key, pod: &Value) -> bool {
         let mut backoffs = self.failed_creates.iter();
-        backoffs.any(|(set, (_, until))| *until > self.now && *set == workload_key(key, pod))
+        backoffs
+            .any(|(workload, (_, until))| *until > self.now && *workload == workload_key(key, pod))
     }
 
     /// Records that a worker StatefulSet could not create a pod because its name is taken.
-    fn record_name_conflict(&mut self, set: &Key, pod: &Key) {
-        let is_avoidable = self.store.get(set).is_some_and(|set| {
-            !self.history.planned_from_stale_cache.contains(uid(set))
-                && controller(set).is_some_and(|owner| owner["kind"] == "Pod")
+    fn record_name_conflict(&mut self, workload: &Key, pod: &Key) {
+        let is_avoidable = self.store.get(workload).is_some_and(|workload| {
+            let exempt = &self.history.planned_from_stale_cache;
+            !exempt.contains(uid(workload))
+                && controller(workload).is_some_and(|owner| owner["kind"] == "Pod")
         });
-        // The manager does not wait for orphans, so conflicts with them are exempt.
+        // The manager does not wait for pods without a controller to be deleted, so conflicts with
+        // them are not counted.
         let existing = self.store.get(pod);
         if is_avoidable && existing.is_some_and(|pod| controller(pod).is_some()) {
             let (name, now) = (pod.name.to_string(), self.now.as_secs());
@@ -73,9 +76,9 @@ impl World {
         }
     }
 
-    /// Adds a third-party scheduling gate, as a queueing system would.
-    fn gated(&self, mut pod: Value) -> Value {
-        // A leader gets its group index from admission only.
+    /// Adds a third-party scheduling gate, as Kueue would, if `Setup::gated_from` selects the pod.
+    fn add_queue_gate(&self, mut pod: Value) -> Value {
+        // A leader has no group index label before admission, so use its ordinal.
         let index = match label(&pod, names::GROUP_INDEX) {
             "" => label(&pod, "apps.kubernetes.io/pod-index"),
             index => index,
@@ -94,7 +97,8 @@ impl World {
         let removed: Timestamp = str_at(pod, "/metadata/deletionTimestamp")?.parse().ok()?;
         let grace = number(pod, "/metadata/deletionGracePeriodSeconds");
         let deleted = removed - SignedDuration::from_secs(grace);
-        let since_start = Duration::try_from(deleted.duration_since(at(Duration::ZERO))).ok()?;
+        let since_start =
+            Duration::try_from(deleted.duration_since(wall_time(Duration::ZERO))).ok()?;
         Some(since_start + Duration::from_secs(self.setup.termination_seconds))
     }
 
@@ -114,17 +118,17 @@ impl World {
         let available = self
             .store
             .list(Kind::ReplicaSet)
-            .map(|(_, set)| number(set, "/spec/minReadySeconds"))
+            .map(|(_, rs)| number(rs, "/spec/minReadySeconds"))
             .filter(|seconds| *seconds > 0)
             .flat_map(|seconds| pods().filter_map(move |pod| kubelet::available_at(pod, seconds)));
         let times = available.chain(pods().filter_map(kubelet::crash_time));
         let next = times.filter(|time| *time > self.store.now()).min()?;
-        Duration::try_from(next.duration_since(at(Duration::ZERO))).ok()
+        Duration::try_from(next.duration_since(wall_time(Duration::ZERO))).ok()
     }
 
     pub(super) fn kubelet(&mut self, key: &Key, event: Event) {
         let node = self.rng.choose(&NODES);
-        let node = self.place(key, node).unwrap_or(node);
+        let node = self.select_node(key, node).unwrap_or(node);
         let pod = self.store.get(key);
         match pod.and_then(|pod| kubelet::write(key.clone(), pod, event, node, self.store.now())) {
             Some(write) => self.write("kubelet", write),
@@ -159,7 +163,7 @@ impl World {
                 }
             }
             UserAction::Pod(key, event) => self.kubelet(&key, event),
-            UserAction::Group(group, worker, fault) => self.fail_pod(group, worker, fault),
+            UserAction::DisruptPod(group, worker, fault) => self.disrupt_pod(group, worker, fault),
             UserAction::CrashManager => self.crash_active_manager(),
             UserAction::StopManager => self.shut_down_active_manager(),
             UserAction::RejectPods(seconds) => self.active_faults.pods_rejected = after(seconds),

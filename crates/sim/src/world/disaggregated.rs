@@ -7,12 +7,12 @@ use super::{Action, Actor, ChildMode, DsConfig, World};
 use crate::actors::{child_lws, ds_user};
 use crate::apiserver::{Cascade, Commit, Kind};
 use crate::invariants::ds;
+use crate::invariants::objects::is_by_manager;
 use crate::invariants::{Violation, WriteContext};
-use crate::replica::Decision;
 
 impl World {
     /// Returns the possible actions of Kubernetes and the children.
-    pub(super) fn enabled_with_ds(&self, ds: &DsConfig) -> Vec<(Action, Actor)> {
+    pub(super) fn ds_cluster_actions(&self, ds: &DsConfig) -> Vec<(Action, Actor)> {
         let mut actions = Vec::new();
         match ds.children {
             ChildMode::Modeled => {
@@ -24,7 +24,7 @@ impl World {
             }
             ChildMode::Real => actions.extend(self.workload_actions(true)),
         }
-        let has_room = self.setup.capacity.binds(&self.store);
+        let has_room = self.setup.capacity.can_bind_pod(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
             match child_lws::kubelet(key, pod, has_room) {
                 Ok(Some(event)) => {
@@ -38,7 +38,7 @@ impl World {
         actions
     }
 
-    /// In lockstep mode, defers reconciles until no other action is enabled.
+    /// If [`DsConfig::lockstep`] is set, defers reconciles until no other action is possible.
     pub(super) fn enforce_lockstep(&self, actions: &mut Vec<(Arc<Action>, u64)>) {
         let is_dequeue = |action: &Action| matches!(action, Action::Dequeue(..));
         let is_lockstep = self.setup.ds.is_some_and(|ds| ds.lockstep);
@@ -47,25 +47,13 @@ impl World {
         }
     }
 
-    /// Records and checks a DisaggregatedSet plan.
-    pub(super) fn check_ds_decision(
-        history: &mut ds::History,
-        decision: &Decision<'_>,
-    ) -> Result<(), Violation> {
-        let Decision::Ds(snapshot, steps, at) = decision else {
-            return Ok(());
-        };
-        history.record_snapshot(snapshot);
-        ds::check_decision(snapshot, steps, *at)
-    }
-
     pub(super) fn check_ds_commit(
         &mut self,
         ds: &DsConfig,
         commit: &Commit,
         context: &WriteContext,
     ) -> Result<(), Violation> {
-        if commit.by.starts_with("lws") && commit.key.kind != Kind::Lease {
+        if is_by_manager(commit) && commit.key.kind != Kind::Lease {
             self.history.writes += 1;
         }
         ds::check_commit(
@@ -77,9 +65,9 @@ impl World {
         )
     }
 
-    /// Edits or deletes a random descendant of the DisaggregatedSet.
-    pub(super) fn disturb_ds_children(&mut self) {
-        if self.rng.chance(300) {
+    /// Edits or deletes a random descendant of the DisaggregatedSet, as the client `chaos`.
+    pub(super) fn inject_ds_child_fault(&mut self) {
+        if self.rng.random_bool(0.3) {
             if let Some((key, patch)) = ds_user::tamper(&self.store, &mut self.rng) {
                 // The child may have been deleted or replaced.
                 let _ = self.store.patch("chaos", &key, &patch);
@@ -92,12 +80,12 @@ impl World {
             Kind::Pod,
             Kind::RoleScaler,
         ];
-        let Some(key) = self
-            .pick_object(|kind, object| kinds.contains(&kind) && child_lws::is_descendant(object))
-        else {
+        let Some(key) = self.choose_object(|kind, object| {
+            kinds.contains(&kind) && child_lws::is_descendant(object)
+        }) else {
             return;
         };
-        let cascade = match (key.kind, self.rng.below(4)) {
+        let cascade = match (key.kind, self.rng.u64(..4)) {
             (Kind::LeaderWorkerSet, 0) => Cascade::Orphan,
             (_, 1) => Cascade::Foreground,
             (_, _) => Cascade::Background,

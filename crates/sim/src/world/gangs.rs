@@ -27,7 +27,7 @@ impl World {
             return Vec::new();
         }
         let mut actions = Vec::new();
-        for step in scheduler::next(&self.store, &self.assumed) {
+        for step in scheduler::next(&self.store, &self.reservations) {
             actions.push((Action::Schedule(step), Actor::Kubelet));
         }
         for write in scheduler::finalizer_removals(&self.store) {
@@ -42,8 +42,8 @@ impl World {
         // The scheduler retries after a conflict in a later step.
         let _ = match step {
             Operation::Reserve(group, placements) => {
-                self.gang_history.placed.extend(group);
-                self.assumed.assume(placements);
+                self.gang_history.scheduled.extend(group);
+                self.reservations.add(placements);
                 // Invalidate the cached actions, which changed without a write.
                 self.cached_actions.0 = 0;
                 return;
@@ -51,13 +51,14 @@ impl World {
             Operation::Bind(key, node) => {
                 let bound = json!({"spec": {"nodeName": node}});
                 let response = self.store.patch(by, &key, &bound);
-                self.assumed.prune(&self.store);
+                self.reservations.prune(&self.store);
                 response
             }
             Operation::UpdateStatus(key, status) => self.store.patch_status(by, &key, &status),
         };
     }
 
+    /// Sets the node capacity that applies once fault injection has ended.
     pub(super) fn apply_final_capacity(&mut self) {
         if let Some(capacity) = self.setup.gangs.and_then(|config| config.final_capacity) {
             set_capacity(&mut self.store, &capacity);
@@ -65,16 +66,16 @@ impl World {
     }
 
     /// Changes node capacity and edits scheduling objects at random.
-    pub(super) fn disturb_gangs(&mut self, faults: &Faults) {
+    pub(super) fn inject_gang_faults(&mut self, faults: &Faults) {
         let Some(config) = self.setup.gangs else {
             return;
         };
-        if config.capacity_changes && self.rng.chance(8) {
-            let capacity = [(); 3].map(|()| self.rng.between(0, 6));
+        if config.capacity_changes && self.rng.random_bool(0.008) {
+            let capacity = [(); 3].map(|()| self.rng.i64(0..=6));
             set_capacity(&mut self.store, &capacity);
         }
         if config.external_edits
-            && self.rng.chance(faults.tampering / 2)
+            && self.rng.random_bool(faults.tampering / 2.0)
             && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.rng)
         {
             // Random edits are often invalid, so rejections are ignored.
@@ -82,9 +83,9 @@ impl World {
         }
     }
 
-    /// Generates an edit that affects gang scheduling, in a quarter of the calls.
+    /// Generates an edit that affects gang scheduling, with a probability of 25%.
     pub(super) fn scheduling_edit(&mut self) -> Option<UserAction> {
-        if self.setup.gangs.is_none() || !self.rng.chance(250) {
+        if self.setup.gangs.is_none() || !self.rng.random_bool(0.25) {
             return None;
         }
         let lws = self.store.get(&user::demo())?;

@@ -9,10 +9,11 @@ use crate::actors::kubelet::{Event, UNREADY_LABEL};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating, str_at};
+use crate::invariants::objects::starts_deletion;
 
 impl World {
     /// Applies a fault to a pod of a group.
-    pub(super) fn fail_pod(&mut self, group: usize, worker: usize, fault: PodFault) {
+    pub(super) fn disrupt_pod(&mut self, group: usize, worker: usize, fault: PodFault) {
         let Some(key) = self.find_pod(group, worker) else {
             return;
         };
@@ -33,7 +34,8 @@ impl World {
         }
     }
 
-    /// Returns a pod by group, oldest leader first, and worker index.
+    /// Returns the pod with the worker index `worker` in a group. Groups are numbered by the age of
+    /// their leaders, and 0 is the oldest.
     fn find_pod(&self, group: usize, worker: usize) -> Option<Key> {
         let pods = || self.store.list(Kind::Pod);
         let mut leaders: Vec<_> = pods().filter(|(_, pod)| is_leader(pod)).collect();
@@ -60,11 +62,7 @@ impl World {
     /// Returns the UIDs of the deleted leaders, in order.
     pub fn deleted_leaders(&self) -> Vec<&str> {
         let deletions = self.store.log().iter().filter(|commit| {
-            let before = commit.before.as_ref();
-            let was_live = before.is_some_and(|before| !is_terminating(before));
-            let is_deleted = is_terminating(&commit.object)
-                || commit.change == crate::apiserver::Change::Deleted;
-            commit.key.kind == Kind::Pod && is_leader(&commit.object) && was_live && is_deleted
+            commit.key.kind == Kind::Pod && is_leader(&commit.object) && starts_deletion(commit)
         });
         deletions.map(|commit| uid(&commit.object)).collect()
     }

@@ -1,6 +1,8 @@
 //! Advances the manager replicas' watches, reconciles and requests, and injects request faults.
 //!
-//! `index` selects a replica, and `position` one of its running reconciles.
+//! `index` selects a replica of `lws-manager`, and `position` one of its running reconciles. A
+//! request passes through three steps: it is sent, the API server processes (*commits*) it, and its
+//! response arrives.
 
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use lws_core::runtime::COOLDOWN;
 
 use super::{CrashPoint, MANAGERS, World};
 use crate::apiserver::{Deletion, Key, Kind, Response, api};
-use crate::invariants::{Invariant, Violation, WriteContext, check_decision, violated};
+use crate::invariants::{Invariant, Violation, WriteContext, check_decision};
 use crate::mutants::Mutant;
 use crate::replica::candidate::{Candidate, RequestFault};
 use crate::replica::{Controller, ManagerState, RequestState, RunningReconcile, Watch, candidate};
@@ -19,12 +21,12 @@ use crate::replica::{Controller, ManagerState, RequestState, RunningReconcile, W
 impl World {
     /// Starts a manager, with a new holder identity if leader election is enabled.
     pub(super) fn start(&mut self, index: usize) {
-        if self.is_faulty() && self.rng.chance(self.setup.faults.stale_lists) {
-            self.first_lists_behind = self.first_lists_behind.max(self.rng.below(50));
+        if self.is_faulty() && self.rng.random_bool(self.setup.faults.stale_lists) {
+            self.initial_list_lag = self.initial_list_lag.max(self.rng.u64(..50));
         }
         let mutation = self.setup.mutation;
-        // The cooldown between reconciles lets the cache catch up, which hides races. Odd seeds run
-        // without it.
+        // The minimum interval between reconciles lets the cache catch up, which hides races. Odd
+        // seeds run without it.
         let cooldown = if self.setup.seed.is_multiple_of(2) {
             COOLDOWN
         } else {
@@ -47,7 +49,7 @@ impl World {
     /// Advances leader election by one step.
     pub(super) fn elect(&mut self, index: usize) -> Result<(), Violation> {
         let lease_fault = self.lease_fault();
-        let (now, wall) = (self.now, self.manager_clock());
+        let (now, wall_clock) = (self.now, self.manager_clock());
         let by = MANAGERS[index];
         let manager = running(&mut self.processes[index]);
         let (can_release, is_done) = (manager.can_release(), manager.reconciles.is_empty());
@@ -65,7 +67,7 @@ impl World {
         if can_release {
             candidate.start_release();
         }
-        candidate.step(&mut self.store, by, (now, wall), lease_fault);
+        candidate.step(&mut self.store, by, (now, wall_clock), lease_fault);
         if candidate.is_leader() && !manager.is_active {
             manager.lead(now);
         }
@@ -91,26 +93,25 @@ impl World {
     fn lease_fault(&mut self) -> Option<RequestFault> {
         if !self.is_faulty() {
             None
-        } else if self.rng.chance(self.setup.faults.error) {
+        } else if self.rng.random_bool(self.setup.faults.error) {
             Some(RequestFault::NotCommitted)
         } else {
-            let is_lost = self.rng.chance(self.setup.faults.lost_response);
+            let is_lost = self.rng.random_bool(self.setup.faults.lost_response);
             is_lost.then_some(RequestFault::ResponseLost)
         }
     }
 
+    /// Checks that a manager that has just written holds the Lease.
     fn check_lease_holder(&self, index: usize) -> Result<(), Violation> {
         let manager = self.processes.get(index).and_then(Option::as_ref);
         let writer = manager.and_then(|manager| manager.candidate.as_ref());
         let holder = candidate::holder(&self.store);
         match writer {
-            Some(writer) if holder != Some(&writer.identity) => Err(violated(
-                Invariant::SingleWriter,
-                format!(
-                    "{} writes while {holder:?} holds the Lease",
-                    writer.identity
-                ),
-            )),
+            Some(Candidate { identity, .. }) if holder != Some(identity.as_str()) => {
+                Invariant::SingleWriter.fail(format!(
+                    "{identity} writes while {holder:?} holds the Lease"
+                ))
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -132,11 +133,11 @@ impl World {
 
     /// Delivers a random number of watch events.
     pub(super) fn deliver(&mut self, index: usize, kind: Kind) {
-        let coalesce = self.is_faulty() && self.rng.chance(self.setup.faults.coalesce);
+        let coalesce = self.is_faulty() && self.rng.random_bool(self.setup.faults.coalesce);
         let burst = match (self.exploring, coalesce) {
             (true, _) => 1,
-            (false, true) => 1 + self.rng.below(12),
-            (false, false) => 1 + self.rng.below(3),
+            (false, true) => 1 + self.rng.u64(..12),
+            (false, false) => 1 + self.rng.u64(..3),
         };
         let manager = running(&mut self.processes[index]);
         let Watch::At(version) = manager.watches[&kind] else {
@@ -149,17 +150,18 @@ impl World {
         manager.deliver(kind, &pending[..end], coalesce, self.now);
     }
 
+    /// Sends a LIST or delivers its response.
     pub(super) fn list(&mut self, index: usize, kind: Kind) {
         let now = self.now;
         let newest = self.store.version();
-        let behind = self.first_lists_behind;
+        let list_lag = self.initial_list_lag;
         let manager = running(&mut self.processes[index]);
         match manager.watches.get(&kind) {
             Some(Watch::Unlisted) => {
                 // Only an initial LIST can be stale. A relist never moves the cache backwards.
                 let is_new = !manager.listed.contains(&kind);
                 let version = if is_new {
-                    newest.saturating_sub(behind).max(1)
+                    newest.saturating_sub(list_lag).max(1)
                 } else {
                     newest
                 };
@@ -169,13 +171,14 @@ impl World {
                 let version = *version;
                 manager.end_list(&self.store, kind, version, now);
                 if manager.is_synced() {
-                    self.first_lists_behind = 0;
+                    self.initial_list_lag = 0;
                 }
             }
             Some(Watch::At(_)) | None => {}
         }
     }
 
+    /// Starts a reconcile and checks the writes that it plans.
     pub(super) fn dequeue(
         &mut self,
         index: usize,
@@ -186,8 +189,7 @@ impl World {
         if let Some(Some(manager)) = self.processes.get_mut(index) {
             manager.dequeue(controller, now, at, &mut |decision| {
                 if !self.setup.standalone {
-                    result = check_decision(&decision)
-                        .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
+                    result = check_decision(&mut self.ds_history, &decision);
                 }
             });
         }
@@ -207,18 +209,16 @@ impl World {
             RequestState::Idle => {
                 let is_sent = manager.send(position, now, time, &mut |decision| {
                     if !self.setup.standalone {
-                        result = check_decision(&decision).and_then(|()| {
-                            Self::check_ds_decision(&mut self.ds_history, &decision)
-                        });
+                        result = check_decision(&mut self.ds_history, &decision);
                     }
                 });
                 if is_sent {
                     self.requests += 1;
                     request = self.requests;
-                    self.slow_down(index, position);
+                    self.inject_latency(index, position);
                     self.reconcile(index, position).request = request;
                     point = Some(CrashPoint::Sent);
-                    if self.is_crash(CrashPoint::Unsent, request) {
+                    if self.should_crash(CrashPoint::Unsent, request) {
                         self.crash(index);
                         return Ok(());
                     }
@@ -236,41 +236,42 @@ impl World {
                 point = Some(CrashPoint::Completed);
             }
         }
-        if point.is_some_and(|point| self.is_crash(point, request)) {
+        if point.is_some_and(|point| self.should_crash(point, request)) {
             self.crash(index);
         }
         result
     }
 
     /// Adds latency to a request at random.
-    fn slow_down(&mut self, index: usize, position: usize) {
-        if !self.is_faulty() || !self.rng.chance(self.setup.faults.latency) {
+    fn inject_latency(&mut self, index: usize, position: usize) {
+        if !self.is_faulty() || !self.rng.random_bool(self.setup.faults.latency) {
             return;
         }
-        let until = self.now + Duration::from_millis(1000 + self.rng.below(4000));
+        let until = self.now + Duration::from_millis(1000 + self.rng.u64(..4000));
         let reconcile = self.reconcile(index, position);
         reconcile.slow_until = until;
         let reason = reconcile.step().map(|step| step.reason);
         self.record_fault("slow", reason);
     }
 
-    /// Records a fault that hit a request.
+    /// Records for the coverage report that a fault affected a request.
     pub(super) fn record_fault(&mut self, fault: &'static str, reason: Option<Reason>) {
         if let Some(reason) = reason {
             self.coverage.insert((fault, reason.as_str()));
         }
     }
 
-    fn is_crash(&mut self, point: CrashPoint, request: u64) -> bool {
-        let is_due = self
+    /// Returns whether the setup specifies a crash at this stage of this request.
+    fn should_crash(&mut self, point: CrashPoint, request: u64) -> bool {
+        let is_crash_point = self
             .setup
             .crash
             .is_some_and(|c| c.request + 1 == request && c.point == point);
-        if is_due && let Some(crash) = self.setup.crash.take() {
-            self.first_lists_behind = crash.behind;
+        if is_crash_point && let Some(crash) = self.setup.crash.take() {
+            self.initial_list_lag = crash.list_lag;
             self.reached_crash_point = true;
         }
-        is_due
+        is_crash_point
     }
 
     pub(super) fn crash(&mut self, index: usize) {
@@ -278,10 +279,11 @@ impl World {
         self.stop_process(index);
     }
 
-    /// Stops a manager. Failures that only it could observe no longer require a recreation.
+    /// Stops a manager. A pod failure that only this manager could observe no longer requires the
+    /// recreation of its group.
     pub(super) fn stop_process(&mut self, index: usize) {
         self.processes[index] = None;
-        self.history.may_repeat = true;
+        self.history.writes_may_repeat = true;
         self.history.required_recreations.retain(|_, observers| {
             observers.remove(&index);
             !observers.is_empty()
@@ -307,9 +309,9 @@ impl World {
             Some(Intent::Delete { uid, .. }) => Some(uid.as_str().to_owned()),
             _ => None,
         };
-        let fault = self.draw_fault(request);
+        let fault = self.random_request_fault(request);
         if let Some(fault) = fault {
-            self.history.may_repeat |= fault == "lost response";
+            self.history.writes_may_repeat |= fault == "lost response";
             self.record_fault(fault, reason);
         }
         let response = match fault {
@@ -360,9 +362,9 @@ impl World {
     /// Drops all connections. Requests in flight fail, whether or not they were committed.
     pub(super) fn restart_server(&mut self) -> Result<(), Violation> {
         self.record_fault_for_all("server restart", None);
-        self.history.may_repeat = true;
+        self.history.writes_may_repeat = true;
         self.active_faults.server_down =
-            self.now + Duration::from_millis(1000 + self.rng.below(19_000));
+            self.now + Duration::from_millis(1000 + self.rng.u64(..19_000));
         let now = self.now;
         for index in 0..self.processes.len() {
             let Some(manager) = self.process(index) else {
@@ -381,11 +383,12 @@ impl World {
         Ok(())
     }
 
-    /// Fails a request in flight. If it is not committed yet, it has a 50% chance to be.
+    /// Fails a request in flight. If the API server has not processed it yet, it still takes effect
+    /// with a probability of 50%.
     fn interrupt_request(&mut self, index: usize, position: usize) -> Result<(), Violation> {
         match self.reconcile(index, position).request_state.clone() {
             RequestState::Idle => return Ok(()),
-            RequestState::Sent(request) if self.rng.chance(500) => {
+            RequestState::Sent(request) if self.rng.random_bool(0.5) => {
                 self.commit(index, position, &request)?
             }
             RequestState::Sent(_) | RequestState::Committed(_) => {}
@@ -414,7 +417,7 @@ impl World {
         api::perform(&mut self.store, by, request)
     }
 
-    fn draw_fault(&mut self, request: &Request) -> Option<&'static str> {
+    fn random_request_fault(&mut self, request: &Request) -> Option<&'static str> {
         if self.active_faults.requests_fail > self.now {
             return Some("error");
         }
@@ -423,21 +426,22 @@ impl World {
         }
         let can_conflict = matches!(request, Request::Patch { body, .. } if body["metadata"].get("resourceVersion").is_some());
         let faults = self.setup.faults.clone();
-        if can_conflict && self.rng.chance(faults.conflict) {
+        if can_conflict && self.rng.random_bool(faults.conflict) {
             return Some("conflict");
         }
-        if self.rng.chance(faults.error) {
-            return Some(if self.rng.chance(500) {
+        if self.rng.random_bool(faults.error) {
+            return Some(if self.rng.random_bool(0.5) {
                 "error"
             } else {
                 "throttled"
             });
         }
-        (request.is_write() && self.rng.chance(faults.lost_response)).then_some("lost response")
+        (request.is_write() && self.rng.random_bool(faults.lost_response))
+            .then_some("lost response")
     }
 }
 
-/// Returns a replica that has an enabled action, and therefore is not down.
+/// Returns a replica that is known to be running, because one of its actions was chosen.
 fn running(process: &mut Option<ManagerState>) -> &mut ManagerState {
     process.as_mut().expect("the manager is running")
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Action, Actor, NODES, World, at};
+use super::{Action, Actor, NODES, World, wall_time};
 use crate::actors::kubelet::Event;
 use crate::actors::scheduler::{is_live, node_name};
 use crate::actors::{Write, is_ready, placement};
@@ -48,10 +48,10 @@ impl World {
         if lost == self.unreachable_node {
             return Ok(());
         }
-        let returned = std::mem::replace(&mut self.unreachable_node, lost);
-        for (node, status) in [(returned, "True"), (lost, "Unknown")] {
+        let recovered = std::mem::replace(&mut self.unreachable_node, lost);
+        for (node, status) in [(recovered, "True"), (lost, "Unknown")] {
             let Some(node) = node else { continue };
-            let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": at(self.now).to_string()});
+            let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": wall_time(self.now).to_string()});
             let patch = json!({"status": {"conditions": [ready]}});
             let key = Key::new(Kind::Node, "", node);
             self.write("node-controller", Write::Status(key, patch));
@@ -77,6 +77,7 @@ impl World {
             .collect()
     }
 
+    /// Marks a ready pod on an unreachable node as unready, or deletes an unready one.
     pub(super) fn evict(&mut self, key: &Key) {
         let by = "node-controller";
         let pod = self.store.get(key).filter(|pod| is_ready(pod));
@@ -87,7 +88,7 @@ impl World {
         for condition in conditions.as_array_mut().into_iter().flatten() {
             if condition["type"] == "Ready" {
                 condition["status"] = json!("False");
-                condition["lastTransitionTime"] = json!(at(self.now).to_string());
+                condition["lastTransitionTime"] = json!(wall_time(self.now).to_string());
             }
         }
         let patch = json!({"status": {"conditions": conditions}});
@@ -103,7 +104,7 @@ impl World {
                 is_unready && outage.since + EVICTION_TIMEOUT > self.now
             }),
             Action::Kubelet(key, Event::Bind) => {
-                (outage.is_some() || self.setup.racks) && self.place(key, NODES[0]).is_none()
+                (outage.is_some() || self.setup.racks) && self.select_node(key, NODES[0]).is_none()
             }
             Action::Kubelet(key, _) => outage.is_some_and(|outage| {
                 let pod = self.store.get(key);
@@ -114,7 +115,7 @@ impl World {
     }
 
     /// Returns a feasible node for a pod, preferring `first`.
-    pub(super) fn place(&self, key: &Key, first: &str) -> Option<&'static str> {
+    pub(super) fn select_node(&self, key: &Key, first: &str) -> Option<&'static str> {
         let outage = self.outage().map(|outage| outage.node);
         let from = NODES.iter().position(|node| *node == first).unwrap_or(0);
         let mut nodes = NODES.into_iter().cycle().skip(from).take(NODES.len());

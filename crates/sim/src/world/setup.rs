@@ -19,7 +19,7 @@ pub struct Setup {
     pub seed: u64,
     /// The actions of the user, in order.
     pub user_actions: Vec<UserAction>,
-    /// Rates of random faults.
+    /// Probabilities of random faults.
     pub faults: Faults,
     /// Number of initial steps during which faults are injected.
     pub fault_steps: u64,
@@ -29,7 +29,7 @@ pub struct Setup {
     pub max_unavailable_gate: bool,
     /// A manager crash at an exact point.
     pub crash: Option<Crash>,
-    /// An injected bug.
+    /// The controller bug to inject, if any.
     pub mutation: Mutation,
     /// Prints every step.
     pub trace: bool,
@@ -39,12 +39,12 @@ pub struct Setup {
     pub gated_from: Option<i64>,
     /// Limit on the number of pods.
     pub capacity: Capacity,
-    /// Runs the real leader election instead of appointing a leader.
+    /// Runs the real leader election. Otherwise the simulator chooses the active manager.
     pub election: bool,
     /// Runs and checks the DisaggregatedSet controller.
     pub ds: Option<DsConfig>,
     /// Runs the Deployment and ReplicaSet controllers, which `groupIdentity: Hash` needs.
-    pub hash: bool,
+    pub hash_identity: bool,
     /// Watches PersistentVolumeClaims.
     pub claims: bool,
     /// Watches PodDisruptionBudgets.
@@ -74,7 +74,7 @@ impl Default for Setup {
             capacity: Capacity::Unlimited,
             election: false,
             ds: None,
-            hash: false,
+            hash_identity: false,
             claims: false,
             pdbs: false,
             gangs: None,
@@ -104,8 +104,12 @@ impl Setup {
         let ds = self.ds.is_some();
         let groups = self.controllers().contains(&Controller::Group);
         let gangs = !ds && self.gangs.is_some();
-        let deployments = if ds { groups } else { self.hash && !gangs };
-        let claims = self.claims && !self.hash && !gangs;
+        let deployments = if ds {
+            groups
+        } else {
+            self.hash_identity && !gangs
+        };
+        let claims = self.claims && !self.hash_identity && !gangs;
         [
             (Kind::DisaggregatedSet, ds),
             (Kind::RoleScaler, ds),
@@ -128,9 +132,9 @@ impl Setup {
         .collect()
     }
 
-    /// Returns the actors that faults can slow down or pause.
+    /// Returns the components that faults can slow down or pause.
     pub(super) fn actors(&self) -> &'static [Actor] {
-        let last = if self.hash {
+        let last = if self.hash_identity {
             Actor::ReplicaSets
         } else {
             Actor::Kubelet
@@ -150,9 +154,9 @@ impl Setup {
 pub enum CrashPoint {
     /// Before the request is sent.
     Unsent,
-    /// Before the API server commits it.
+    /// Before the API server processes it.
     Sent,
-    /// Before the response arrives.
+    /// After the API server has processed it, but before the response arrives.
     Committed,
     /// After the response arrives.
     Completed,
@@ -166,7 +170,7 @@ pub struct Crash {
     /// Stage of the request.
     pub point: CrashPoint,
     /// Number of versions by which the next manager's initial LISTs are stale.
-    pub behind: u64,
+    pub list_lag: u64,
 }
 
 /// The implementation of a DisaggregatedSet's child LeaderWorkerSets.
@@ -186,9 +190,11 @@ pub struct DsConfig {
     pub children: ChildMode,
     /// The cluster may be too small for `maxSurge` and `maxUnavailable`, so a rollout can stall.
     pub may_stall: bool,
-    /// Reconciles only when the rest of the cluster is idle, which makes rollout steps predictable.
+    /// Reconciles only when the rest of the cluster is idle, which makes the sequence of replica
+    /// counts predictable.
     pub lockstep: bool,
-    /// Only the controller removes ready groups, so `maxSurge` and `maxUnavailable` always hold.
+    /// Checks `maxUnavailable` against the stored pods after every scaling. This is valid only if
+    /// nothing but the controller removes ready groups.
     pub strict_budgets: bool,
 }
 

@@ -1,17 +1,19 @@
-//! Every interleaving in small clusters, up to a depth that depends on the test level.
+//! Explores every order of events in small clusters, up to a depth that depends on
+//! `LWS_TEST_LEVEL`.
 //!
 //! [`lws_sim::scenarios`] explains the fixtures and pod names.
 
 use lws_sim::actors::user::UserAction::{Apply, Delete};
 use lws_sim::actors::user::*;
 use lws_sim::apiserver::Cascade;
-use lws_sim::exhaustive::{Bound, explore};
+use lws_sim::exhaustive::{Limits, explore};
 use lws_sim::level::Level;
 use lws_sim::world::Setup;
 use serde_json::json;
 
-/// Explores `actions` with up to `crashes` manager crashes, after `running` has converged. The last
-/// argument is the search depth, in steps, at the standard and the full test level.
+/// Explores `actions` with up to `crashes` manager crashes, after the LeaderWorkerSet `running` has
+/// converged. The last argument is the search depth, in steps, at the standard and the full test
+/// level.
 fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standard, full]: [u8; 2]) {
     let setup = Setup {
         user_actions: running.into_iter().map(Apply).collect(),
@@ -22,8 +24,8 @@ fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standar
         Level::Standard => standard,
         Level::Full => full,
     };
-    match explore(&setup, actions, Bound { depth, crashes }) {
-        Ok(explored) => println!("depth {depth}, {crashes} crashes: {explored}"),
+    match explore(&setup, actions, Limits { depth, crashes }) {
+        Ok(stats) => println!("depth {depth}, {crashes} crashes: {stats:?}"),
         Err(found) => panic!("{:?} after {:#?}", found.violation, found.path),
     }
 }

@@ -16,79 +16,19 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 mod suites {
     use lws_sim::runner::run_suite;
 
-    #[test]
-    fn ordinal() {
-        run_suite("ordinal");
+    /// Defines a test for each suite of scenarios.
+    macro_rules! suite_tests {
+        ($($suite:ident),*) => {$(
+            #[test]
+            fn $suite() {
+                run_suite(stringify!($suite));
+            }
+        )*};
     }
 
-    #[test]
-    fn hash() {
-        run_suite("hash");
-    }
-
-    #[test]
-    fn disruption() {
-        run_suite("disruption");
-    }
-
-    #[test]
-    fn failure_policy() {
-        run_suite("failure_policy");
-    }
-
-    #[test]
-    fn gang() {
-        run_suite("gang");
-    }
-
-    #[test]
-    fn managers() {
-        run_suite("managers");
-    }
-
-    #[test]
-    fn node_loss() {
-        run_suite("node_loss");
-    }
-
-    #[test]
-    fn ds() {
-        run_suite("ds");
-    }
-
-    #[test]
-    fn ds_safe_rollouts() {
-        run_suite("ds_safe_rollouts");
-    }
-
-    #[test]
-    fn ds_steps() {
-        run_suite("ds_steps");
-    }
-
-    #[test]
-    fn rollouts() {
-        run_suite("rollouts");
-    }
-
-    #[test]
-    fn min_ready() {
-        run_suite("min_ready");
-    }
-
-    #[test]
-    fn budgets() {
-        run_suite("budgets");
-    }
-
-    #[test]
-    fn ownership() {
-        run_suite("ownership");
-    }
-
-    #[test]
-    fn crashes() {
-        run_suite("crashes");
+    suite_tests! {
+        ordinal, hash, disruption, failure_policy, gang, managers, node_loss, ds, ds_safe_rollouts,
+        ds_steps, rollouts, min_ready, budgets, ownership, crashes
     }
 
     #[test]

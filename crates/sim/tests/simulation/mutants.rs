@@ -22,7 +22,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (AlwaysAvailable, AccurateStatus, "ds/rollout_without_surge"),
     (InflatesUpdatedReplicas, UpdatedReplicas, "ordinal/rollout"),
     (SkipsService, Converges, "ordinal/rollout"),
-    (SkipsService, Converges, "hash/rollout_in_place"),
+    (SkipsService, Converges, "hash/rollout_without_surge"),
     (KeepsDrainedRevisions, Converges, "ds/rollout_without_surge"),
     (KeepsControllerRevisions, NoExtraObjects, "ordinal/rollout"),
     (IgnoresNamespaceDeletion, DeletionCompletes, "ordinal/namespace_deletion_with_exhausted_group"),
@@ -39,13 +39,13 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (DeletesRunningLeader, JustifiedPodDeletion, "ordinal/worker_force_deleted"),
     (IgnoresPendingPods, PendingGroupKept, "ordinal/failing_pods"),
     (SkipsRestartCount, RestartBudget, "ordinal/restart_budget"),
-    (SkipsCountHandover, RestartBudget, "hash/replacement_inherits_restart_count"),
+    (SkipsCountInheritance, RestartBudget, "hash/replacement_inherits_restart_count"),
     (SkipsBackoff, RestartBackoff, "ordinal/restart_backoff"),
     (WrongWorkerRevision, RevisionConsistency, "ordinal/rollout"),
     (RaisesPartition, PartitionNeverRises, "ordinal/rollout"),
     (ZeroPartition, MaxUnavailable, "ordinal/rollout"),
     (ExtraGroup, MaxSurge, "ordinal/rollout"),
-    (ExtraGroup, MaxSurge, "hash/rollout_in_place"),
+    (ExtraGroup, MaxSurge, "hash/rollout_without_surge"),
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
     (IgnoresGangPolicy, SchedulingObjects, "gang/min_count_follows_size"),
@@ -55,7 +55,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (GrowsInOneStep, RoleBudgets, "ds/rollout_without_surge"),
     (AssumesGroupsReady, RoleBudgets, "ds/broken_role_is_repaired"),
     (GrowsOldRevision, RolesAdvanceTogether, "ds/rollout_without_surge"),
-    (DrainsOneRole, WholeRevisions, "ds/no_role_is_left_alone"),
+    (DrainsOneRole, WholeRevisions, "ds/one_role_never_runs_alone"),
     (DeletesUndrained, DrainBeforeDelete, "ds/rollout_without_surge"),
     (IgnoresScalers, RoleReplicas, "ds/switching_scaling_mode_keeps_replicas"),
     (RemovesLiveSlice, SliceIsolation, "ds/rollout_without_surge"),
@@ -79,7 +79,7 @@ fn every_mutant_and_invariant_is_listed() {
 
 #[test]
 fn every_mutant_violates_its_invariant() {
-    let mut survivors = Vec::new();
+    let mut undetected = Vec::new();
     for (mutant, invariant, name) in DETECTIONS {
         let scenario = scenarios::find(name);
         let mut others = BTreeSet::new();
@@ -96,8 +96,8 @@ fn every_mutant_violates_its_invariant() {
         });
         match seed {
             Some(seed) => println!("{mutant:?} violates {invariant:?} in {name}:{seed}"),
-            None => survivors.push(format!("{mutant:?} in {name} caused only {others:?}")),
+            None => undetected.push(format!("{mutant:?} in {name} caused only {others:?}")),
         }
     }
-    assert!(survivors.is_empty(), "{survivors:#?}");
+    assert!(undetected.is_empty(), "{undetected:#?}");
 }

@@ -70,7 +70,7 @@ impl Cluster {
     }
 
     fn has_port_conflict(&self) -> bool {
-        Component::ALL.iter().any(|component| {
+        Component::CONTROL_PLANE.iter().any(|component| {
             process::tail(&self.log(*component)).contains("address already in use")
         })
     }
@@ -87,7 +87,7 @@ impl Cluster {
         self.prepare(state)?;
         let kubectl = self.layout.kubectl();
         symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(files::error("link", &kubectl))?;
-        let mut components = Component::ALL.to_vec();
+        let mut components = Component::CONTROL_PLANE.to_vec();
         if let Some(node) = node {
             node.prepare(&self.name, options.nodes > 0)?;
             components.extend(Component::NODE);
@@ -104,7 +104,8 @@ impl Cluster {
                 argv.extend(node::api_server_flags(&self.layout));
             }
             if component == Component::ApiServer && options.kubernetes == Kubernetes::V1_34 {
-                // The prebuilt etcd cannot serve streaming lists, and clients would lag by seconds.
+                // The etcd that is downloaded for 1.34 cannot serve streaming lists, which would
+                // delay clients by seconds.
                 argv.push("--feature-gates=WatchList=false".to_owned());
             }
             argv.extend(options.flags.get(&component).cloned().unwrap_or_default());
@@ -179,7 +180,7 @@ impl Cluster {
                 Component::ControllerManager => ports::tcp_probe(state.ports.controller_manager),
                 Component::Scheduler => ports::tcp_probe(state.ports.scheduler),
                 // These have no port to probe. The nodes become ready only if they work.
-                Component::Kwok | Component::NodeLink => true,
+                Component::Kwok | Component::ApiServerProxy => true,
                 Component::Node => self.real_node_is_ready(),
             })
         })

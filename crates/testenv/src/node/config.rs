@@ -1,4 +1,5 @@
-//! The configuration files of a real node, which unlike a fake one runs containers.
+//! The configuration files of the *real* node, which runs containers. The other, *fake* nodes are
+//! simulated by KWOK.
 
 use std::path::Path;
 

@@ -39,7 +39,7 @@ impl Image {
         self
     }
 
-    /// Links the BusyBox applets into `/bin`. The image must contain `/bin/busybox`.
+    /// Links the BusyBox commands into `/bin`. The image must contain `/bin/busybox`.
     #[must_use]
     pub fn with_shell(mut self) -> Self {
         self.shell = true;
@@ -121,7 +121,7 @@ fn architecture() -> &'static str {
     }
 }
 
-/// Creates an applet link unless the path exists.
+/// Creates a symlink to BusyBox unless the path exists.
 fn link_to_busybox(path: &Path) -> Result<()> {
     match std::os::unix::fs::symlink("/bin/busybox", path) {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
@@ -157,7 +157,7 @@ fn tar(archive: &Path, dir: &Path, names: &[&str]) -> Result<()> {
     process::output(&mut command).map(drop)
 }
 
-/// Hashes a layer with `sha256sum`, which is much faster than an unoptimized Rust build.
+/// Hashes a layer with `sha256sum`, which is much faster than hashing it in a debug build.
 fn digest(file: &Path) -> Result<String> {
     let text = process::output(Command::new("sha256sum").arg(file))?;
     let digest = text.split_whitespace().next().unwrap_or_default();

@@ -1,6 +1,7 @@
 #!/bin/sh
-# PID 1 of the real node. Sets up mounts and networking, then starts the daemons. If one of them
-# exits, so does this script, and the kernel kills the remaining processes.
+# PID 1 of the test node that runs containers. Sets up mounts and networking, then starts the
+# daemons. If one of them exits, so does this script, and the kernel kills the remaining processes.
+# `Node::script` in node.rs defines the upper-case variables.
 set -eu
 
 # Make the node's cgroup the root of a cgroup namespace, so that containers are created below it.
@@ -19,6 +20,7 @@ fi
 
 trap 'exit 1' TERM
 
+# Usage: run NAME COMMAND... Starts a daemon in the background and stops the node when it exits.
 run() {
     name="$1"
     shift
@@ -46,7 +48,8 @@ if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
     echo $$ >/sys/fs/cgroup/init/cgroup.procs
 fi
 
-# The kubelet and CNI have fixed paths in /var/lib. Replace it, but keep the cache if it is there.
+# The kubelet and CNI write to fixed paths in /var/lib, so hide the host's behind a tmpfs. If the
+# node's own directory is below /var/lib, keep that subtree visible.
 mount -t tmpfs node /run/staging
 cache="$(realpath "$NODE")"
 case "$cache" in /var/lib/*)
@@ -57,7 +60,8 @@ case "$cache" in /var/lib/*)
 esac
 mount --move /run/staging /var/lib
 
-# These sysctls apply to the whole host. The kubelet insists on setting six, so it gets copies.
+# These sysctls apply to the whole host, so make them read-only. The kubelet fails unless it can
+# set six of them, so mount writable copies over those.
 for directory in fs kernel vm; do
     mount --bind -o ro "/proc/sys/$directory" "/proc/sys/$directory"
 done

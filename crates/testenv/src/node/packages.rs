@@ -45,7 +45,7 @@ impl Packages {
         ],
         with_dependencies: true,
     };
-    /// The system libraries and programs that vLLM uses, such as `lscpu`.
+    /// The system libraries and programs, such as `lscpu`, that the vLLM inference server uses.
     pub(crate) const VLLM: Self = Self {
         names: &["coreutils", "dash", "libstdc++6", "util-linux"],
         with_dependencies: true,
@@ -139,11 +139,11 @@ fn dependency_closure(names: &[String], config: &Path) -> Result<Vec<String>> {
         "--no-enhances",
     ]);
     let text = process::output(command.args(names))?;
-    Ok(real_packages(&text))
+    Ok(parse_depends(&text))
 }
 
 /// Parses the output of `apt-cache depends`, skipping virtual packages and other architectures.
-fn real_packages(listing: &str) -> Vec<String> {
+fn parse_depends(listing: &str) -> Vec<String> {
     let lines = listing.lines();
     lines
         .filter(|line| !line.starts_with([' ', '<', '|']) && !line.contains(':'))
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn dependencies_are_the_lines_that_name_a_package() {
         let listing = "libc6\n  Depends: libgcc-s1\n  Depends: <virtual>\n<virtual>\nlibgcc-s1\nlibgcc-s1:i386\n";
-        assert_eq!(real_packages(listing), ["libc6", "libgcc-s1"]);
+        assert_eq!(parse_depends(listing), ["libc6", "libgcc-s1"]);
     }
 
     #[test]

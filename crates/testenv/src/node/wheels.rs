@@ -20,7 +20,8 @@ pub struct Wheels {
 }
 
 impl Wheels {
-    /// Ray without extras. To update it, list the packages that `pip download ray` fetches.
+    /// The distributed runtime Ray, without optional dependencies. To update it, list the packages
+    /// that `pip download ray` fetches.
     pub const RAY: Self = Self {
         requirements: include_str!("ray.txt"),
     };

@@ -7,6 +7,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
+/// The start time of a process, which distinguishes it from others that had the same PID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StartTime {
     /// Clock ticks since boot, field 22 of `/proc/<pid>/stat`.
@@ -28,6 +29,7 @@ impl StartTime {
     }
 }
 
+/// A pidfd. Unlike a PID, it never refers to a later process.
 pub(super) struct Handle(OwnedFd);
 
 impl Handle {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::interrupt::Interrupt;
 
+/// The start time of a process, which distinguishes it from others that had the same PID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StartTime {
     /// Date and time as printed by `ps`.
@@ -76,7 +77,10 @@ mod tests {
         assert!(!handle.wait(Duration::ZERO));
 
         handle.signal(Signal::TERM).unwrap();
-        assert!(handle.wait(Duration::from_secs(30)), "a zombie has exited");
+        assert!(
+            handle.wait(Duration::from_secs(30)),
+            "a zombie counts as exited"
+        );
         child.wait().unwrap();
         assert!(Handle::open(pid).is_none());
     }

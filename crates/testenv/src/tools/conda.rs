@@ -1,7 +1,7 @@
 //! Installs pinned conda-forge packages into the cache.
 //!
 //! The client is micromamba if it is on `PATH`. Otherwise it is `xtask/tools/conda-extract`, a
-//! small rattler-based program outside the workspace that is compiled only when it is needed.
+//! small program outside the workspace that is compiled only when it is needed.
 
 use std::env::consts::{ARCH, OS};
 use std::path::{Path, PathBuf};
@@ -82,7 +82,12 @@ impl Package {
             run_logged(command.args(["--no-deps", &spec]), task, &log, progress)?;
             self.verify_record(&prefix)?;
         } else {
-            run_logged(&mut self.rattler(cache, &prefix), task, &log, progress)?;
+            run_logged(
+                &mut self.conda_extract(cache, &prefix),
+                task,
+                &log,
+                progress,
+            )?;
         }
         let dir = cache.binaries(&self.id());
         files::remove(&dir)?;
@@ -90,7 +95,7 @@ impl Package {
         files::remove(&staging)
     }
 
-    fn rattler(self, cache: &Cache, prefix: &Path) -> Command {
+    fn conda_extract(self, cache: &Cache, prefix: &Path) -> Command {
         let archive = format!("{}/{}.{}", self.platform, self.id(), self.extension);
         let mut command = cargo();
         command
@@ -102,7 +107,7 @@ impl Package {
         command
     }
 
-    /// Compares the pin with the checksum against which micromamba verified the archive.
+    /// Checks that the checksum against which micromamba verified the archive is the pinned one.
     fn verify_record(self, prefix: &Path) -> Result<()> {
         let record = files::read(&prefix.join(format!("conda-meta/{}.json", self.id())))?;
         let record: Value =
@@ -170,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_pin_has_a_checksum() {
+    fn every_pinned_package_has_a_checksum() {
         for line in entries() {
             assert_eq!(Package::parse(line).unwrap().sha256.len(), 64, "{line}");
         }

@@ -18,7 +18,8 @@ use crate::progress::Progress;
 use crate::{files, process};
 
 pub(super) const KUBERNETES: &str = "k8s.io/kubernetes";
-/// Build stamps without which the server reports a wrong version and feature gates misbehave.
+/// The package whose version variables are set at link time. Without them, the components report a
+/// wrong version, on which the defaults of feature gates depend.
 const VERSION_PACKAGE: &str = "k8s.io/component-base/version";
 
 /// A Go `main` package and the module that pins its version.
@@ -107,7 +108,8 @@ impl Module {
         Ok(command)
     }
 
-    /// Disables inlining, which shortens the build, except in the control plane under benchmark.
+    /// Returns flags that shorten the build. Inlining stays enabled only for etcd and the default
+    /// Kubernetes version, which benchmarks run against.
     fn compiler_flags(&self) -> &'static str {
         if self.dir.ends_with("kubernetes") || self.dir.ends_with("etcd") {
             "-gcflags=all=-dwarf=false"
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_is_stamped_with_its_version() {
+    fn kubernetes_version_is_set_at_link_time() {
         let flags = Module::new("kubernetes", KUBERNETES, ".")
             .linker_flags()
             .unwrap();

@@ -22,6 +22,7 @@ const CONDA_PACKAGES: [&str; 5] = [
 ];
 const SITE_PACKAGES: &str = "lib/python3.12/site-packages";
 const REQUIREMENTS: &str = include_str!("requirements.txt");
+/// A vLLM plugin that implements the CPU operations that are missing from vLLM's PyPI package.
 const KERNELS: &str = include_str!("torch_kernels.py");
 const ENTRY_POINTS: &str = "[vllm.general_plugins]\ntorch_kernels = torch_kernels:register\n";
 const LAUNCHER: &str = "#!/usr/bin/env python3

@@ -1,4 +1,4 @@
-//! Adapts a GPU example to CPUs and a small model.
+//! Adapts a manifest in `examples/vllm`, which is written for GPUs, to CPUs and a small model.
 //!
 //! The example's probes, hooks, grace periods, policies and flags for peer discovery are unchanged.
 
@@ -40,7 +40,8 @@ pub(super) fn apply(lws: &mut Value, installation: &Path) -> Result<()> {
         *field(container, "/command/2")? = json!("/opt/vllm/model");
         *field(container, "/resources")? = json!({});
         list(container, "/args")?.extend(FLAGS.map(Value::from));
-        list(container, "/env")?.extend(ENV.map(|(k, v)| json!({"name": k, "value": v})));
+        list(container, "/env")?
+            .extend(ENV.map(|(name, value)| json!({"name": name, "value": value})));
         // The mount is writable so that Python caches bytecode for later starts.
         list(container, "/volumeMounts")?.push(json!({"name": "vllm", "mountPath": "/opt/vllm"}));
     }

@@ -1,4 +1,4 @@
-//! Reads streamed chat completions.
+//! Reads a response of vLLM's chat completions API, which streams it as server-sent events.
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Child, ChildStdout, Stdio};

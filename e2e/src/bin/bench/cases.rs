@@ -19,16 +19,18 @@ use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::recovery;
 use crate::report::{Limit, Measurement, Unit, median, table};
 
-/// The number of samples for the recreation latency.
+/// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
-/// Three writes (scheduling gate, worker StatefulSet, worker UIDs), events for the first two, and
-/// status updates when the group appears and when it becomes ready.
+/// The manager's requests for a new group: 3 writes (remove the leader's scheduling gate, create
+/// the worker StatefulSet, record the workers' UIDs), events for the first 2, and 2 status updates
+/// (when the group appears and when it becomes ready).
 const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2 + 2;
-/// A replacement adds a partition update and its event, an event while the new leader waits for the
-/// old workers, and a status update when the old group stops.
+/// The manager's requests for a group that a rollout replaces: those for a new group, a partition
+/// update and its event, an event while the new leader waits for the old workers to terminate, and
+/// a status update when the old group stops.
 const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 2 + 1 + 1;
-/// Four writes (revisions, Service, leader StatefulSet), four dry runs or event lists, four events,
-/// and three status updates for conditions.
+/// The manager's requests per LeaderWorkerSet: 4 writes (ControllerRevisions, Service, leader
+/// StatefulSet), 4 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
 const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -64,7 +66,7 @@ impl Case {
         value.get_name().to_owned()
     }
 
-    /// Returns the numbers of LeaderWorkerSets, groups per set and pods per group.
+    /// Returns the numbers of LeaderWorkerSets, groups per LeaderWorkerSet and pods per group.
     fn size(self) -> (u32, u32, u32) {
         match self {
             Self::Groups200 | Self::SteadyState | Self::Recreate | Self::Rollout => (1, 200, 4),
@@ -75,6 +77,7 @@ impl Case {
         }
     }
 
+    /// Sets the case name and the workload description of each result.
     fn label(self, mut results: Vec<Measurement>, workload: &str) -> Vec<Measurement> {
         for result in &mut results {
             result.case = self.name();
@@ -102,7 +105,9 @@ pub struct Benchmark {
 /// Recordings of the same workload as plain StatefulSets.
 struct Baseline {
     create: Recording,
+    /// The creation of pods with [`PodMetadata::Full`].
     create_with_metadata: Recording,
+    /// An image update of the StatefulSet that corresponds to the leaders.
     leader_rollout: Option<Recording>,
 }
 
@@ -145,7 +150,7 @@ impl Benchmark {
 
         self.cluster.progress.step(&format!("{shape}: manager"));
         let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
-        // Another controller under test may need more permissions than config/rbac grants.
+        // A binary passed with --manager may need more permissions than config/rbac grants.
         let (role, user) = (
             "--clusterrole=cluster-admin",
             format!("--user={MANAGER_USER}"),

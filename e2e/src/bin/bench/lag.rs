@@ -1,4 +1,4 @@
-//! Measures how long `status.readyReplicas` of one LeaderWorkerSet trails its pods.
+//! Measures the delay between groups becoming ready and `status.readyReplicas` counting them.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use lws_testenv::Request;
 use crate::objects::{FIRST_LWS, Shape};
 use crate::recorder::KWOK;
 
-/// Returns, for each n, the seconds from n groups being ready until a client saw at least n.
+/// Returns, for each n, the seconds from the n-th group becoming ready until a watch reported a
+/// `readyReplicas` of at least n. `ready_counts` has the reported values with their arrival times.
 ///
 /// Returns `None` if a pod or a count is missing from the input.
 pub fn status_lags(
@@ -50,6 +51,7 @@ mod tests {
 
     #[test]
     fn lag_runs_from_the_last_pod_of_a_group_to_the_first_status_that_counts_it() {
+        // The suffix of each pod's name, and the second at which the pod becomes ready.
         let requests = [("0", 1), ("1-1", 2), ("1", 3), ("0-1", 7)].map(|(pod, second)| Request {
             name: format!("{FIRST_LWS}-{pod}"),
             ..request(KWOK, "patch", "pods/status", second)

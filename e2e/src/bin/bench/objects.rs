@@ -76,6 +76,7 @@ impl fmt::Display for Shape {
     }
 }
 
+/// Builds a baseline StatefulSet. Only the number and size of its metadata values are realistic.
 fn stateful_set(lws: &str, name: &str, replicas: u32, metadata: PodMetadata) -> Value {
     let key = format!("{name:0>40}");
     let selector = match metadata {

@@ -13,10 +13,11 @@ use crate::watch::{Watch, Workload};
 
 /// The user name of kubectl.
 pub const ADMIN: &str = "admin";
-/// The user name of the fake kubelets.
+/// The user name of KWOK, which simulates the kubelets.
 pub const KWOK: &str = "kwok";
 
-/// The time allowed for all pods to become ready. Upstream takes over 500 s for the rollout.
+/// The time allowed for all pods to become ready. The upstream Go controller needs more than 500 s
+/// for the rollout.
 const READY_TIMEOUT: Duration = Duration::from_secs(900);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// An operation is complete once the manager has sent no request for this long.
@@ -99,6 +100,7 @@ impl Recorder<'_> {
         self.cluster().kubectl(&arguments).map(drop)
     }
 
+    /// Runs `operation`, and waits until this many workloads are ready at `generation`.
     fn record(
         self,
         workloads: usize,
@@ -141,7 +143,7 @@ impl Recorder<'_> {
         Ok((manager, cluster))
     }
 
-    /// Waits until the manager is idle, and returns all requests after `position`.
+    /// Waits until the manager is idle, and returns all requests after `position` in the audit log.
     pub fn wait_for_idle(self, position: u64) -> Result<Vec<Request>> {
         let mut last_request = Instant::now();
         self.follow(position, "the manager is idle", |batch| {
@@ -189,7 +191,7 @@ impl Recorder<'_> {
 
 /// Returns whether this is a request of the manager other than a watch or a Lease renewal.
 ///
-/// It matches the user name, because another controller under test has a different user agent.
+/// It matches the user name, because a binary passed with `--manager` has its own user agent.
 pub fn is_counted(request: &Request) -> bool {
     request.user == MANAGER_USER && request.verb != "watch" && request.resource != "leases"
 }

@@ -13,7 +13,8 @@ const SERVING: &str = "kill to first answer";
 const LEFT: f64 = 170.0;
 const WIDTH: f64 = 480.0;
 
-/// Kills a rank of the production example. The baseline is the same group without `failurePolicy`.
+/// Kills a rank of `examples/vllm/production.yaml`. The baseline is the same group without
+/// `failurePolicy`.
 pub fn measure(cluster: &Options, manager: &ManagerOptions) -> Result<Vec<Measurement>> {
     let vllm = Vllm::start(cluster.clone(), manager.clone())?;
     let target = vllm.env().target();

@@ -1,6 +1,7 @@
 //! Checks measurements against their limits and formats them as a table.
 //!
-//! A limit on a time is only a target, because times depend on the machine and its load.
+//! Exceeding a time limit does not fail the benchmark, because times depend on the machine and its
+//! load. The table marks such a limit as a target.
 
 use std::collections::BTreeMap;
 
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn missed_time_is_reported_but_is_no_failure() {
+    fn exceeded_time_limit_is_reported_but_not_enforced() {
         for (unit, limit, max, is_enforced) in [
             (Unit::Seconds, Limit::AtMost(3.0), 3.0, false),
             (Unit::Milliseconds, Limit::AtMost(3.0), 3.0, false),

@@ -34,7 +34,7 @@ impl Workload {
     }
 
     /// Returns the object's name if `line` shows it fully ready at `generation` or later.
-    fn ready(self, line: &str, generation: u64) -> Option<&str> {
+    fn ready_name(self, line: &str, generation: u64) -> Option<&str> {
         let [name, current, observed, desired, ready, updated, available] =
             *line.split('|').collect::<Vec<_>>()
         else {
@@ -110,7 +110,8 @@ impl Watch {
             match self.lines.recv_timeout(POLL_INTERVAL) {
                 Ok((time, line)) => {
                     counts.extend(ready_replicas(&line).map(|count| (time, count)));
-                    ready.extend(self.workload.ready(&line, generation).map(str::to_owned));
+                    let name = self.workload.ready_name(&line, generation);
+                    ready.extend(name.map(str::to_owned));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 // The API server closes a watch that falls behind. A new one lists the objects
@@ -157,7 +158,7 @@ mod tests {
     #[test]
     fn readiness_requires_a_current_and_complete_status() {
         // name|generation|observedGeneration|desired|ready|updated|Available
-        let lws = |line, generation| Workload::Lws.ready(line, generation);
+        let lws = |line, generation| Workload::Lws.ready_name(line, generation);
         assert_eq!(lws("a|1|1|4|4|4|True", 1), Some("a"));
         for line in [
             "a|1|1|4|4|4|False",
@@ -170,6 +171,9 @@ mod tests {
             assert_eq!(lws(line, 1), None, "{line}");
         }
         assert_eq!(lws("a|1|1|4|4|4|True", 2), None, "before the update");
-        assert_eq!(Workload::StatefulSet.ready("a|1|1|4|4|4|", 1), Some("a"));
+        assert_eq!(
+            Workload::StatefulSet.ready_name("a|1|1|4|4|4|", 1),
+            Some("a")
+        );
     }
 }

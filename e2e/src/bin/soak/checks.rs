@@ -37,8 +37,9 @@ pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
         .or_else(|| ds.find(|ds| !state.is_ds_available(ds.name())))
 }
 
-/// Counts the pods by lifecycle stage. The manager ungates a pod, the scheduler binds it, and KWOK
-/// starts and removes it.
+/// Counts the pods by lifecycle stage, which shows the component that has stalled: the manager
+/// removes a pod's scheduling gate, the scheduler binds it, and KWOK (the fake kubelet) starts and
+/// removes it.
 pub fn pod_stages(state: &NamespaceState) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for pod in state.all(Kind::Pod) {
@@ -57,14 +58,15 @@ pub fn pod_stages(state: &NamespaceState) -> BTreeMap<&'static str, usize> {
     counts
 }
 
-/// Checks that exactly the desired objects exist, with the right owner and image, and that no
-/// container restart went unhandled.
+/// Checks that exactly the desired objects exist, with the right owner and image, and that every
+/// pod with a restarted container has been replaced.
 pub fn differences(state: &NamespaceState) -> Vec<String> {
     let mut violations = Vec::new();
     let mut expected = BTreeSet::new();
     for lws in state.all(Kind::Lws) {
         let (name, group) = (lws.name(), &lws["spec"]["leaderWorkerTemplate"]);
-        let mut expect = |kind, name: &str, owner: Option<&Object>| {
+        // Checks one object that must exist, and returns it if it does.
+        let mut check_child = |kind, name: &str, owner: Option<&Object>| {
             let Some(child) = state.find(kind, name) else {
                 violations.push(format!("{kind:?} {name} is missing"));
                 return None;
@@ -82,14 +84,14 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
             }
             Some(child)
         };
-        expect(Kind::Service, name, Some(lws));
+        check_child(Kind::Service, name, Some(lws));
         let is_hash = lws["spec"]["groupIdentity"] == "Hash";
-        // Hash leaders belong to ReplicaSets, which are not listed.
+        // With `groupIdentity: Hash`, leaders belong to ReplicaSets, which are not in `KINDS`.
         let leader_sts = if is_hash {
-            expect(Kind::Deployment, name, Some(lws));
+            check_child(Kind::Deployment, name, Some(lws));
             None
         } else {
-            expect(Kind::StatefulSet, name, Some(lws))
+            check_child(Kind::StatefulSet, name, Some(lws))
         };
         let mut leaders = state.pods_of(name).filter(|pod| pod.is_leader());
         for index in 0..lws.int_at("/spec/replicas") {
@@ -98,10 +100,10 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
                 Some(pod) => (pod.name().into(), pod.str_at("/spec/hostname").into()),
                 None => (format!("{name}-{index}"), format!("{name}-{index}")),
             };
-            let leader = expect(Kind::Pod, &leader, leader_sts);
-            let worker_sts = expect(Kind::StatefulSet, &name, leader);
+            let leader = check_child(Kind::Pod, &leader, leader_sts);
+            let worker_sts = check_child(Kind::StatefulSet, &name, leader);
             for worker in 1..group["size"].as_i64().unwrap_or(1) {
-                expect(Kind::Pod, &format!("{name}-{worker}"), worker_sts);
+                check_child(Kind::Pod, &format!("{name}-{worker}"), worker_sts);
             }
         }
     }
@@ -183,7 +185,8 @@ mod tests {
     const WORKER_STS: (Kind, &str) = (Kind::StatefulSet, "a-0-0");
     const STS_REVISION: (Kind, &str) = (Kind::Revision, "a-0-s");
 
-    /// Returns a converged LeaderWorkerSet with one object modified. UIDs are indexes in the list.
+    /// Returns the objects of a converged LeaderWorkerSet `a-0`, with the field at `pointer` of one
+    /// object set to `value`. The UID of an object is its index in the list below.
     fn state(modified: (Kind, &str), pointer: &str, value: Value) -> NamespaceState {
         // The kind, the name and the UID of the owner.
         let objects = [

@@ -125,7 +125,7 @@ struct Soak {
     users: Users,
     runtime: Runtime,
     manager_started: Instant,
-    /// The samples of each manager process. The last one is running.
+    /// The memory samples of each manager process. The last entry is for the running process.
     memory: Vec<MemorySamples>,
     restarts: BTreeMap<&'static str, u64>,
     violations: Vec<String>,
@@ -177,6 +177,7 @@ impl Soak {
         })
     }
 
+    /// Runs user operations for `duration`, while injecting faults and killing processes.
     fn run_load(&mut self, mut rng: Rng, counts: Counts, duration: Duration) -> Result<()> {
         let (kills, start) = (schedule(duration, &mut rng), Instant::now());
         self.proxy.faults().enabled = true;
@@ -203,13 +204,14 @@ impl Soak {
         Ok(())
     }
 
-    /// Sleeps for one tick, then samples the manager's memory, or restarts it as a kubelet would.
+    /// Sleeps for [`TICK`], then samples the manager's memory. If the manager has exited, restarts
+    /// it as a kubelet would.
     fn tick(&mut self) -> Result<()> {
         self.env.cluster().interrupt().check()?;
         thread::sleep(TICK);
         if self.last_progress.elapsed() >= PROGRESS_INTERVAL {
             self.last_progress = Instant::now();
-            let operations: u64 = self.users.journal().succeeded.values().sum();
+            let operations: u64 = self.users.stats().succeeded.values().sum();
             let faults: u64 = self.proxy.faults().injected.values().sum();
             progress(&format!("{operations} operations, {faults} faults"));
         }
@@ -265,7 +267,8 @@ impl Soak {
         Ok(())
     }
 
-    /// Returns the time until all sets are available and the manager is idle, or `None` on timeout.
+    /// Waits until all LeaderWorkerSets and DisaggregatedSets are available and the manager is
+    /// idle. Returns the elapsed time, or `None` on timeout.
     fn wait_for_convergence(&mut self) -> Result<Option<Duration>> {
         let start = Instant::now();
         while start.elapsed() < CONVERGENCE_TIMEOUT {
@@ -318,7 +321,7 @@ impl Soak {
         self.violations.extend(checks::replaced_pods(before, after));
         self.violations.extend(checks::unnecessary_recreations(
             &self.proxy.traffic().deleted_pods,
-            &self.users.journal().group_failures,
+            &self.users.stats().group_failures,
         ));
         let memory = self.longest_memory_series();
         if memory.is_growing() {
@@ -358,9 +361,9 @@ impl Soak {
     }
 
     fn print_report(&self) {
-        let (journal, traffic) = (self.users.journal(), self.proxy.traffic());
-        println!("operations:         {:?}", journal.succeeded);
-        println!("failed operations:  {:?}", journal.failed);
+        let (stats, traffic) = (self.users.stats(), self.proxy.traffic());
+        println!("operations:         {:?}", stats.succeeded);
+        println!("failed operations:  {:?}", stats.failed);
         println!("faults:             {:?}", self.proxy.faults().injected);
         println!("restarts:           {:?}", self.restarts);
         println!("manager requests:   {}", traffic.requests);

@@ -25,11 +25,13 @@ impl Counts {
     }
 }
 
-/// Returns whether objects with this index are exempt from user operations.
+/// Returns whether objects with this index are exempt from user operations. Their pods must never
+/// be replaced, which shows that faults alone disrupt no healthy group.
 pub fn is_untouched(index: i64) -> bool {
     index % 5 == 0
 }
 
+/// Returns whether a pod, such as `lws-5-0-1`, belongs to an object that [`is_untouched`].
 pub fn is_untouched_pod(name: &str) -> bool {
     let index = name.split('-').nth(1).and_then(|index| index.parse().ok());
     index.is_some_and(is_untouched)
@@ -74,8 +76,8 @@ fn ds(index: i64) -> Value {
     ds
 }
 
-/// Chooses Hash identity for three of seven objects. No other variation has that period, so all
-/// combinations occur.
+/// Returns the `groupIdentity`: Hash for three of every seven objects. No other setting repeats
+/// with a period of seven, so both identities are combined with all of them.
 fn identity(index: i64) -> &'static str {
     match index % 7 {
         1 | 3 | 5 => "Hash",
@@ -83,8 +85,8 @@ fn identity(index: i64) -> &'static str {
     }
 }
 
-/// Returns the failure and disruption policies. No fault lasts as long as a deadline, so a
-/// recreation that one of them causes is a violation.
+/// Returns `failurePolicy`, `disruptionPolicy` and `restartBackoff`. The deadlines are longer than
+/// any injected fault, so a group that is recreated because of a deadline is a violation.
 fn group_policies(index: i64) -> Value {
     let policies = json!({
         "disruptionPolicy": {"maxUnavailable": 1},

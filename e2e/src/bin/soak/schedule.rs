@@ -29,7 +29,8 @@ pub fn schedule(duration: Duration, rng: &mut Rng) -> Vec<(Duration, ProcessKill
     all
 }
 
-/// Picks about one offset per `interval`, from its middle half so that no two are close together.
+/// Splits `duration` into parts of about `interval` and picks one offset in each. It is in the
+/// middle half of its part, so that no two offsets are close together.
 fn spread(duration: Duration, interval: Duration, rng: &mut Rng) -> Vec<Duration> {
     let parts = u32::try_from(duration.as_secs() / interval.as_secs()).unwrap_or(u32::MAX);
     let part = duration / parts.max(1);
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn short_run_has_one_of_each() {
+    fn short_run_kills_each_process_once() {
         let kills = schedule(Duration::from_secs(60), &mut Rng::with_seed(3));
         assert_eq!(kills.len(), 2);
     }

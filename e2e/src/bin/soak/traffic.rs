@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
 use http::{Method, Request, StatusCode};
-use serde_json::Value;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::DeleteOptions;
 
 use crate::objects::CRASH_GRACE_SECONDS;
 
@@ -14,7 +14,7 @@ use crate::objects::CRASH_GRACE_SECONDS;
 pub struct Traffic {
     /// The number of requests other than watches and Lease renewals.
     pub requests: u64,
-    /// The UIDs of the pods that the manager deleted, by pod name.
+    /// The UIDs of the leaders that the manager deleted to recreate their groups, by pod name.
     pub deleted_pods: BTreeMap<String, BTreeSet<String>>,
     last_request: Option<Instant>,
 }
@@ -33,16 +33,18 @@ impl Traffic {
             && status.is_success()
             && let Some((_, name)) = request.uri().path().split_once("/pods/")
         {
-            let options: Value = serde_json::from_slice(request.body()).unwrap_or_default();
-            // These deletions are not recreations: the workers of a crashed group, and a leader
-            // that a rollout replaces because its group is unready.
-            let is_crashed_worker = options["gracePeriodSeconds"] == CRASH_GRACE_SECONDS;
-            let is_rollout = options["preconditions"]["resourceVersion"].is_string();
-            if options["propagationPolicy"] == "Background" && (is_crashed_worker || is_rollout) {
+            let options: DeleteOptions = serde_json::from_slice(request.body()).unwrap_or_default();
+            let preconditions = options.preconditions.unwrap_or_default();
+            // Two background deletions do not recreate a group: that of a crashed group's workers,
+            // and that of an unready group's leader during a rollout.
+            let is_background = options.propagation_policy.as_deref() == Some("Background");
+            let is_crashed_worker = options.grace_period_seconds == Some(CRASH_GRACE_SECONDS);
+            let is_rollout = preconditions.resource_version.is_some();
+            if is_background && (is_crashed_worker || is_rollout) {
                 return;
             }
             let uids = self.deleted_pods.entry(name.to_owned()).or_default();
-            uids.insert(options["preconditions"]["uid"].to_string());
+            uids.insert(preconditions.uid.unwrap_or_default());
         }
     }
 

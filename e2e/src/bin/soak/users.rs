@@ -43,12 +43,12 @@ impl Operation {
         let index = random_index(rng, counts.lws);
         let lws = objects::lws_name(index);
         let ds = objects::ds_name(random_index(rng, counts.ds));
-        let set = match rng.u8(..10) {
+        let selector = match rng.u8(..10) {
             0 => format!("{}={ds}", ds_label::NAME),
             _ => format!("{}={lws}", label::NAME),
         };
-        let leaders = format!("{set},{}=0", label::WORKER_INDEX);
-        let workers = format!("{set},{}!=0", label::WORKER_INDEX);
+        let leaders = format!("{selector},{}=0", label::WORKER_INDEX);
+        let workers = format!("{selector},{}!=0", label::WORKER_INDEX);
         // The width of a range is the operation's probability in percent.
         match rng.u8(..100) {
             0..30 => Self::DeleteWorker(workers),
@@ -121,7 +121,8 @@ impl Operation {
     }
 }
 
-/// Returns the name of a pod that matches `selector`. Sets `leader` if the pod is a worker.
+/// Returns the name of a pod that matches `selector`. For a worker, also stores the name of its
+/// leader in `leader`.
 async fn random_pod(
     pods: &Api<Pod>,
     selector: &str,
@@ -151,7 +152,7 @@ fn replace(paths: impl IntoIterator<Item = impl AsRef<str>>, value: Value) -> Re
 
 /// The results of the operations so far.
 #[derive(Default)]
-pub struct Journal {
+pub struct OperationStats {
     /// Counts by operation.
     pub succeeded: BTreeMap<&'static str, u64>,
     /// Counts by type of error.
@@ -160,11 +161,17 @@ pub struct Journal {
     pub group_failures: BTreeMap<String, usize>,
 }
 
-impl Journal {
+impl OperationStats {
     fn record(&mut self, operation: &Operation, failed_group: Option<String>, result: Result<()>) {
+        let is_eviction = matches!(operation, Operation::EvictWorker(_));
         // After a server error or a lost response, the operation may still have been applied.
         let (counts, key, possibly_applied) = match result.map_err(anyhow::Error::downcast) {
             Ok(()) => (&mut self.succeeded, operation.into(), true),
+            // Expected under a `disruptionPolicy`: the webhook evicts the leader instead, or the
+            // PodDisruptionBudget defers the eviction. Neither counts as a failure of the group.
+            Err(Ok(kube::Error::Api(status))) if is_eviction && status.code == 429 => {
+                (&mut self.succeeded, "EvictWorker (429)", false)
+            }
             Err(Ok(kube::Error::Api(status))) => (&mut self.failed, "rejected", status.code >= 500),
             Err(Ok(_)) => (&mut self.failed, "no response", true),
             Err(Err(_)) => (&mut self.failed, "no matching pod", false),
@@ -176,22 +183,23 @@ impl Journal {
     }
 }
 
+/// Simulated users, who send a random [`Operation`] every [`INTERVAL`].
 #[derive(Clone)]
 pub struct Users {
     client: Client,
-    journal: Arc<Mutex<Journal>>,
+    stats: Arc<Mutex<OperationStats>>,
 }
 
 impl Users {
     pub fn new(client: Client) -> Self {
         Self {
             client,
-            journal: Arc::default(),
+            stats: Arc::default(),
         }
     }
 
-    pub fn journal(&self) -> MutexGuard<'_, Journal> {
-        self.journal.lock()
+    pub fn stats(&self) -> MutexGuard<'_, OperationStats> {
+        self.stats.lock()
     }
 
     /// Starts operations for `duration`, then waits for the pending ones.
@@ -209,7 +217,7 @@ impl Users {
             tasks.spawn(async move {
                 let mut group = None;
                 let result = operation.execute(users.client, rng, &mut group).await;
-                users.journal.lock().record(&operation, group, result);
+                users.stats.lock().record(&operation, group, result);
             });
         }
         tasks.join_all().await;
@@ -222,33 +230,45 @@ mod tests {
 
     #[test]
     fn generates_every_operation_and_skips_untouched_objects() {
-        let (mut rng, mut journal) = (Rng::with_seed(1), Journal::default());
+        let (mut rng, mut stats) = (Rng::with_seed(1), OperationStats::default());
         for _ in 0..1000 {
             let operation = Operation::random(&mut rng, Counts { lws: 10, ds: 2 });
             for name in ["lws-0", "lws-5", "ds-0", "(0)", "(5)"] {
                 assert!(!format!("{operation:?}").contains(name), "{operation:?}");
             }
-            journal.record(&operation, None, Ok(()));
+            stats.record(&operation, None, Ok(()));
         }
-        assert_eq!(journal.succeeded.len(), 9);
+        assert_eq!(stats.succeeded.len(), 9);
     }
 
     #[test]
     fn rejected_operation_is_not_a_group_failure() {
-        let mut journal = Journal::default();
+        let mut stats = OperationStats::default();
         let mut record = |result: kube::Result<()>| {
             let deletion = Operation::DeleteWorker(String::new());
-            journal.record(
+            stats.record(
                 &deletion,
                 Some("lws-1-0".into()),
                 result.map_err(Into::into),
             );
-            journal.group_failures.get("lws-1-0").copied()
+            stats.group_failures.get("lws-1-0").copied()
         };
         let not_found = kube::core::Status::failure("not found", "NotFound");
         assert_eq!(record(Err(kube::Error::Api(not_found.into()))), None);
         assert_eq!(record(Ok(())), Some(1));
         let reset = kube::Error::Service("connection reset".into());
         assert_eq!(record(Err(reset)), Some(2));
+    }
+
+    #[test]
+    fn status_429_is_expected_only_for_evictions() {
+        let mut stats = OperationStats::default();
+        for operation in [Operation::EvictWorker, Operation::DeleteWorker] {
+            let status = kube::core::Status::failure("retry", "TooManyRequests").with_code(429);
+            let error = kube::Error::Api(status.into());
+            stats.record(&operation(String::new()), None, Err(error.into()));
+        }
+        assert_eq!(stats.succeeded, BTreeMap::from([("EvictWorker (429)", 1)]));
+        assert_eq!(stats.failed, BTreeMap::from([("rejected", 1)]));
     }
 }

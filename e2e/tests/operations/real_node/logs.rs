@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{in_shell, wait_for, wait_until_available};
 
-/// Prints how often the container has run in its pod, and then a line that is not valid UTF-8.
+/// A script that prints the container's start count, and then a line that is not valid UTF-8.
 const SCRIPT: &str = r"trap exit TERM; echo >>/state/$0; echo $0 run $(wc -l </state/$0)
 printf 'last \377\n'; sleep 3600 & wait $!";
 

@@ -96,12 +96,12 @@ fn lws_fields_have_limits_and_defaults() {
         assert_field(&schema, path, expected);
     }
     for (path, default) in [("maxUnavailable", 1), ("maxSurge", 0)] {
-        let budget = field(
+        let limit = field(
             &schema,
             &format!("spec.rolloutStrategy.rollingUpdateConfiguration.{path}"),
         );
         assert_eq!(
-            (&budget["default"], &budget["x-kubernetes-int-or-string"]),
+            (&limit["default"], &limit["x-kubernetes-int-or-string"]),
             (&json!(default), &json!(true))
         );
     }

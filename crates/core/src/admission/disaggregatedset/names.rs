@@ -14,7 +14,8 @@ use crate::model::ErrorList;
 use crate::resources::role_scaler;
 
 const MAX_NAME_LENGTH: usize = 253;
-/// The dashes in `<ds>-<slice>-<revision>-<role>`.
+/// The number of dashes in the LeaderWorkerSet name
+/// `<DisaggregatedSet>-<slice index>-<revision>-<role>`.
 const SEPARATORS: usize = 3;
 const REVISION_LENGTH: usize = 8;
 

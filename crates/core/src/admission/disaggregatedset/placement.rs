@@ -21,7 +21,7 @@ pub(super) fn check(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors:
         );
     }
     for view in roles {
-        if let Some(source) = exclusive_on(view, topology) {
+        if let Some(source) = exclusive_placement_source(view, topology) {
             let detail = format!(
                 "{source} must not use the topology key of spec.placementPolicy.type {type_:?}"
             );
@@ -39,7 +39,7 @@ pub(super) fn check_key(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
 
 /// Returns the setting that gives each group or subgroup of a role its own domain of `topology`.
 /// Those groups could not share that domain with the rest of their slice.
-fn exclusive_on(view: &RoleView<'_>, topology: &str) -> Option<String> {
+fn exclusive_placement_source(view: &RoleView<'_>, topology: &str) -> Option<String> {
     if view.spec.subgroup_topology() == Some(topology) {
         return Some(view.field_path(SUBGROUP_PLACEMENT_PATH));
     }

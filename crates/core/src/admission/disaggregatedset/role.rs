@@ -1,4 +1,5 @@
-//! The input of the rules that validate one role.
+//! The input of the rules that validate one role of a DisaggregatedSet. A role can divide its
+//! groups into labeled pools, its *sub-roles*.
 
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;

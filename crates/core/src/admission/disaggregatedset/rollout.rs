@@ -1,4 +1,5 @@
-//! Validates the rollout settings of a DisaggregatedSet, its roles and its sub-roles.
+//! Validates the rollout settings of a DisaggregatedSet, its roles and their sub-roles (labeled
+//! pools of a role's groups).
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
@@ -13,7 +14,8 @@ use crate::model::ErrorList;
 pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {
     let (unavailable, surge) = (view.spec.max_unavailable(), view.spec.max_surge());
     let replicas = (!view.is_external()).then(|| view.replicas());
-    // Upstream resolves percentages first, so it stores invalid limits for roles without replicas.
+    // The upstream Go controller accepts invalid limits if a role has no replicas. Such a stored
+    // role is therefore validated only once it changes.
     if is_changed || replicas.is_some_and(|replicas| replicas != 0) {
         let path = view.field_path(CONFIGURATION_PATH);
         check_limits(&path, &unavailable, &surge, replicas, errors);
@@ -27,7 +29,8 @@ pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorLis
     }
 }
 
-/// Validates the timing and history fields of the set, and their combination with each role's.
+/// Validates the timing and history fields of the DisaggregatedSet, and their combination with
+/// those of each role.
 pub(super) fn check_timings(
     spec: &DisaggregatedSetSpec,
     roles: &[RoleView<'_>],

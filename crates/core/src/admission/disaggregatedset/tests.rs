@@ -1,5 +1,6 @@
 //! Tests of DisaggregatedSet validation. A *budget* is a pair of `maxSurge` and `maxUnavailable`, a
-//! *scaler* is a DisaggregatedSetRoleScaler, and a *child* is the LeaderWorkerSet of a role.
+//! *scaler* is a DisaggregatedSetRoleScaler, a *sub-role* is a labeled pool of a role's groups, and
+//! a *slice* is an independent copy of all roles.
 
 use lws_api::names::ds_label::SUBROLE;
 use serde_json::{Value, json};
@@ -8,7 +9,8 @@ use super::*;
 use crate::admission::fixture::{merged, summaries};
 use crate::model::fixture::native;
 
-/// Builds a DisaggregatedSet with the role `decode` and applies a merge patch to each.
+/// Builds a DisaggregatedSet with the role `decode` and applies the merge patches `patch` to the
+/// object and `role` to the role.
 fn ds_with(patch: Value, role: Value) -> Value {
     let mut object = json!({
         "apiVersion": "disaggregatedset.x-k8s.io/v1",
@@ -30,14 +32,17 @@ fn role_with(name: &str, patch: Value) -> Value {
     role
 }
 
+/// Builds a DisaggregatedSet with a merge patch of its only role.
 fn role(patch: Value) -> Value {
     ds_with(json!({}), patch)
 }
 
+/// Builds a DisaggregatedSet with a merge patch of the spec of its only role.
 fn spec(patch: Value) -> Value {
     role(json!({"spec": patch}))
 }
 
+/// Returns the merge patch of a role that sets its replicas and its budget.
 fn rollout(replicas: i64, surge: Value, unavailable: Value) -> Value {
     let configuration = json!({"maxSurge": surge, "maxUnavailable": unavailable});
     json!({"spec": {"replicas": replicas, "rolloutStrategy": {"rollingUpdateConfiguration": configuration}}})
@@ -365,7 +370,7 @@ fn denies_long_or_colliding_scaler_names() {
             "spec.roles[0].name: Invalid value"
         ]
     );
-    let actual = validate(&too_long, None, &native()).to_string();
+    let actual = error_list(&too_long).to_string();
     assert!(
         actual.contains("scaler name would have 257 characters, the maximum is 253"),
         "{actual}"
@@ -454,7 +459,7 @@ fn placement_requires_a_topology_key() {
 }
 
 #[test]
-fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
+fn role_whose_lws_cannot_be_created_is_denied_but_can_be_scaled_to_zero() {
     let placed =
         json!({"spec": {"placementPolicy": {"type": "ExclusiveSlice", "topology": "a b"}}});
     let hostname = json!({"workerTemplate": {"spec": {"hostname": "h"}}});
@@ -492,7 +497,7 @@ fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
 }
 
 #[test]
-fn role_can_be_exclusive_on_another_key_than_its_slice() {
+fn exclusive_placement_of_role_and_slice_needs_different_topology_keys() {
     let on = |key: &str| json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": key}}});
     assert!(create(&ds_with(on("zone"), on("rack"))).is_empty());
     assert_eq!(
@@ -586,7 +591,7 @@ fn invalid_stored_object_stays_editable() {
     assert_eq!(
         update(&broken, &scaled),
         ["spec.roles[0].spec.rolloutStrategy.type: Unsupported value"],
-        "only rules that upstream has too"
+        "an unchanged role is checked only against the rules of the upstream Go controller"
     );
     let metadata = role(json!({
         "spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}},
@@ -603,7 +608,7 @@ fn invalid_stored_object_stays_editable() {
 
 #[test]
 fn warns_of_ignored_replicas_and_labels() {
-    let warnings = |object: &Value| validate(object, None, &native()).warnings().to_vec();
+    let warnings = |object: &Value| error_list(object).warnings().to_vec();
     let external = |replicas: i64| {
         role(json!({"scaling": {"mode": "External"}, "spec": {"replicas": replicas}}))
     };
@@ -656,7 +661,7 @@ fn stops_early_at_too_many_roles() {
 }
 
 #[test]
-fn checks_timing_fields_where_they_are_set() {
+fn reports_invalid_timing_fields_at_the_level_that_sets_them() {
     let ready = |seconds: i32| json!({"minReadySeconds": seconds});
     let deadline = |seconds: i32| json!({"progressDeadlineSeconds": seconds});
     let history = json!({"revisionHistoryLimit": -1});

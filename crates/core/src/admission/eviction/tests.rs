@@ -1,5 +1,6 @@
-//! Eviction decisions as the cache follows a group through its replacement. The group has the
-//! leader `x-0` and the worker `x-0-1`, and is *protected* if its set has a `disruptionPolicy`.
+//! Eviction decisions before, during and after the replacement of a group. The group has the leader
+//! `x-0` and the worker `x-0-1`, and is *protected* if its LeaderWorkerSet has a
+//! `disruptionPolicy`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -46,18 +47,18 @@ fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Decision
 }
 
 /// Returns the decision to evict the leader with this UID instead.
-fn forwarded(uid: &str) -> Decision {
+fn evict_leader(uid: &str) -> Decision {
     Decision::EvictLeader(key("x-0"), uid.into())
 }
 
 #[test]
-fn only_workers_of_protected_groups_are_forwarded() {
+fn only_workers_of_protected_groups_cause_a_leader_eviction() {
     let mut cache = running(&[policy()]);
-    cache.apply_pods(Change::Applied(pod("impostor-1", "i", "1", "0", &[])));
+    cache.apply_pods(Change::Applied(pod("unrelated-1", "i", "1", "0", &[])));
     for (name, expected) in [
-        ("x-0-1", forwarded("a")),
+        ("x-0-1", evict_leader("a")),
         ("x-0", Decision::Allow),
-        ("impostor-1", Decision::Allow),
+        ("unrelated-1", Decision::Allow),
         ("db-0", Decision::Allow),
         ("x-1", Decision::Uncached),
         ("x-1-1", Decision::Uncached),
@@ -71,7 +72,7 @@ fn only_workers_of_protected_groups_are_forwarded() {
 }
 
 #[test]
-fn retries_never_reach_the_replacement() {
+fn retried_eviction_never_evicts_the_replacement_pod() {
     let mut cache = running(&[policy()]);
     let condition =
         json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
@@ -105,16 +106,19 @@ fn retries_never_reach_the_replacement() {
         evict(&cache, "x-0-1", Some("a-worker"), 0),
         Decision::Conflict
     );
-    assert_eq!(evict(&cache, "x-0-1", Some("b-worker"), 0), forwarded("b"));
-    assert_eq!(evict(&cache, "x-0-1", None, 30), forwarded("b"));
+    assert_eq!(
+        evict(&cache, "x-0-1", Some("b-worker"), 0),
+        evict_leader("b")
+    );
+    assert_eq!(evict(&cache, "x-0-1", None, 30), evict_leader("b"));
 
     // This replacement does not follow an eviction.
     add_group(&mut cache, "c");
-    assert_eq!(evict(&cache, "x-0-1", None, 0), forwarded("c"));
+    assert_eq!(evict(&cache, "x-0-1", None, 0), evict_leader("c"));
 }
 
 #[test]
-fn drain_concerns_pods_that_are_older_than_its_taint() {
+fn drain_applies_only_to_pods_that_are_older_than_its_taint() {
     let cordoned = |seconds| {
         let taint = json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": at(seconds).to_string()});
         json!({"unschedulable": true, "taints": [taint]})

@@ -35,7 +35,7 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
 
 /// Denies templates from which Kubernetes cannot create a claim.
 pub(super) fn check_required(lws: &LwsView<'_>, errors: &mut ErrorList) {
-    // With `groupIdentity: Hash`, any template is denied already.
+    // With `groupIdentity: Hash`, `identity::check` already denies every claim template.
     if !lws.is_hash() {
         for path in missing_fields(lws) {
             errors.required(path, "a PersistentVolumeClaim cannot be created without it");

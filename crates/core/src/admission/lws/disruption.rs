@@ -8,7 +8,8 @@ use crate::resources::disruption_budget::min_available;
 
 const PATH: &str = "spec.disruptionPolicy";
 
-/// Validates the policy. `is_static` is false if `spec.replicas` is not the number of groups.
+/// Validates the policy. `is_static` is false if `spec.replicas` is not the number of groups, as in
+/// a DisaggregatedSet role that is autoscaled or has sub-roles.
 pub(super) fn check(spec: &LeaderWorkerSetSpec, is_static: bool, errors: &mut ErrorList) {
     let Some(policy) = &spec.disruption_policy else {
         return;

@@ -1,4 +1,5 @@
-//! Validates the group identity and the replacement and termination policies.
+//! Validates `groupIdentity`, `groupReplacementPolicy` and `podTerminationPolicy`. With
+//! `groupIdentity: Hash`, a group is identified by a generated key instead of an ordinal.
 
 use lws_api::leaderworkerset::{GroupReplacementPolicy, LeaderWorkerSetSpec};
 use lws_api::messages;
@@ -12,9 +13,10 @@ const TERMINATION_PATH: &str = "spec.podTerminationPolicy";
 
 /// The maximum length of a hostname or label value.
 pub(in crate::admission) const MAX_LABEL_LENGTH: usize = 63;
-/// A dash and the hash in the `controller-revision-hash` label of a StatefulSet's pods.
+/// The length of the dash and the hash in the `controller-revision-hash` label of a StatefulSet's
+/// pods.
 pub(in crate::admission) const REVISION_SUFFIX_LENGTH: usize = 11;
-/// A dash and 8 characters of the group key, the generated identifier of a Hash group.
+/// The length of the dash and the 8 characters of the group key in the hostname of a Hash leader.
 const KEY_SUFFIX_LENGTH: usize = 9;
 
 /// Returns how many characters are appended to the name of a LeaderWorkerSet with Hash identity.

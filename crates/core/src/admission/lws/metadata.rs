@@ -14,7 +14,8 @@ use crate::admission::object::{Metadata, decode};
 use crate::model::ErrorList;
 
 const NAME_PATH: &str = "metadata.name";
-/// The characters by which a StatefulSet's revision hash is sometimes shorter than its maximum.
+/// The number of characters by which a StatefulSet's revision hash is sometimes shorter than its
+/// maximum.
 const SHORT_HASH_MARGIN: usize = 2;
 /// The Kubernetes limit for the total size of annotation keys and values.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;

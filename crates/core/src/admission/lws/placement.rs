@@ -91,6 +91,7 @@ pub(in crate::admission) fn check_topology_key(path: &str, key: &str, errors: &m
     }
 }
 
+/// Returns a pod template annotation that requests Kueue's topology-aware scheduling, if any.
 fn kueue_topology<'a>(lws: &'a LwsView<'_>) -> Option<&'a str> {
     lws.pod_templates()
         .into_iter()

@@ -27,7 +27,8 @@ pub(super) fn check(template: &LeaderWorkerTemplate, errors: &mut ErrorList) {
             errors.invalid(path, seconds, messages::RESTART_BACKOFF_POSITIVE);
         }
     }
-    // Defaulting has already run. With the default base, the cap is the field that the user set.
+    // Report the error at the field that the user set. Defaulting has already run, so that is
+    // `capSeconds` if `baseSeconds` has its default value.
     if base > cap && base == RestartBackoff::default().base_seconds() {
         errors.invalid(cap_path, cap, messages::RESTART_BACKOFF_ORDER);
     } else if base > cap {

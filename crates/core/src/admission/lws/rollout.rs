@@ -36,8 +36,8 @@ pub(super) fn check(
         new.revision_history_limit,
         errors,
     );
-    // The scale subresource bypasses this webhook and can round a percentage down to 0. That must
-    // not block later updates of other fields.
+    // Scaling through the scale subresource bypasses this webhook, and can make a percentage round
+    // down to 0 groups. That must not block later updates of other fields.
     let inputs = |spec: &LeaderWorkerSetSpec| {
         let limits = [spec.max_unavailable(), spec.max_surge()];
         (

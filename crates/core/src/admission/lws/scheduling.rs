@@ -44,7 +44,8 @@ pub(super) fn check_spec(
     let Some(scheduling) = &lws.spec.scheduling else {
         return;
     };
-    // Objects that already use gang scheduling stay editable when the installation changes.
+    // Objects that already use gang scheduling stay editable when the feature gate or the scheduler
+    // provider changes.
     if !had_scheduling {
         if !capabilities.workload_aware_scheduling {
             return errors.forbidden(PATH, "requires the feature gate WorkloadAwareScheduling");
@@ -151,7 +152,8 @@ fn check_conflicts(
     }
 }
 
-/// Allows only one unconstrained gang per group.
+/// Denies what Volcano cannot express. It supports only one gang per group, without constraints or
+/// a disruption mode.
 fn check_volcano(scheduling: &Scheduling, level: Level, errors: &mut ErrorList) {
     if level != Level::Replica {
         return errors.forbidden(PATH, "Volcano supports the replica level only");

@@ -21,7 +21,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Requires subgroups of equal size. Only the leader may be left over.
+/// Requires subgroups of equal size. `subGroupSize` must divide either the group size or the number
+/// of workers.
 fn check_size(policy: &SubGroupPolicy, group_size: i64, errors: &mut ErrorList) {
     let Some(size) = policy.sub_group_size.map(i64::from) else {
         return errors.required(PATH, messages::SUBGROUP_SIZE_REQUIRED);

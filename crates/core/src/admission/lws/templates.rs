@@ -1,4 +1,5 @@
-//! Denies pod templates that Kubernetes accepts in a workload but that never yield a group.
+//! Denies pod templates that Kubernetes would accept in a StatefulSet or Deployment, but from which
+//! no working group can be created.
 
 use std::num::NonZeroU32;
 
@@ -30,7 +31,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
 }
 
 fn check_leader(lws: &LwsView<'_>, path: &str, template: &PodTemplate, errors: &mut ErrorList) {
-    // All leaders would share one address and one worker StatefulSet name.
+    // With `groupIdentity: Hash`, all leaders would share one DNS name and one worker StatefulSet
+    // name.
     let hostname = template.spec_field("hostname").and_then(Value::as_str);
     if lws.is_hash() && hostname.is_some_and(|name| !name.is_empty()) {
         let detail = format!("Hash is not supported together with {path}.spec.hostname");

@@ -29,7 +29,7 @@ pub(super) struct Addition {
 pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), Denial> {
     let common = group_variables(pod)?;
 
-    // Every container gets a copy, so check the total before making any.
+    // Every container gets a copy of the variables, so check the total size before allocating them.
     let containers = CONTAINER_LISTS
         .iter()
         .map(|list| list_at(&pod.json, list).len());
@@ -61,7 +61,8 @@ fn size(variables: &[Variable]) -> usize {
         .sum()
 }
 
-/// Adds variables around those of a container. Of variables with the same name, the first is kept.
+/// Adds variables before and after a container's own. Of variables with the same name, the first is
+/// kept.
 fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
     let Some(container) = container.as_object_mut() else {
         return;

@@ -1,5 +1,6 @@
 //! Assigns a pod to the PodGroup that it is scheduled with.
 
+use k8s_openapi::api::core::v1::PodSchedulingGroup;
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
@@ -8,7 +9,7 @@ use super::object::{Pod, Role};
 use crate::model::identity::{is_safe_string, safe_string};
 use crate::model::{Capabilities, Level, SchedulerProvider};
 use crate::scheduling::{
-    INCARNATION_LENGTH, PodGroupScope, pod_group_name, split_incarnation, volcano,
+    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, volcano,
 };
 
 /// References the pod's PodGroup as the configured provider expects.
@@ -57,18 +58,22 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
     };
     let group = pod.label_or_empty(label::GROUP_INDEX);
     let revision = pod.label_or_empty(label::REVISION);
-    let name = pod_group_name(workload(pod), scope, group, revision);
-    pod.set(&["spec", "schedulingGroup"], json!({"podGroupName": name}));
+    let reference = PodSchedulingGroup {
+        pod_group_name: Some(pod_group_name(workload(pod), scope, group, revision)),
+    };
+    pod.set(&["spec", "schedulingGroup"], json!(reference));
 }
 
-/// Gives an Ordinal leader a new PodGroup name by adding a random suffix, the *incarnation*. The
-/// terminating pods of its predecessor still count toward the old PodGroup. The leader keeps its
-/// scheduling gate until the new one exists.
+/// Adds a random suffix to the `workload-name` annotation, so that the leader gets a new PodGroup.
+///
+/// With `groupIdentity: Ordinal`, a recreated group would otherwise reuse the previous PodGroup,
+/// toward which the terminating pods still count. The leader keeps its scheduling gate until the
+/// new PodGroup exists.
 fn add_random_suffix(pod: &mut Pod<'_>, random: u128) {
     let name = workload(pod);
-    let (base, random_part) = split_incarnation(name);
-    if !is_safe_string(random_part, INCARNATION_LENGTH) {
-        let name = format!("{base}.{}", safe_string(random, INCARNATION_LENGTH));
+    let (base, random_part) = split_random_suffix(name);
+    if !is_safe_string(random_part, RANDOM_SUFFIX_LENGTH) {
+        let name = format!("{base}.{}", safe_string(random, RANDOM_SUFFIX_LENGTH));
         pod.set_annotation(annotation::WORKLOAD_NAME, name);
     }
 }

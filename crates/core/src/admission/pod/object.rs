@@ -59,7 +59,7 @@ impl<'a> Pod<'a> {
         self.label(key).unwrap_or_default()
     }
 
-    /// Splits the pod's name into its parent's name and its ordinal.
+    /// Splits the pod's name into the name of its StatefulSet and its ordinal.
     pub(super) fn parent_and_ordinal(&self) -> Result<(&'a str, u32), Denial> {
         parse_ordinal(self.name).ok_or_else(|| Denial::NoOrdinal {
             role: match self.role {

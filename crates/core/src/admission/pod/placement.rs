@@ -1,5 +1,7 @@
 //! Affinity terms for exclusive placement: one topology domain for each group or subgroup.
 
+use k8s_openapi::api::core::v1::PodAffinityTerm;
+use kube::core::{Expression, Selector};
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
@@ -15,10 +17,11 @@ pub(super) enum Level {
     Subgroup,
 }
 
-/// Requires the pod to share a topology domain with the pods whose group or subgroup key is
-/// `value`, and with no other group or subgroup in its namespace.
+/// Requires the pod to share a topology domain with the pods whose `group-key` or `subgroup-key`
+/// label is `value`, and with no other group or subgroup in its namespace.
 ///
-/// Does nothing if no topology is requested, or if the pod already has both kinds of terms for it.
+/// Does nothing if no topology is requested, or if the pod already has both an affinity and an
+/// anti-affinity term for it.
 pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) {
     let (source, key) = match level {
         Level::Group => (annotation::EXCLUSIVE_TOPOLOGY, label::GROUP_KEY),
@@ -34,14 +37,17 @@ pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) 
     if topology.is_empty() || AFFINITIES.iter().all(has_term) {
         return;
     }
-    let same = json!([{"key": key, "operator": "In", "values": [value]}]);
-    let others = json!([
-        {"key": key, "operator": "Exists"},
-        {"key": key, "operator": "NotIn", "values": [value]},
-    ]);
+    let same = vec![Expression::In(key.to_owned(), [value.to_owned()].into())];
+    let others = vec![
+        Expression::Exists(key.to_owned()),
+        Expression::NotIn(key.to_owned(), [value.to_owned()].into()),
+    ];
     for (affinity, expressions) in AFFINITIES.into_iter().zip([same, others]) {
-        let term =
-            json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}});
-        pod.push(&["spec", "affinity", affinity, REQUIRED], term);
+        let term = PodAffinityTerm {
+            topology_key: topology.clone(),
+            label_selector: Some(expressions.into_iter().collect::<Selector>().into()),
+            ..Default::default()
+        };
+        pod.push(&["spec", "affinity", affinity, REQUIRED], json!(term));
     }
 }

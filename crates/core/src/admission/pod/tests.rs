@@ -50,6 +50,7 @@ impl Pod {
             .annotation("leader-name", leader)
     }
 
+    /// Builds a leader with `groupIdentity: Hash`, which has no name or hostname at admission.
     fn hash_leader(size: u32) -> Self {
         let pod = Self::leader("demo-7d9f8b6c4-x2kkp", size)
             .label("name", "demo")

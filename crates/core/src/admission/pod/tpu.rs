@@ -21,7 +21,8 @@ struct TpuContainer<'a> {
     has_explicit_port: bool,
 }
 
-/// The hosts `first..=last` of a TPU slice whose host 0 is named `base`.
+/// The hosts `first..=last` of a TPU slice whose host 0, the leader, is named `base`. `domain` is
+/// the subdomain of the pods.
 struct TpuSlice<'d> {
     base: &'d str,
     domain: &'d str,
@@ -196,6 +197,7 @@ impl TpuSlice<'_> {
         pod.check_size(bytes, "TPU_WORKER_HOSTNAMES and TPU_PROCESS_ADDRESSES")
     }
 
+    /// Joins the results of `each` for all hostnames with commas.
     fn list(&self, each: impl Fn(String) -> String) -> String {
         let members: Vec<_> = (self.first..=self.last)
             .map(|member| each(self.host(member)))

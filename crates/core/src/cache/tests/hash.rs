@@ -75,7 +75,7 @@ fn deployment_triggers_its_lws_and_retained_groups() {
     assert_eq!(
         cache.apply_deployments(Applied(deployment(&[]))),
         enqueued(&["x"], &["x-normal", "x-gated", "x-kept"]),
-        "the Deployment completes the owner chain"
+        "the owner references of the leaders lead to the LeaderWorkerSet again"
     );
 }
 

@@ -10,7 +10,7 @@ fn group() -> Cache {
     cache
 }
 
-fn on(node: &str) -> Edit<'static> {
+fn on_node(node: &str) -> Edit<'static> {
     ("/spec/nodeName", node.into())
 }
 
@@ -43,8 +43,8 @@ fn healthy_worker_startup_triggers_nothing() {
     cache.apply_stateful_sets(Change::Applied(sts));
     for (edits, case) in [
         (vec![], "created"),
-        (vec![version("2"), on("n")], "bound"),
-        (vec![version("3"), on("n"), running()], "ready"),
+        (vec![version("2"), on_node("n")], "bound"),
+        (vec![version("3"), on_node("n"), running()], "ready"),
     ] {
         assert!(!triggers_group(&mut cache, &edits), "{case}");
     }
@@ -52,15 +52,14 @@ fn healthy_worker_startup_triggers_nothing() {
 
 #[test]
 fn unhealthy_worker_triggers_its_group() {
-    let finalizers = ("/metadata/finalizers", json!([BUDGET_FINALIZER]));
-    let nameless = ("/metadata/labels", json!({label::WORKER_INDEX: "1"}));
+    let unlabeled = ("/metadata/labels", json!({label::WORKER_INDEX: "1"}));
     for (edits, case) in [
         (vec![restarted()], "restarted"),
         (vec![terminating()], "terminating"),
         (vec![status(json!({"phase": "Failed"}))], "failed"),
-        (vec![status(json!({"phase": "Unknown"}))], "lost"),
-        (vec![finalizers], "retained"),
-        (vec![nameless], "without the name label"),
+        (vec![status(json!({"phase": "Unknown"}))], "unknown"),
+        (vec![retained()], "kept by a finalizer"),
+        (vec![unlabeled], "not labeled with a LeaderWorkerSet"),
         (
             vec![annotated("leaderworkerset.sigs.k8s.io/x", "y")],
             "annotated",
@@ -104,7 +103,7 @@ fn every_worker_update_triggers_an_unhealthy_group() {
     cache.apply_pods(Change::Deleted(worker0(&[version("5")])));
     assert!(triggers(&mut cache, "6"), "a worker was deleted");
     cache.remove_tombstone(&key("x-0"), &"worker0".into());
-    assert!(!triggers(&mut cache, "7"), "the tombstone was handled");
+    assert!(!triggers(&mut cache, "7"), "the deletion was handled");
     cache.apply_pods(Change::Applied(leader0(&[version("8"), restarted()])));
     assert!(triggers(&mut cache, "9"), "the leader restarted");
     cache.apply_pods(Change::Deleted(leader0(&[version("10")])));
@@ -142,7 +141,7 @@ fn last_worker_triggers_its_group_when_created_and_when_started() {
     assert!(triggers_group(&mut cache, &[size()]));
     assert!(!triggers_group(
         &mut cache,
-        &[size(), version("2"), on("n")]
+        &[size(), version("2"), on_node("n")]
     ));
     assert!(triggers_group(
         &mut cache,

@@ -140,8 +140,8 @@ proptest! {
             let uids: Vec<_> = cache.group(&group).into_iter().flat_map(|group| group.tombstones())
                 .map(|tombstone| tombstone.pod.meta.uid.clone()).collect();
             let leader = cache.pod(&group);
-            let lives = leader.is_some_and(|leader| leader.is_leader() && !leader.meta.is_terminating());
-            prop_assert!(uids.is_empty() || lives, "tombstones without a live leader in {group}");
+            let has_live_leader = leader.is_some_and(|leader| leader.is_leader() && !leader.meta.is_terminating());
+            prop_assert!(uids.is_empty() || has_live_leader, "tombstones without a live leader in {group}");
             for uid in uids {
                 cache.remove_tombstone(&group, &uid);
             }

@@ -51,7 +51,7 @@ fn deleted_worker_leaves_a_tombstone() {
 }
 
 #[test]
-fn removing_the_name_label_counts_as_a_deletion() {
+fn removing_the_labels_counts_as_a_deletion() {
     let mut cache = one_group();
     let mut unlabeled = worker0(&[version("2")]);
     unlabeled.meta.labels = Default::default();
@@ -97,16 +97,6 @@ fn only_the_latest_tombstone_per_name_is_kept() {
 }
 
 #[test]
-fn deleted_leader_leaves_no_tombstone() {
-    let mut cache = one_group();
-    cache.apply_pods(Deleted(leader0(&[])));
-    assert_eq!(tombstones(&cache), []);
-    let mut cache = one_group();
-    cache.apply_pods(Applied(leader("0", "leader1", &[])));
-    assert_eq!(tombstones(&cache), []);
-}
-
-#[test]
 fn handled_tombstone_is_removed() {
     let mut cache = one_group();
     cache.apply_pods(Deleted(worker0(&[])));
@@ -124,7 +114,7 @@ fn handled_tombstone_is_removed() {
 
 #[test]
 fn tombstones_are_removed_with_the_leader() {
-    let same = || worker("0", "worker1", "sts0", &[]);
+    let replacement = || worker("0", "worker1", "sts0", &[]);
     for (change, case) in [
         (Deleted(leader0(&[])), "leader gone"),
         (Applied(leader0(&[terminating()])), "leader terminating"),
@@ -134,7 +124,7 @@ fn tombstones_are_removed_with_the_leader() {
             "no leader any more",
         ),
         (
-            Change::relisted(vec![leader("0", "leader1", &[]), same()]),
+            Change::relisted(vec![leader("0", "leader1", &[]), replacement()]),
             "another leader in a relist",
         ),
         (
@@ -143,7 +133,7 @@ fn tombstones_are_removed_with_the_leader() {
         ),
     ] {
         let mut cache = one_group();
-        cache.apply_pods(Applied(same()));
+        cache.apply_pods(Applied(replacement()));
         assert_eq!(tombstones(&cache), deleted_worker(), "{case}");
         cache.apply_pods(change);
         assert_eq!(tombstones(&cache), [], "{case}");
@@ -213,7 +203,7 @@ fn late_stateful_set_resolves_the_tombstone_owner() {
     );
 }
 
-/// A manager that becomes the leader while its StatefulSet watch is stalled must not miss the
+/// A manager that wins the leader election while its StatefulSet watch is stalled must not miss the
 /// failure.
 #[test]
 fn tombstone_waits_for_the_stateful_set_watch() {

@@ -1,15 +1,16 @@
-//! The keys that each watch event enqueues. [`super`] explains the fixtures, and
-//! [`crate::cache::triggers`] defines the waiting groups: gated, in backoff and retained.
+//! The keys that each watch event enqueues. [`super`] explains the fixtures. A group is *waiting*
+//! if it is in restart backoff, *gated* (its leader has a scheduling gate) or *retained* (a
+//! finalizer keeps its pods after it exceeded `maxGroupRestarts`).
 
 use super::*;
 use crate::cache::Change::{Applied, Deleted};
 use crate::cache::Triggers;
 
 /// Builds the triggers for these LeaderWorkerSets and for the groups of these leader pods.
-pub(super) fn enqueued(sets: &[&str], groups: &[&str]) -> Triggers {
+pub(super) fn enqueued(lws: &[&str], groups: &[&str]) -> Triggers {
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect();
     Triggers {
-        lws: keys(sets),
+        lws: keys(lws),
         groups: keys(groups),
         ..Triggers::default()
     }
@@ -52,7 +53,7 @@ fn five_groups() -> Cache {
 #[test]
 fn lws_change_triggers_itself_and_its_waiting_groups() {
     let all = enqueued(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
-    let only_set = enqueued(&["x"], &[]);
+    let only_lws = enqueued(&["x"], &[]);
     let deleted = |version| [super::version(version), terminating()];
     for (change, expected, case) in [
         (
@@ -63,10 +64,10 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
         (Applied(lws(&deleted("2"))), &all, "deletion begins"),
         (Deleted(lws(&[])), &all, "delete"),
         (Change::relisted(vec![]), &all, "absent from a relist"),
-        (Applied(lws(&[version("2")])), &only_set, "status"),
+        (Applied(lws(&[version("2")])), &only_lws, "status"),
         (
             Applied(lws(&[version("2"), labeled("team", "a")])),
-            &only_set,
+            &only_lws,
             "label",
         ),
         (
@@ -158,7 +159,7 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
                 &[],
             )),
             enqueued(&["x", "y"], &["x-9"]),
-            "controller differs from the name label",
+            "controller differs from the labeled LeaderWorkerSet",
         ),
         (
             Change::relisted(vec![leader_sts(&[])]),
@@ -296,7 +297,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
             true,
             "leader replaced",
         ),
-        (changed(exhausted.clone()), true, "budget exhausted"),
+        (changed(exhausted.clone()), true, "out of restarts"),
         (
             Applied(worker0(&[v2(), exhausted])),
             false,
@@ -342,7 +343,7 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         (("/status", ready), true, "ready"),
         (("/status/conditions", not_scheduled), true, "unschedulable"),
         (terminating(), true, "terminating"),
-        (labeled(ds_label::SUBROLE, "a"), true, "assigned"),
+        (labeled(ds_label::SUBROLE, "a"), true, "sub-role assigned"),
         (("/status/phase", "Running".into()), false, "running"),
         (annotated(annotation::RECOVER, "true"), false, "annotated"),
     ] {
@@ -412,7 +413,8 @@ fn pod_deletions_trigger_gated_groups() {
     }
 }
 
-/// Builds a cache with leaders 0 to 2 on node `node1`. Only leader 1 has its worker StatefulSet.
+/// Builds a LeaderWorkerSet with this `exclusive-topology` annotation and leaders 0 to 2 on node
+/// `node1`. Only leader 1 has its worker StatefulSet.
 fn exclusive(topology: &str) -> Cache {
     let on_node1 = || ("/spec/nodeName", json!("node1"));
     let mut cache = Cache::default();
@@ -477,7 +479,7 @@ fn worker_sts_is_found_by_the_leader_hostname() {
 }
 
 #[test]
-fn foreign_workload_triggers_delegating_lws_in_its_namespace() {
+fn workload_triggers_lws_with_a_group_template_name_in_its_namespace() {
     let workload = |namespace: &str| -> crate::model::Workload {
         let metadata = json!({"name": "w", "namespace": namespace, "uid": "w"});
         let object = json!({"metadata": metadata, "spec": {"podGroupTemplates": []}});

@@ -83,7 +83,7 @@ impl Child {
     }
 
     /// Returns the hash of the roles that the child was created or adopted for. A child created by
-    /// upstream has none until it is adopted.
+    /// upstream (the Go controller) has none until this controller adopts it.
     pub fn content_hash(&self) -> Option<&str> {
         self.annotation(ds_annotation::CONTENT_HASH)
     }
@@ -163,7 +163,8 @@ impl Children {
         self.list.iter().filter(move |child| child.slice == slice)
     }
 
-    /// Returns the slices below `desired` that have children, and one batch of the empty ones.
+    /// Returns the indexes below `desired` of all slices that have children, and of up to
+    /// `BATCH_SIZE` slices that have none yet.
     pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
         let slices = self.list.iter().map(|child| child.slice);
         let existing: BTreeSet<u32> = slices.filter(|slice| *slice < desired).collect();

@@ -1,8 +1,9 @@
 //! Enforces the retention policy for PersistentVolumeClaims that outlive their LeaderWorkerSet.
 //!
-//! A role's policy refers to the DisaggregatedSet. While a child exists, its controller makes the
-//! DisaggregatedSet the owner of its claims, and labels them so that they can be found here after
-//! a rollout or the removal of a slice has deleted the child.
+//! In a role's policy, `whenDeleted` means the deletion of the DisaggregatedSet, and `whenScaled`
+//! includes the removal of a slice. The LeaderWorkerSet controller therefore makes the
+//! DisaggregatedSet the owner of a child's claims, and labels them so that they can be found here
+//! after a rollout or the removal of a slice has deleted the child.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
@@ -10,9 +11,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label};
-use serde_json::json;
 
 use super::children::{Child, Children};
+use super::metadata_patch::MetadataPatch;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
 use crate::model::{Ds, Kind, VolumeClaim};
@@ -47,7 +48,8 @@ impl Claims {
     }
 
     /// Returns whether the garbage collector would delete a claim with `child`. This is the case
-    /// after an upgrade or an adoption, until the child's controller has transferred its claims.
+    /// after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
+    /// claim's owner.
     pub(super) fn block_deletion(&self, child: &Child) -> bool {
         self.owners.contains(child.name())
     }
@@ -66,6 +68,8 @@ impl Claims {
     }
 }
 
+/// Deletes a claim of a removed slice, or removes the owner reference or `delete-when-scaled`
+/// annotation that the policy no longer requires.
 fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     let meta = &claim.meta;
     let policy = Policy::for_role(ds, meta.label(ds_label::ROLE))?;
@@ -74,20 +78,20 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     if meta.controller_ref.is_some() && !is_owned {
         return None;
     }
-    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == ds.meta.uid.as_str();
-    if is_marked && policy.when_scaled && slice >= ds.spec.slices() {
+    let deletes_when_scaled =
+        meta.annotation(annotation::DELETE_WHEN_SCALED) == ds.meta.uid.as_str();
+    if deletes_when_scaled && policy.when_scaled && slice >= ds.spec.slices() {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Reason::ClaimScaledDown, intent));
     }
-    let metadata = if is_owned && !policy.when_deleted {
-        json!({"ownerReferences": claim.other_owners})
-    } else if is_marked && !policy.when_scaled {
-        json!({"annotations": {annotation::DELETE_WHEN_SCALED: null}})
+    let patch = if is_owned && !policy.when_deleted {
+        MetadataPatch::OwnerReferences(claim.other_owners.clone())
+    } else if deletes_when_scaled && !policy.when_scaled {
+        MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None)
     } else {
         return None;
     };
-    let body = json!({"metadata": metadata});
-    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
+    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, patch.body());
     Some(Step::new(Reason::ClaimDiffers, intent))
 }
 
@@ -95,6 +99,7 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
 mod tests {
     use jiff::Timestamp;
     use lws_api::names::label;
+    use serde_json::json;
 
     use super::*;
     use crate::cache::Change;

@@ -14,10 +14,7 @@ use crate::plan::progress::DEADLINE_EXCEEDED;
 impl From<&RoleScaler> for Reference {
     fn from(scaler: &RoleScaler) -> Self {
         Self {
-            target: Target {
-                kind: Kind::RoleScaler,
-                key: scaler.key().clone(),
-            },
+            target: Target::new(Kind::RoleScaler, scaler.key().clone()),
             uid: scaler.meta.uid.clone(),
         }
     }
@@ -26,10 +23,7 @@ impl From<&RoleScaler> for Reference {
 impl From<&Ds> for Reference {
     fn from(ds: &Ds) -> Self {
         Self {
-            target: Target {
-                kind: Kind::DisaggregatedSet,
-                key: ds.key().clone(),
-            },
+            target: Target::new(Kind::DisaggregatedSet, ds.key().clone()),
             uid: ds.meta.uid.clone(),
         }
     }
@@ -60,6 +54,7 @@ pub(super) fn scaling(ds: &Ds, child: &Child, replicas: u64) -> Event {
     Event::normal(ds, reason, Action::Update, message)
 }
 
+/// Reports a step that exceeds `maxSurge` to break a deadlock.
 pub(super) fn bootstrap_surge(ds: &Ds, slice: u32, roles: &[String]) -> Event {
     let message = format!(
         "Slice {slice}: the rollout cannot proceed within maxSurge, so one extra group is created for: {}",
@@ -140,6 +135,7 @@ pub(super) fn scaler_conflict(ds: &Ds, name: &str) -> Event {
     )
 }
 
+/// Describes a scaler that has a required name but another owner.
 pub(super) fn foreign_scaler(ds: &Ds, name: &str) -> String {
     format!(
         "DisaggregatedSetRoleScaler {name} already exists and does not belong to DisaggregatedSet {}",
@@ -159,6 +155,7 @@ pub(super) fn mislabeled_child(name: &str) -> String {
     )
 }
 
+/// Describes a LeaderWorkerSet that has a required name but another owner.
 pub(super) fn foreign_child(ds: &Ds, name: &str) -> String {
     format!(
         "LeaderWorkerSet {name} already exists and is not controlled by DisaggregatedSet {}",

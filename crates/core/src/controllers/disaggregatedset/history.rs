@@ -22,7 +22,8 @@ use crate::model::{Ds, Revision};
 use crate::resources::ds_revision;
 use crate::revision::ds_hash;
 
-/// The most revisions that are rebuilt from children. Users can forge any number of children.
+/// The maximum number of revisions to rebuild from children. It bounds the work, because a user can
+/// create any number of LeaderWorkerSets with the DisaggregatedSet's owner reference.
 const MAX_REBUILT: usize = 16;
 
 /// One revision of a DisaggregatedSet.
@@ -38,7 +39,8 @@ pub struct Entry {
     pub is_in_use: bool,
     /// The ControllerRevision, or `None` if the controller has yet to create it.
     pub object: Option<Arc<Revision>>,
-    /// The hash of the roles. It differs from `revision` for adopted children.
+    /// The hash of the roles. It differs from `revision` if existing children were adopted under
+    /// their own revision label.
     pub(super) hash: String,
     /// The `data` field of the ControllerRevision.
     pub(super) data: Arc<Value>,
@@ -60,6 +62,7 @@ impl Entry {
         }
     }
 
+    /// Builds the entry of a revision that has no ControllerRevision yet.
     fn unrecorded(revision: &str, roles: &[Role]) -> Self {
         Self {
             number: 0,
@@ -72,6 +75,7 @@ impl Entry {
         }
     }
 
+    /// Checks whether `child` belongs to this revision.
     fn describes(&self, child: &Child) -> bool {
         child.revision() == self.revision || child.content_hash() == Some(&self.hash)
     }
@@ -132,7 +136,8 @@ pub(super) fn entries(
         {
             continue;
         }
-        // Two of upstream's revisions can differ only in fields that the hash ignores.
+        // Two revisions that upstream (the Go controller) created may have the same hash here, if
+        // they differ only in fields that the hash ignores.
         if let Some(rebuilt) = rebuild(ds, revision, children)
             && known().all(|entry| entry.hash != rebuilt.hash)
         {

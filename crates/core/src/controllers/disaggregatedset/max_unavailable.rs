@@ -1,4 +1,5 @@
-//! Records each role's `maxUnavailable` on the DisaggregatedSet, to drain it after its removal.
+//! Records each role's `maxUnavailable` in an annotation on the DisaggregatedSet, so that the limit
+//! still applies while a role that was removed from the spec is scaled down.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
@@ -8,7 +9,7 @@ use lws_api::names::ds_annotation;
 use serde_json::json;
 
 use super::children::{Child, Children};
-use super::targets::{LeafKey, RoleTarget, RolloutLimits};
+use super::targets::{LeafKey, RoleLimits, RoleTarget};
 use crate::model::Ds;
 
 /// The effective `maxUnavailable` by `role` or `role/subRole`.
@@ -39,9 +40,9 @@ impl MaxUnavailable {
     }
 
     /// Returns the rollout limits of a removed role or sub-role.
-    pub fn limits(&self, key: &LeafKey) -> RolloutLimits {
+    pub fn limits(&self, key: &LeafKey) -> RoleLimits {
         let recorded = self.0.get(&key.to_string()).copied();
-        recorded.map_or(RolloutLimits::DEFAULT, |unavailable| RolloutLimits {
+        recorded.map_or(RoleLimits::DEFAULT, |unavailable| RoleLimits {
             max_surge: 0,
             max_unavailable: unavailable,
         })
@@ -58,6 +59,7 @@ impl MaxUnavailable {
     }
 }
 
+/// Returns the annotation keys of a child: one per sub-role, or else its role.
 fn keys(child: &Child) -> Vec<String> {
     let role = child.role();
     match child.sub_role_replicas() {

@@ -18,10 +18,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::ds_annotation;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::children::Child;
 use super::max_unavailable::MaxUnavailable;
+use super::metadata_patch::{Changes, MetadataPatch};
 use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
@@ -62,7 +63,7 @@ pub(super) struct StatusInput {
     pub ds_patch_step: Option<usize>,
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
-    /// The recorded rejection of the target revision.
+    /// The API server's error from an earlier dry run of the target revision's templates.
     pub rejection: Option<String>,
     /// The reason why the existing children of a slice cannot be planned.
     pub invalid_children: Option<String>,
@@ -107,13 +108,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         // Roles roll out together, so one unknown replica count blocks all of them.
         None => builder.plan.requeue_after = Some(IN_PROGRESS_REQUEUE),
     }
-    builder.reconcile_budgets(&desired);
+    builder.reconcile_disruption_budgets(&desired);
     builder.record_history();
-    if !is_decoded || is_paused(snapshot) {
+    if !is_decoded || allows_only_status(snapshot) {
         builder.plan = Plan::default();
     }
     let rejection = builder.check_templates();
-    // The annotation patch has the same precondition.
+    // The annotation patch already fails if the cached DisaggregatedSet is stale.
     if ds_patch_step.is_none() {
         builder.require_current_spec();
     }
@@ -153,9 +154,10 @@ fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
         || scalers.any(|scaler| scaler.unsupported.is_undecodable())
 }
 
-/// Returns whether only the status may be written, because an unknown value would otherwise be
-/// replaced by its default in a replica count or in a new child.
-fn is_paused(snapshot: &Snapshot) -> bool {
+/// Returns whether only the status may be written. That is the case if the spec has a field or enum
+/// value that this version does not know, and its default would end up in a replica count or in a
+/// new child.
+fn allows_only_status(snapshot: &Snapshot) -> bool {
     let ds = &snapshot.ds;
     let has_children = |slice| {
         ds.spec.roles.iter().all(|role| {
@@ -219,15 +221,17 @@ impl<'a> PlanBuilder<'a> {
         }));
     }
 
-    /// Records the spec's hash on the children of an adopted revision. This precedes other writes,
-    /// because the revision would no longer match the spec once one of its children is deleted.
+    /// Records the spec's hash on children that match the spec but have another revision label.
+    /// This precedes other writes, because their revision would no longer match the spec once one
+    /// of them is deleted.
     fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
-        let body = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: target.hash}}});
+        let patch =
+            MetadataPatch::annotation(ds_annotation::CONTENT_HASH, Some(target.hash.clone()));
         for child in &self.snapshot.children.list {
             if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
                 let meta = &child.lws.meta;
-                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, body.clone());
+                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, patch.body());
                 self.plan
                     .steps
                     .push(Step::new(Reason::ChildAdopted, intent));
@@ -251,28 +255,28 @@ impl<'a> PlanBuilder<'a> {
     fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
         let snapshot = self.snapshot;
         let ds = self.ds();
-        let mut annotations = serde_json::Map::new();
+        let mut annotations = Changes::new();
         if revision::needs_hash_version(ds, &snapshot.children, &snapshot.target) {
-            annotations.insert(ds_annotation::REVISION_HASH_VERSION.into(), "v2".into());
+            annotations.insert(ds_annotation::REVISION_HASH_VERSION, Some("v2".to_owned()));
         }
         if let Some(value) =
             roles.and_then(|roles| MaxUnavailable::update(ds, roles, &snapshot.children))
         {
-            annotations.insert(ds_annotation::MAX_UNAVAILABLE.into(), value.into());
+            annotations.insert(ds_annotation::MAX_UNAVAILABLE, Some(value));
         }
         if annotations.is_empty() {
             return None;
         }
-        let body = json!({"metadata": {"annotations": annotations}});
+        let body = MetadataPatch::Annotations(annotations).body();
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
-        self.push(Step::new(Reason::HashVersionMissing, intent));
+        self.push(Step::new(Reason::AnnotationsOutdated, intent));
         Some(self.plan.steps.len() - 1)
     }
 
     /// Makes a rollout step fail if the cached DisaggregatedSet is stale.
     ///
-    /// After a failover, the cache can hold the children of a spec that it has not seen yet. They
-    /// would be drained as an old revision.
+    /// After a change of leader, the cache can hold the children of a newer spec than the cached
+    /// one. They would be drained as an old revision.
     fn require_current_spec(&mut self) {
         let steps = &mut self.plan.steps;
         if steps.iter().any(|step| step.reason == Reason::ChildRolled) {
@@ -283,7 +287,7 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    fn reconcile_budgets(&mut self, desired: &[DesiredRole]) {
+    fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {
         let replicas = |name: &str| {
             let role = desired.iter().find(|role| *role.role == *name)?;
             u32::try_from(role.replicas?).ok()
@@ -295,36 +299,33 @@ impl<'a> PlanBuilder<'a> {
 
     /// Creates and deletes scalers. Returns `false` while a new scaler has yet to reach the cache.
     fn reconcile_scalers(&mut self, scalers: &Scalers) -> bool {
-        if is_paused(self.snapshot) {
+        if allows_only_status(self.snapshot) {
             return true;
         }
         for scaler in scalers.obsolete() {
             self.push(self.remove_scaler(scaler));
         }
-        let mut is_settled = true;
+        let mut is_up_to_date = true;
         for (leaf, name) in scalers.missing(self.ds()) {
             match self.snapshot.scalers_by_name.get(name.as_str()) {
                 None => {
                     self.push(self.create_scaler(&leaf, &name));
-                    is_settled = false;
+                    is_up_to_date = false;
                 }
-                Some(found) if scalers.obsolete().contains(found) => is_settled = false,
+                Some(found) if scalers.obsolete().contains(found) => is_up_to_date = false,
                 Some(_) => self
                     .plan
                     .events
                     .push(events::scaler_conflict(self.ds(), &name)),
             }
         }
-        is_settled
+        is_up_to_date
     }
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
         let leaf = scalers::leaf_key(scaler);
         let intent = Intent::Delete {
-            target: Target {
-                kind: Kind::RoleScaler,
-                key: scaler.key().clone(),
-            },
+            target: Target::new(Kind::RoleScaler, scaler.key().clone()),
             uid: scaler.meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Background,
@@ -390,10 +391,7 @@ fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign: String) -
 fn delete(child: &Child, reason: Reason, event: Event) -> Step {
     let is_drained = reason == Reason::RevisionDrained;
     let intent = Intent::Delete {
-        target: Target {
-            kind: Kind::LeaderWorkerSet,
-            key: child.lws.key().clone(),
-        },
+        target: Target::new(Kind::LeaderWorkerSet, child.lws.key().clone()),
         uid: child.lws.meta.uid.clone(),
         resource_version: is_drained.then(|| child.lws.meta.resource_version.clone()),
         // Foreground deletion stops all pods concurrently. With background deletion, the workers

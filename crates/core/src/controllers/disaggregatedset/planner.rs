@@ -6,7 +6,8 @@
 //! - The *target* is the revision of the current spec. A step *drains* (scales down) at most one
 //!   old revision, the *active* one. The other old revisions are *parked*.
 //! - A ready group is *committed* unless a scale-down or deletion in flight may remove it.
-//! - A revision *serves* while each role that it requires has a ready group.
+//! - A revision *requires* the roles whose full size is above 0. It *serves* while each of them has
+//!   a ready group.
 //! - A role's *floor* is `replicas - maxUnavailable`, and its *ceiling* `replicas + maxSurge`.
 //! - The *window* limits how far one role may get ahead of the others.
 //! - A *rename* removes some roles and adds others, their *successors*.
@@ -43,7 +44,8 @@ pub struct Role {
     pub max_unavailable: u64,
     /// A pod of the target has been unschedulable or over quota for at least 60 seconds.
     pub is_unschedulable: bool,
-    /// Every pod of the target exists and none is bound, so removing groups discards no work.
+    /// Every pod of the target exists and none is bound to a node, so removing groups discards no
+    /// startup progress.
     pub is_unscheduled: bool,
     /// Groups of the target revision.
     pub target: Groups,
@@ -78,8 +80,9 @@ impl Groups {
         self.replicas.saturating_sub(replicas + self.unready_tail)
     }
 
-    /// Checks whether ready groups are uncommitted only because a write is still propagating.
-    fn is_settling(self) -> bool {
+    /// Checks whether some ready groups are not committed, which happens until the workload
+    /// controller has observed the last change of replicas.
+    fn has_unobserved_write(self) -> bool {
         self.committed + self.unready < self.replicas
     }
 }
@@ -129,7 +132,7 @@ pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) 
 pub enum StepKind {
     /// Stays within `maxSurge`, `maxUnavailable` and the window.
     Ordinary,
-    /// Drains one group beyond the window, which avoids a bootstrap.
+    /// Drains one group more than the window allows, which avoids a [`Self::Bootstrap`] step.
     Release,
     /// Adds one group above `maxSurge`, because no old group can be drained safely.
     Bootstrap,

@@ -31,8 +31,8 @@ pub struct Group {
     pub ordinal: Option<u32>,
     /// All pods exist and are Running and Ready.
     pub is_ready: bool,
-    /// The group is not terminating, being scaled away or out of restarts, and the status of its
-    /// worker StatefulSet is current.
+    /// The group is not terminating, is not about to be removed by a scale-down and has not
+    /// exhausted its restart budget, and the status of its worker StatefulSet is current.
     pub will_remain: bool,
 }
 
@@ -96,8 +96,9 @@ impl Observation {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
-    /// Counts the ready groups that will remain. Returns 0 until the leader workload has observed
-    /// the replica count, because it may still act on an earlier one.
+    /// Counts the ready groups that will remain. Returns 0 until the leader StatefulSet or
+    /// Deployment has observed the replica count, because its controller may still act on an
+    /// earlier one.
     pub fn committed(&self) -> u32 {
         self.committed_where(|_| true)
     }
@@ -111,9 +112,10 @@ impl Observation {
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
-    /// Counts the replicas that do not serve. The child's own surge groups do not compensate.
+    /// Counts the replicas that are missing, unready or terminating. Surge groups of a rollout
+    /// within the child do not make up for them.
     pub fn unready(&self) -> u32 {
-        let is_desired = |group: &Group| group.ordinal.is_none_or(|at| at < self.replicas);
+        let is_desired = |group: &Group| group.ordinal.is_none_or(|index| index < self.replicas);
         let is_terminating = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
         let serves = |group: &&Group| {
             group.is_ready && is_desired(group) && !group.pods().any(is_terminating)
@@ -145,7 +147,8 @@ impl Observation {
         self.replicas.saturating_sub(kept)
     }
 
-    /// Checks that every pod exists and waits for a node. A missing pod may be bound already.
+    /// Checks that every pod exists and waits for a node. A pod that is missing from the cache may
+    /// already be bound to one.
     pub fn is_unscheduled(&self) -> bool {
         let waits = |pod: &Arc<Pod>| {
             pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()
@@ -267,7 +270,8 @@ fn ordinal(pod: &str, lws: &str) -> Option<u32> {
     pod.strip_prefix(lws)?.strip_prefix('-')?.parse().ok()
 }
 
-/// Returns since when a quota has rejected pods of `child`. Those never become unschedulable.
+/// Returns the time since which a ResourceQuota has rejected pods of `child`. Such pods are never
+/// created, so the scheduler cannot report them as unschedulable.
 fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
     find_true(&child.status.conditions, REPLICA_FAILURE)
         .filter(|failure| failure.message.contains("exceeded quota"))

@@ -1,7 +1,8 @@
 //! Determines the target revision, which all slices roll out to.
 //!
-//! A revision is normally named by a hash of the roles. Existing children with another name are
-//! adopted if they match the roles, so that an upgrade from upstream restarts no pod.
+//! A revision is normally named by a hash of the roles. If existing children match the roles but
+//! have another revision label, that revision is *adopted* as the target, so that a migration from
+//! upstream (the Go controller) restarts no pod.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
@@ -29,7 +30,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Picks the revision that records the current hash, else an equivalent one, else a new one.
+    /// Picks the revision whose children record the current hash. Without one, picks a revision
+    /// that matches the roles, or else a new revision.
     pub fn resolve(ds: &Ds, children: &Children) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
         if let Some(child) = child_with_hash(&hash, children) {
@@ -84,7 +86,7 @@ fn is_partially_adopted(child: &Child, children: &Children) -> bool {
         })
 }
 
-/// Finds the existing revision that matches the roles most closely; of equal ones, the newest.
+/// Finds the existing revision that matches the roles most closely. The newest one wins a tie.
 fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
     let is_edited = is_edited(ds, children);
     newest_first(&children.list)
@@ -97,17 +99,18 @@ fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
 /// Returns whether the spec may be newer than the last one that upstream created children for.
 fn is_edited(ds: &Ds, children: &Children) -> bool {
     let status = &ds.status;
-    let is_taken_over = children
+    // Upstream writes neither the content hash nor these conditions.
+    let has_reconciled_before = children
         .list
         .iter()
         .any(|child| child.content_hash().is_some())
         || find_true(&status.conditions, RECONCILING).is_some()
         || find_true(&status.conditions, STALLED).is_some();
-    is_taken_over || (1..ds.meta.generation).contains(&status.observed_generation)
+    has_reconciled_before || (1..ds.meta.generation).contains(&status.observed_generation)
 }
 
-/// Returns the distance of a revision from the roles in its worst slice, or `None` unless each of
-/// its slices has exactly one matching child per role.
+/// Counts the tolerated differences between a revision and the roles in each slice, and returns the
+/// highest count. Returns `None` unless each slice has exactly one matching child per role.
 fn distance(ds: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
     let mut slices: BTreeMap<u32, Vec<&Child>> = BTreeMap::new();
     for child in children {
@@ -227,7 +230,7 @@ mod tests {
 
     #[test]
     fn adoption_ignores_empty_fields_and_added_labels() {
-        let set = default_ds();
+        let base = default_ds();
         let added = json!({
             "metadata": {"labels": {"kueue.x-k8s.io/x": "1"}, "annotations": {"a": "b"}},
             "spec": {"leaderWorkerTemplate": {"workerTemplate": {
@@ -235,13 +238,13 @@ mod tests {
                 "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
             }}},
         });
-        let children: Vec<Child> = upstream_children(&set, UPSTREAM_HASH)
+        let children: Vec<Child> = upstream_children(&base, UPSTREAM_HASH)
             .iter()
             .map(|child| patched(child, added.clone()))
             .collect();
-        assert_eq!(target(&set, children), (UPSTREAM_HASH.to_owned(), true));
-        let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&set)}));
-        assert!(!adopts(&labeled, &set), "a label that the child lacks");
+        assert_eq!(target(&base, children), (UPSTREAM_HASH.to_owned(), true));
+        let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&base)}));
+        assert!(!adopts(&labeled, &base), "a label that the child lacks");
     }
 
     #[test]
@@ -253,12 +256,12 @@ mod tests {
             nginx(template, json!({}))
         };
         let ds = reference(json!({"resource": "limits.memory"}));
-        let taken_over = |divisor: &str| {
+        let adopts_with = |divisor: &str| {
             let stored = reference(json!({"resource": "limits.memory", "divisor": divisor}));
             adopts(&ds, &stored)
         };
-        assert!(taken_over("0"));
-        assert!(!taken_over("1Mi"));
+        assert!(adopts_with("0"));
+        assert!(!adopts_with("1Mi"));
     }
 
     fn with_pods(template: &Value) -> Ds {
@@ -266,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn takeover_distinguishes_meaningful_zero_values_from_absence() {
+    fn adoption_distinguishes_meaningful_zero_values_from_absence() {
         for (spec, is_same) in [
             (json!({"automountServiceAccountToken": false}), false),
             (json!({"enableServiceLinks": false}), false),
@@ -286,24 +289,24 @@ mod tests {
     }
 
     #[test]
-    fn takeover_during_a_rollback_prefers_the_exact_match() {
-        let set = default_ds();
+    fn adoption_during_a_rollback_prefers_the_exact_match() {
+        let base = default_ds();
         // An upstream bookkeeping annotation, which adoption must ignore.
         let receipt = json!({"metadata": {"annotations": {"disaggregatedset.x-k8s.io/observation-receipt": "unscaled:1"}}});
-        for withdrawn in [
+        for rolled_back in [
             with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),
             with_pods(&json!({"metadata": {"labels": {"flag": ""}}})),
-            ds("nginx-disagg", json!({"roles": labeled_roles(&set)})),
+            ds("nginx-disagg", json!({"roles": labeled_roles(&base)})),
             with_template(json!({"maxGroupRestarts": 1})),
         ] {
             for (exact, other) in [("a", "b"), ("b", "a")] {
-                let mut children = upstream_children(&withdrawn, other);
+                let mut children = upstream_children(&rolled_back, other);
                 children.extend(
-                    upstream_children(&set, exact)
+                    upstream_children(&base, exact)
                         .iter()
                         .map(|child| patched(child, receipt.clone())),
                 );
-                assert_eq!(target(&set, children), (exact.to_owned(), true));
+                assert_eq!(target(&base, children), (exact.to_owned(), true));
             }
         }
     }
@@ -336,9 +339,9 @@ mod tests {
         let mut roles = json!(default_ds().spec.roles);
         let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
         roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
-        let set = ds("nginx-disagg", json!({"roles": roles}));
+        let base = ds("nginx-disagg", json!({"roles": roles}));
         assert_eq!(
-            target(&set, upstream_children(&set, UPSTREAM_HASH)).0,
+            target(&base, upstream_children(&base, UPSTREAM_HASH)).0,
             UPSTREAM_HASH
         );
     }
@@ -403,25 +406,25 @@ mod tests {
     #[test]
     fn hash_version_is_added_unless_the_target_was_adopted() {
         let mut ds = default_ds();
-        let marked = |ds: &Ds, children: Vec<Child>| {
+        let needs_version = |ds: &Ds, children: Vec<Child>| {
             let children = owned(children);
             needs_hash_version(ds, &children, &Target::resolve(ds, &children))
         };
-        assert!(!marked(&ds, vec![]), "already annotated");
+        assert!(!needs_version(&ds, vec![]), "already annotated");
         ds.meta.annotations = Default::default();
-        assert!(marked(&ds, vec![]));
+        assert!(needs_version(&ds, vec![]));
         assert!(
-            !marked(&ds, upstream_children(&ds, UPSTREAM_HASH)),
+            !needs_version(&ds, upstream_children(&ds, UPSTREAM_HASH)),
             "adopted"
         );
         let mut adopted = upstream_children(&ds, UPSTREAM_HASH);
         for child in &mut adopted {
             set_content_hash(child, HASH);
         }
-        assert!(!marked(&ds, adopted), "was adopted before");
+        assert!(!needs_version(&ds, adopted), "was adopted before");
         let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
         assert!(
-            marked(&ds, upstream_children(&other, UPSTREAM_HASH)),
+            needs_version(&ds, upstream_children(&other, UPSTREAM_HASH)),
             "rollout to a new hash"
         );
     }

@@ -98,9 +98,10 @@ pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &Lea
     }
 }
 
-/// Returns the removed name if `name` is the only added one and exactly one was removed, and
-/// otherwise `name`. The spec does not record renames, so no other case can be recognized.
-pub(crate) fn name_before_rename<'a>(
+/// Returns the name that a role or sub-role had before a rename, or `name` if it was not renamed.
+/// The spec does not record renames, so one is recognized only if exactly one name was removed and
+/// `name` is the only added one.
+fn name_before_rename<'a>(
     name: &'a str,
     running: &BTreeSet<&'a str>,
     desired: &BTreeSet<&'a str>,
@@ -139,7 +140,8 @@ fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
     Some(intended.unwrap_or_else(current))
 }
 
-/// Returns at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
+/// Returns the initial replicas of a sub-role's scaler. The result is at least 1, because a
+/// HorizontalPodAutoscaler does not scale up from 0.
 fn initial_sub_role_replicas(
     role: &Role,
     role_children: &[&Child],
@@ -167,9 +169,10 @@ fn initial_sub_role_replicas(
 }
 
 /// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
-pub(crate) fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) -> u32 {
+fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) -> u32 {
     let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
-    // A count of 0 is also recorded for removed sub-roles, and `sub_role` may be one that returns.
+    // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
+    // added again, so it does not count as running.
     let running = (recorded.iter().flat_map(Counts::iter))
         .map(|(name, count)| (&**name, count))
         .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
@@ -180,11 +183,11 @@ pub(crate) fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) ->
     sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
 }
 
-/// Returns the initial replicas of an External sub-role when a role first gets sub-roles.
+/// Returns the initial replicas of an externally scaled sub-role when a role first gets sub-roles.
 ///
-/// Each gets one group. The first by name also gets the rest of the role's `size` groups, so that
-/// the role does not shrink.
-pub(crate) fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
+/// Each such sub-role gets one group. The first by name also gets the rest of the role's `size`
+/// groups, so that the role does not shrink.
+fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
     let (external, fixed): (Vec<_>, Vec<_>) = role
         .sub_roles()
         .iter()
@@ -264,6 +267,7 @@ mod tests {
         assert_eq!(scalers.obsolete(), [of_static, of_removed_role]);
     }
 
+    /// Builds a child with this `initial-replicas` annotation and `spec.replicas`.
     fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {
         let mut patch = annotated(ds_annotation::INITIAL_REPLICAS, initial);
         patch["spec"] = json!({"replicas": replicas});

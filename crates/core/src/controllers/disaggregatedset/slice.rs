@@ -4,7 +4,7 @@
 //! kubectl plugin can use it to preview a rollout. The controller's plan turns each [`SliceAction`]
 //! into an API write.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 mod plan_roles;
 mod revisions;
@@ -23,6 +23,7 @@ use super::max_unavailable::MaxUnavailable;
 use super::planner::Violation;
 use super::sub_roles::{CountsError, SubRoleState, SyncStep};
 use super::targets::RoleTarget;
+use crate::plan::OnError;
 
 /// The desired and observed state of one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,7 +132,7 @@ pub struct Scale {
 /// A Kubernetes event about the slice that does not depend on the outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SliceEvent {
-    /// The first child of the target revision is about to be created.
+    /// The rollout starts: the first child of the target revision is about to be created.
     Started,
     /// The rollout is complete.
     Completed,
@@ -161,22 +162,14 @@ pub enum SliceEvent {
     },
 }
 
-/// The effect of a failed write on the slice's remaining writes. Other slices always continue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnFailure {
-    /// Continues, because the writes are independent.
-    Continue,
-    /// Skips them, because they belong to one rollout step. The next reconcile plans again.
-    SkipRemaining,
-}
-
 /// The actions and events for one slice in one reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlicePlan {
     /// The writes, in order.
     pub actions: Vec<SliceAction>,
-    /// The handling of a failed write.
-    pub on_failure: OnFailure,
+    /// The effect of a failed write. The writes of a slice form one batch, which is skipped if
+    /// they belong to one rollout step. Other slices always continue.
+    pub on_error: OnError,
     /// The events to emit.
     pub events: Vec<SliceEvent>,
     /// Work remains, so the DisaggregatedSet must be requeued.

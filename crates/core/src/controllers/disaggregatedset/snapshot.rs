@@ -31,17 +31,18 @@ pub struct Snapshot {
     pub target: Target,
     /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
-    /// LeaderWorkerSets that have the DisaggregatedSet's name label and no owner.
+    /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
     pub orphans: Vec<Arc<Lws>>,
-    /// The state of `disruptionPolicy`, if the set has or needs a PodDisruptionBudget.
+    /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
     pub budgets: Option<Budgets>,
-    /// Scalers that have the DisaggregatedSet's name label, sorted by name.
+    /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
     pub scalers_by_name: BTreeMap<Arc<str>, Arc<RoleScaler>>,
-    /// ControllerRevisions that have the DisaggregatedSet's name label, regardless of owner.
+    /// ControllerRevisions that are labeled with the DisaggregatedSet's name, regardless of owner.
     pub revisions: Vec<Arc<Revision>>,
-    /// Children without a slice that an event has reported. The runtime fills this in.
+    /// Children without a valid slice label for which a warning event was already emitted. The
+    /// runtime remembers them between reconciles.
     pub reported_children: Vec<Arc<str>>,
     /// Groups by child name, only for children that are in a rollout or have sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,

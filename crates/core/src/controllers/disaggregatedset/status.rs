@@ -1,6 +1,6 @@
 //! Plans the status writes of a DisaggregatedSet and its scalers.
 //!
-//! A status is written only if it changed, and also after a failed write in a slice.
+//! A status is written only if it changed. A failed write in a slice does not prevent that.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *scaler*, *target* and related terms.
 
@@ -55,7 +55,8 @@ fn failure(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Caus
     }
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
-    // The groups do not depend on the history, so it must not hold up a release.
+    // The groups do not depend on the history, so this failure must not show in the conditions that
+    // deployment tools wait for.
     if intent.target().kind == Kind::ControllerRevision {
         return None;
     }
@@ -101,10 +102,7 @@ fn scaler_status_steps<'a>(
                 return None;
             }
             let intent = Intent::Patch {
-                target: Target {
-                    kind: Kind::RoleScaler,
-                    key: scaler.key().clone(),
-                },
+                target: Target::new(Kind::RoleScaler, scaler.key().clone()),
                 uid: scaler.meta.uid.clone(),
                 // A concurrent write to /scale must not delay the status that the autoscaler reads.
                 resource_version: None,
@@ -139,10 +137,7 @@ fn ds_status_step(
         .and_then(|step| outcome.responses.get(step)?.as_ref());
     let version = patched.and_then(|ds| ds.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::DisaggregatedSet,
-            key: ds.key().clone(),
-        },
+        target: Target::new(Kind::DisaggregatedSet, ds.key().clone()),
         uid: ds.meta.uid.clone(),
         resource_version: Some(
             version.map_or_else(|| ds.meta.resource_version.clone(), Into::into),

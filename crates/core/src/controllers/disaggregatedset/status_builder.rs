@@ -82,7 +82,8 @@ pub(super) fn ds_status(
             ),
         ),
     };
-    // As upstream, add Available and Progressing when they first become True.
+    // Like upstream (the Go controller), add Available and Progressing only when they first become
+    // True.
     let progress = |kind: &str, value: &'static str| {
         let mut stored = snapshot.ds.status.conditions.iter();
         (value == "True" || stored.any(|condition| condition.type_ == kind))
@@ -160,6 +161,7 @@ fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<
     Some(Cause::new("RolloutInProgress", message))
 }
 
+/// Returns the status and cause of the `MinimumReplicasAvailable` condition.
 fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
@@ -193,8 +195,8 @@ fn list(
     (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// Finds a True condition on a child of the target revision. Children that are being replaced do
-/// not count: their failure must not fail the release that fixes it.
+/// Finds a True condition on a child of the target revision. Old children do not count, because
+/// their failure must not be reported for the rollout that fixes it.
 fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
@@ -210,6 +212,7 @@ fn first_condition<'a>(mut children: impl Iterator<Item = &'a Child>, kind: &str
     })
 }
 
+/// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
 fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;

@@ -94,19 +94,20 @@ pub struct LeafTarget {
     /// The count comes from a scaler.
     pub is_external: bool,
     /// The rollout limits.
-    pub limits: RolloutLimits,
+    pub limits: RoleLimits,
 }
 
-/// The rollout limits of a leaf in one slice. At least one is above 0 for a leaf of the spec.
+/// The rollout limits of a role or sub-role in one slice. Unless it was removed from the spec, at
+/// least one of them is above 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RolloutLimits {
+pub struct RoleLimits {
     /// `maxSurge`, in groups.
     pub max_surge: u64,
     /// `maxUnavailable`, in groups.
     pub max_unavailable: u64,
 }
 
-impl RolloutLimits {
+impl RoleLimits {
     /// The limits of a role that sets none. They also replace two limits of 0, which would
     /// deadlock.
     pub const DEFAULT: Self = Self {
@@ -199,7 +200,7 @@ pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<V
                 key: leaf.key.clone(),
                 replicas,
                 is_external: leaf.is_external,
-                limits: RolloutLimits::resolve_leaf(
+                limits: RoleLimits::resolve_leaf(
                     role.spec.as_ref(),
                     role.sub_roles().get(index),
                     replicas,

@@ -1,7 +1,7 @@
 //! Applies `minReadySeconds` and `progressDeadlineSeconds` to a DisaggregatedSet.
 //!
-//! A ready group is *soaking* until it has been ready for `minReadySeconds`. All roles and slices
-//! share one progress clock, because a role that waits for another one is not stalled.
+//! A ready group is *soaking* until it has been ready for `minReadySeconds`. Progress is tracked
+//! for all roles and slices together, because a role that waits for another one is not stalled.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
@@ -60,7 +60,7 @@ pub(super) fn track(
     now: Timestamp,
 ) -> Option<RolloutProgress> {
     let ds = &snapshot.ds;
-    let new = |count: fn(&Child) -> i32| {
+    let sum_target = |count: fn(&Child) -> i32| {
         snapshot
             .target_children()
             .map(|child| unsigned(count(child)).min(child.replicas()))
@@ -76,9 +76,9 @@ pub(super) fn track(
             .filter(|child| !snapshot.is_target(child))
             .map(|child| unsigned(child.lws.status.replicas).max(child.replicas()))
             .fold(0, u32::saturating_add),
-        updated: new(|child| child.lws.status.replicas),
-        ready: new(|child| child.lws.status.ready_replicas),
-        available: new(Child::available_replicas),
+        updated: sum_target(|child| child.lws.status.replicas),
+        ready: sum_target(|child| child.lws.status.ready_replicas),
+        available: sum_target(Child::available_replicas),
         is_complete,
     };
     let any_deadline = ds

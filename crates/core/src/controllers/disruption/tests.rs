@@ -1,9 +1,11 @@
+//! The PodDisruptionBudget of a LeaderWorkerSet whose pods have the label `app: llm`.
+
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::cache::Change;
-use crate::controllers::leaderworkerset::tests::fixture::{body, demo_with};
+use crate::controllers::leaderworkerset::tests::fixture::{body, demo_with, merged};
 
 fn lws(policy: Value) -> Arc<Lws> {
     let mut lws = demo_with(json!({}));
@@ -36,10 +38,9 @@ fn one_at_a_time() -> Value {
     json!({"maxUnavailable": 1})
 }
 
+/// Returns the budget that the controller creates, with a merge patch applied.
 fn owned(patch: Value) -> Value {
-    let mut pdb = body(&reconcile(one_at_a_time(), &[]).0[0].intent);
-    json_patch::merge(&mut pdb, &patch);
-    pdb
+    merged(body(&reconcile(one_at_a_time(), &[]).0[0].intent), patch)
 }
 
 fn reasons(steps: &[Step]) -> Vec<Reason> {
@@ -47,7 +48,7 @@ fn reasons(steps: &[Step]) -> Vec<Reason> {
 }
 
 #[test]
-fn every_policy_becomes_an_absolute_minimum() {
+fn every_policy_becomes_an_integer_min_available() {
     for (policy, expected) in [
         (json!({"maxUnavailable": 0}), 10),
         (json!({"maxUnavailable": 11}), 0),
@@ -116,9 +117,9 @@ fn warns_once_about_an_ignored_policy() {
 }
 
 #[test]
-fn yields_to_a_budget_that_selects_leaders() {
+fn own_budget_is_deleted_if_a_users_budget_selects_leaders() {
     let expression = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
-    for (selector, yields) in [
+    for (selector, is_deleted) in [
         (json!({}), true),
         (Value::Null, false),
         (json!({"matchLabels": {"app": "llm"}}), true),
@@ -132,7 +133,7 @@ fn yields_to_a_budget_that_selects_leaders() {
         let (steps, _) = reconcile(one_at_a_time(), &[owned(json!({})), user]);
         assert_eq!(
             reasons(&steps),
-            Vec::from_iter(yields.then_some(Reason::PdbObsolete)),
+            Vec::from_iter(is_deleted.then_some(Reason::PdbObsolete)),
             "{selector}"
         );
     }
@@ -140,6 +141,7 @@ fn yields_to_a_budget_that_selects_leaders() {
 
 #[test]
 fn ignores_a_budget_with_an_oversized_selector() {
+    // The limit is 1000, counting each expression and each of its values.
     for (expressions, values, expected) in [
         (1, 999, "BudgetUserProvided"),
         (1, 1000, BUDGET_MANAGED),

@@ -1,7 +1,7 @@
 //! The startup and unready deadlines of `failurePolicy`.
 //!
-//! Both read `ContainersReady`. `Ready` also follows readiness gates and the node's heartbeat, so a
-//! control plane outage could make it recreate every group.
+//! Both use the pod condition `ContainersReady`. `Ready` also depends on readiness gates and the
+//! node's heartbeat, so with it a control plane outage could cause every group to be recreated.
 //!
 //! A node is *lost* if it is not Ready or was deleted.
 
@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
-use serde_json::json;
 
 use super::failure::{FailureKind, PodFailure};
 use super::{Group, due_or_requeue, steps};
 use crate::model::{Kind, Pod};
 use crate::plan::{Plan, Reason, Step};
 
-/// Returns the pod that exceeded a deadline, or else requeues for the deadline that is running.
+/// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
+/// deadline expires.
 pub(super) fn check<'a>(
     group: &Group<'a>,
     now: Timestamp,
@@ -54,10 +54,10 @@ fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
         && group.members().any(|pod| nodes.get(pod).is_some())
 }
 
-/// Returns when the last pod was bound, or `None` while one is missing or waits for a node.
+/// Returns when the last pod was bound to a node, or `None` while a pod is missing or unscheduled.
 fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
-    // With `LeaderReady`, a leader that hangs never gets workers, so its startup deadline runs
-    // without waiting for them.
+    // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
+    // deadline runs without waiting for them.
     let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
         && group.snapshot.worker_sts.is_none();
     if !(starts_alone || is_complete(group)) || group.members().any(|pod| pod.node.is_empty()) {
@@ -72,7 +72,8 @@ fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
     group.members().filter_map(bound_at).max()
 }
 
-/// Returns the patch that ends the startup of a group with deadlines, once all its pods are ready.
+/// Returns the patch that annotates the leader once all pods are ready for the first time. From
+/// then on, the unready deadline applies instead of the startup deadline.
 pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
     let leader = group.leader;
     let is_due = group.policy()?.has_deadline()
@@ -80,8 +81,8 @@ pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
         && is_complete(group)
         && group.members().all(|pod| pod.containers_ready);
     is_due.then(|| {
-        let annotations = json!({annotation::GROUP_WAS_READY: leader.meta.uid.as_str()});
-        let body = json!({"metadata": {"annotations": annotations}});
+        let body =
+            steps::set_annotations([(annotation::GROUP_WAS_READY, leader.meta.uid.as_str())]);
         steps::patch(Kind::Pod, &leader.meta, body, Reason::StartupCompleted)
     })
 }

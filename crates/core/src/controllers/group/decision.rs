@@ -1,7 +1,9 @@
-//! The response that `failurePolicy` chose for a failure, and the failure's entry in the status.
+//! Stores the action that `failurePolicy` selected for a failure, and builds the failure's entry in
+//! `status.recentFailures`.
 //!
-//! The response can take many writes, which destroy the evidence for it. It is therefore stored on
-//! the leader, and carried out from there by the next reconcile, whichever manager runs it.
+//! The action can take many writes, and they delete the pods whose status shows the failure. The
+//! decision is therefore first stored in an annotation on the leader. The next reconcile carries it
+//! out, even if another manager has taken over.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -37,7 +39,8 @@ impl Decision {
 
 /// Plans to store the decision for a failure on the leader.
 pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp, plan: &mut Plan) {
-    // Unlike a restart, unreadiness can end, so a stale cache is no evidence of it.
+    // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
+    // The patch of the leader has its own precondition.
     if matches!(
         failed.kind,
         FailureKind::StartupDeadline | FailureKind::UnreadyDeadline
@@ -52,8 +55,7 @@ pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp, 
         action: failed.action,
         cause: Cause::from_failure(failed),
     });
-    let annotations = json!({annotation::GROUP_FAILURE: decision.to_string()});
-    let body = json!({"metadata": {"annotations": annotations}});
+    let body = steps::set_annotations([(annotation::GROUP_FAILURE, decision.to_string())]);
     plan.steps.push(steps::patch_pod(
         group.leader,
         body,
@@ -61,8 +63,8 @@ pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp, 
     ));
 }
 
-/// Returns the status entry for the failure that ends the group, if there is one. A failure that
-/// several reconciles report has the same time in each.
+/// Returns the status entry for the failure that causes the group to be recreated or stopped, if
+/// there is one. A failure that several reconciles report has the same time in each.
 pub(super) fn recent_failure(
     group: &Group<'_>,
     plan: &Plan,
@@ -95,7 +97,7 @@ pub(super) fn recent_failure(
 fn entry(group: &Group<'_>, cause: &Cause, observed: Timestamp) -> RecentFailure {
     let text = |text: &str| Some(truncate(text).to_owned()).filter(|text| !text.is_empty());
     let restart = cause.container.as_ref();
-    // A time outside of the group's life comes from a node with a wrong clock.
+    // A time before the leader's creation or after `observed` comes from a node with a wrong clock.
     let lifetime = group.leader.meta.creation_timestamp.unwrap_or_default()..=observed;
     let time = restart
         .and_then(|restart| restart.finished)

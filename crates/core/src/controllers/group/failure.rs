@@ -1,7 +1,7 @@
 //! Detects the failure, if any, that requires a group to be recreated.
 //!
 //! The restart policy is that of the group's revision. The caller has already handled terminating
-//! leaders, and [`super::restart`] applies the restart budget and the backoff afterwards.
+//! leaders, and [`super::restart`] applies `maxGroupRestarts` and the backoff afterwards.
 //!
 //! A *tombstone* is the last observed state of a deleted worker pod.
 
@@ -32,7 +32,7 @@ pub(super) struct PodFailure<'a> {
 }
 
 impl<'a> PodFailure<'a> {
-    /// Creates a failure that no rule applies to.
+    /// Creates a failure with the default action, to which `failurePolicy.rules` do not apply.
     pub(super) fn new(pod: &'a Pod, kind: FailureKind) -> Self {
         Self {
             pod,
@@ -85,11 +85,11 @@ pub(super) enum FailureKind {
     UnreadyDeadline,
     /// The pod is terminating or deleted.
     Deleted,
-    /// A Hash leader reached the phase Failed or Succeeded.
+    /// A leader with `groupIdentity: Hash` reached the phase Failed or Succeeded.
     Terminal,
-    /// The leader is marked for recreation after the backoff of an earlier failure.
+    /// An earlier failure annotated the leader for recreation once the restart backoff has passed.
     RecreatePending,
-    /// A worker that is recorded on the leader no longer exists.
+    /// A worker whose UID is recorded on the leader no longer exists; see [`super::worker_uids`].
     WorkerLost,
 }
 
@@ -107,7 +107,7 @@ pub(super) struct Detection<'a> {
 }
 
 /// Checks the leader, the workers by ordinal, the tombstones and the recorded worker UIDs, and
-/// selects one failure. One recreation resolves all others.
+/// selects one failure. Recreating the group resolves the other failures too.
 pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
     if !group.spec.leader_worker_template.recreates_groups() {
@@ -123,7 +123,7 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let has_lost_worker = record.is_some_and(|record| !record.is_intact(group));
     let is_starting = |pod: &Pod| waits_for_start(group) && !has_started && is_pending(group, pod);
     let (postponed, mut failures): (Vec<_>, Vec<_>) =
-        live_failures(group).partition(|failed| is_starting(failed.pod));
+        existing_pod_failures(group).partition(|failed| is_starting(failed.pod));
     detection.needs_recheck = !postponed.is_empty();
     // A newly elected manager can still hold tombstones from before the group started.
     let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
@@ -167,7 +167,7 @@ pub(super) fn unschedulable_member(group: &Group<'_>) -> Option<Event> {
 }
 
 /// Returns an error for each failed worker whose leader cannot be determined. Such pods were
-/// created by hand and have no revision, so the live restart policy applies.
+/// created by hand and have no revision, so the restart policy of the current spec applies.
 pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<PlanError> {
     let failed = snapshot
         .workers
@@ -181,7 +181,7 @@ pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
 /// termination would recreate every replacement group.
-fn live_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailure<'a>> {
+fn existing_pod_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailure<'a>> {
     let workers = group
         .snapshot
         .workers

@@ -10,8 +10,8 @@ use super::{Group, steps};
 use crate::model::{Kind, Pod};
 use crate::plan::{CauseEvent, Intent, OnError, Plan, Propagation, Reason, Step};
 
-/// Extends the planned deletion of a crashed group's leader to all pods, with the grace period of
-/// the failure policy.
+/// Applies the failure policy's grace period to the planned deletion of a crashed group's leader,
+/// and inserts deletions of the workers before it. A shorter grace period is never extended.
 pub(super) fn shorten(group: &Group<'_>, plan: &mut Plan) {
     let Some(seconds) = period(group) else { return };
     let is_longer = |pod: &Pod| pod.grace_period_seconds > seconds && !pod.meta.is_terminating();

@@ -1,8 +1,8 @@
 //! Recreates the groups that lost a node, and removes the pods that are stuck there.
 //!
-//! Every deletion follows a read of the live Node, because a stalled watch would hide its return.
-//! Nothing is deleted while most nodes are lost: the likely cause is then the control plane or the
-//! network, and the pods are still serving.
+//! Every deletion is preceded by a read of the Node from the API server, because a stalled watch
+//! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
+//! cause is then the control plane or the network, and the pods are still serving.
 //!
 //! A node is *lost* if it is not Ready or was deleted. A *tombstone* is the last observed state of
 //! a deleted worker pod.
@@ -24,6 +24,8 @@ use crate::plan::{
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";
 
+/// Returns `failurePolicy.nodeLost`, unless the spec has settings that this version cannot
+/// interpret.
 fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
     let is_understood = !lws.unsupported.is_undecodable() && !lws.unsupported.blocks_recreation();
     lws.spec
@@ -35,9 +37,10 @@ fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
 }
 
 /// Plans the recreation of a group whose node has been lost for `afterSeconds`, and returns whether
-/// it did. Neither the restart budget nor the backoff applies.
+/// it did. Neither `maxGroupRestarts` nor the restart backoff applies.
 ///
-/// A group that `has_failed` does not wait, because the remaining pods often crash first.
+/// If the group `has_failed` already, it is recreated immediately. Its other pods often crash
+/// before `afterSeconds` have passed, and that must not count as a restart.
 pub(super) fn recreate(
     group: &Group<'_>,
     has_failed: bool,
@@ -61,8 +64,9 @@ pub(super) fn recreate(
             };
             (has_failed && pod.phase != Phase::Pending)
                 || state.lost_since().is_some_and(|since| {
-                    // A pod that tolerates the node's taints can be placed there again. Waiting as long
-                    // as the node had been lost by then doubles the delay with each attempt.
+                    // A pod that tolerates the node's taints can be scheduled there again. It then
+                    // waits as long as the node had been lost when the pod was created, which
+                    // doubles the delay with each attempt.
                     let start = pod.meta.creation_timestamp.unwrap_or(since).max(since);
                     let delay = seconds(after).max(start.duration_since(since));
                     is_due(snapshot, pod, start, delay, now, plan)
@@ -71,7 +75,8 @@ pub(super) fn recreate(
     let Some(pod) = lost else {
         return false;
     };
-    // If the node turns out to have returned, its event triggers only groups that still use it.
+    // The check of the node below can fail because it is Ready again. That Node update enqueues
+    // only groups that still have a pod on it, so other groups need a requeue.
     if snapshot.pods().all(|other| other.node != pod.node) {
         requeue(plan, Duration::from_secs(1));
     }
@@ -88,14 +93,14 @@ pub(super) fn recreate(
 }
 
 /// Plans the deletions for terminating pods whose kubelet cannot confirm that they have stopped.
-pub(super) fn release_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
+pub(super) fn delete_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
     let mut batches = Vec::from_iter(delete_workers(snapshot, now, plan));
     batches.extend(
         snapshot
             .pods()
             .filter_map(|pod| force_delete(snapshot, pod, now, plan)),
     );
-    // A pod that must stay does not hold back the others.
+    // Each pod has its own batch of steps, so that a failed check skips only that deletion.
     for (batch, steps) in (1..).zip(batches) {
         let steps = steps.into_iter().map(|step| Step { batch, ..step });
         plan.steps
@@ -103,8 +108,9 @@ pub(super) fn release_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan:
     }
 }
 
-/// Deletes the workers of a stuck leader. After an eviction, the garbage collector waits until the
-/// leader is gone, so they would keep their accelerators indefinitely.
+/// Deletes the workers of a leader that is stuck terminating on a lost node. After an eviction, the
+/// garbage collector waits until the leader is gone, so they would keep their accelerators
+/// indefinitely.
 fn delete_workers(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Option<Vec<Step>> {
     let (leader, sts) = (snapshot.leader.as_ref()?, snapshot.owned_worker_sts()?);
     let deadline = leader.meta.deletion_timestamp?;
@@ -119,7 +125,8 @@ fn delete_workers(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> 
     ])
 }
 
-/// Deletes a pod without a grace period, unless it has a claim that only one node may use.
+/// Deletes a pod without a grace period, unless it has a PersistentVolumeClaim that only one node
+/// may mount.
 fn force_delete(
     snapshot: &GroupSnapshot,
     pod: &Pod,
@@ -130,7 +137,7 @@ fn force_delete(
     let lws = snapshot.owning_lws()?.as_ref();
     let delay = seconds(policy(lws)?.force_delete_after_seconds?);
     let should_delete = matches!(snapshot.lost_nodes.get(pod)?, NodeState::Unreachable(_))
-        && !pod.is_released
+        && !pod.awaits_only_finalizers
         && !pod.meta.has_finalizer(ORPHAN_FINALIZER)
         && (is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
         && is_due(snapshot, pod, deadline, delay, now, plan);
@@ -139,7 +146,7 @@ fn force_delete(
         target: steps::pod(pod),
         uid: pod.meta.uid.clone(),
         resource_version: None,
-        // The policy of this request replaces that of the first deletion.
+        // The propagation policy of this request replaces that of the first deletion.
         propagation: if pod.meta.has_finalizer(FOREGROUND_FINALIZER) {
             Propagation::Foreground
         } else {
@@ -186,22 +193,17 @@ fn seconds(seconds: i32) -> SignedDuration {
 pub(super) fn verify_node(snapshot: &GroupSnapshot, pod: &Pod) -> Option<Step> {
     let intent = Intent::Verify {
         requirement: Requirement::NodeState(snapshot.lost_nodes.get(pod)?),
-        target: Target {
-            kind: Kind::Node,
-            key: ObjectKey::new("", &pod.node),
-        },
+        target: Target::new(Kind::Node, ObjectKey::new("", &pod.node)),
     };
     Some(Step::new(Reason::NodeLost, intent))
 }
 
-/// Builds the check that a claim is shared. Only claims from `volumeClaimTemplates` are cached.
+/// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
+/// server, because only claims from `volumeClaimTemplates` are cached.
 fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
     let intent = Intent::Verify {
         requirement: Requirement::SharedClaim,
-        target: Target {
-            kind: Kind::PersistentVolumeClaim,
-            key: pod.key().sibling(claim),
-        },
+        target: Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim)),
     };
     let note = format!(
         "Pod {} is not force-deleted, because node {} may still have exclusive access to claim {claim}",

@@ -71,11 +71,12 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         ..Plan::default()
     };
     let handled_tombstones = decide(snapshot, now, &mut plan);
-    // A group that is terminating or waiting must stop receiving traffic too.
+    // A group that cannot serve must stop receiving traffic even if `decide` planned no write, for
+    // example because the leader is terminating.
     if plan.steps.is_empty() {
         status::mark_unready_if_broken(snapshot, now, &mut plan);
     }
-    node_loss::release_stuck_pods(snapshot, now, &mut plan);
+    node_loss::delete_stuck_pods(snapshot, now, &mut plan);
     let mut failure = None;
     if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader)
         && snapshot.is_leader_owned(lws)
@@ -109,6 +110,7 @@ fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
         }
     });
     missing
+        // The wording is that of the upstream Go controller.
         .map(|key| error(format!("{key} label is unexpected missing")))
         .collect()
 }
@@ -153,7 +155,9 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     if !snapshot.is_leader_owned(lws) {
         return Vec::new();
     }
-    // Either Kubernetes deletes a leader that is out of range, or the cached StatefulSet is stale.
+    // Wait for the LeaderWorkerSet controller to fix the ownership of the group's objects. Also
+    // wait if the leader's ordinal is beyond the replicas: either the StatefulSet controller is
+    // about to delete it, or the cached StatefulSet is stale.
     if snapshot.awaits_ownership(lws, leader) || snapshot.is_out_of_range(lws, leader) {
         requeue(plan, Duration::from_secs(1));
         return Vec::new();
@@ -229,7 +233,8 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
         plan.events.extend(failure::unschedulable_member(group));
     }
     ensure_children(group, now, plan);
-    // Another write may change the leader's resourceVersion, and triggers a new reconcile anyway.
+    // These patches have a resourceVersion precondition that an earlier step could invalidate, so
+    // they are left to the reconcile which that step triggers.
     if plan.steps.is_empty() {
         plan.steps.extend(worker_uids::record(group));
     }
@@ -240,7 +245,7 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
     handled_tombstones
 }
 
-/// Plans the response to a failure. Returns whether that was possible.
+/// Plans the response to a failure. Returns `false` if that ended in an error.
 fn respond(
     group: &Group<'_>,
     cause: Cause,
@@ -263,8 +268,8 @@ fn ensure_children(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
         let (ControlFlow::Continue(()) | ControlFlow::Break(())) =
             workers::ensure(group, now, plan);
     }
-    // A blocked prerequisite must not freeze the leader's readiness. If there are writes, the
-    // reconcile that they trigger updates it.
+    // The `group-ready` condition must be updated even if a prerequisite is blocked. If there are
+    // writes, the reconcile that they trigger updates it.
     if is_prepared || plan.steps.is_empty() {
         status::sync(group, now, plan);
     }

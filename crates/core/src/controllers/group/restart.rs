@@ -1,14 +1,13 @@
 //! Responds to a failure: recreates the group, waits for its backoff, or stops recovery.
 //!
-//! The restart budget (`maxGroupRestarts`) and the backoff come from the live spec, so edits apply
-//! without a rollout.
+//! The restart budget (`maxGroupRestarts`) and the backoff come from the current spec instead of
+//! the group's revision, so edits apply without a rollout.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::names::{annotation, label};
-use serde_json::json;
 
 use super::failure::{FailureKind, PodFailure};
 use super::{Group, backoff, requeue, restart_budget, steps};
@@ -54,8 +53,8 @@ pub(super) fn respond(
             .extend(restart_budget::exhaust(group, Some(cause)));
         return Ok(());
     }
-    let wait = template.restart_backoff.as_ref().and_then(|b| {
-        backoff::remaining_backoff(b, count, group.leader.meta.creation_timestamp, now)
+    let wait = template.restart_backoff.as_ref().and_then(|settings| {
+        backoff::remaining_backoff(settings, count, group.leader.meta.creation_timestamp, now)
     });
     if let Some(wait) = wait {
         plan.steps
@@ -77,10 +76,11 @@ pub(super) fn respond(
     Ok(())
 }
 
-/// Deletes a Hash leader in a terminal phase, without counting against the restart budget.
+/// Deletes a leader with `groupIdentity: Hash` that is Failed or Succeeded, without counting
+/// against the restart budget.
 ///
 /// Its ReplicaSet creates a replacement but never deletes the old pod. Its workers would keep
-/// running, and the replacement would stay gated.
+/// running, and the replacement would keep its scheduling gate.
 pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
     let failed = PodFailure::new(group.leader, FailureKind::Terminal);
     recreate(
@@ -92,7 +92,8 @@ pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
 
 /// Deletes the leader. Foreground propagation keeps it until its workers are gone.
 pub(super) fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step {
-    // Upstream's wording, also for a failed leader, because users match on it.
+    // The note says "Worker pod" even for a failed leader, as in the upstream Go controller,
+    // because users match on that text.
     let note = format!(
         "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
         cause.pod,
@@ -105,8 +106,8 @@ pub(super) fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step 
         .caused_by(cause)
 }
 
-/// Marks the leader for recreation, unless it is already marked. The mark outlives the evidence of
-/// the failure and survives a manager restart.
+/// Annotates the leader for recreation, unless it is already annotated. The group is then recreated
+/// even if the failed pod is replaced or the manager restarts during the backoff.
 fn start_backoff(
     group: &Group<'_>,
     cause: Cause,
@@ -125,8 +126,8 @@ fn start_backoff(
     );
     let event = group.event("GroupRestartBackoff", Action::Update, note);
     let time = format!("{now:.0}");
-    let marker = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: time}}});
+    let body = steps::set_annotations([(annotation::GROUP_RECREATE_PENDING, time)]);
     let leader = &group.leader.meta;
-    let step = steps::patch(Kind::Pod, leader, marker, Reason::BackoffStarted);
+    let step = steps::patch(Kind::Pod, leader, body, Reason::BackoffStarted);
     Some(step.event_on_success(event).caused_by(cause))
 }

@@ -27,8 +27,8 @@ pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError
         .map_err(|cause| error(format!("{context} for {}: {cause}", leader.key().name)))
 }
 
-/// Marks the leader, adds the finalizer to the workers and deletes the leader. The mark comes first
-/// so that an interrupted sequence is resumed.
+/// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
+/// annotation comes first so that an interrupted sequence is resumed.
 pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
@@ -118,10 +118,8 @@ pub(super) fn release_abandoned(snapshot: &GroupSnapshot) -> Vec<Step> {
 /// workload cannot be recreated until then, which keeps all other groups down.
 fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     let workloads = [
-        snapshot
-            .owned_leader_sts(lws)
-            .map(|workload| &workload.meta),
-        snapshot.owned_deployment(lws).map(|found| &found.meta),
+        snapshot.owned_leader_sts(lws).map(|owned| &owned.meta),
+        snapshot.owned_deployment(lws).map(|owned| &owned.meta),
         snapshot.replica_set.as_ref().map(|workload| &workload.meta),
     ];
     let mut workloads = workloads.into_iter().flatten();
@@ -144,10 +142,10 @@ pub(super) fn reconcile_exhausted(group: &Group<'_>) -> Result<Vec<Step>, PlanEr
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
     if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
         return Ok(match lws.spec.group_identity() {
-            // The LeaderWorkerSet controller prunes the count.
+            // The LeaderWorkerSet controller prunes the restart count.
             GroupIdentity::Ordinal => release(snapshot),
-            // Clear the count, which a later leader would inherit. Malformed counts must not block
-            // the release.
+            // Clear the restart count, which a later leader would inherit. Malformed counts must
+            // not block the release.
             GroupIdentity::Hash => {
                 recover(snapshot, lws, leader).unwrap_or_else(|_| release(snapshot))
             }
@@ -175,7 +173,7 @@ fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step
     Ok(clear.into_iter().chain(release(snapshot)).collect())
 }
 
-/// Returns whether a scale-down or a rollout has reached the group.
+/// Returns whether a scale-down or a rollout requires the group to be removed now.
 fn is_obsolete(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool, PlanError> {
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => match snapshot.owned_leader_sts(lws) {
@@ -217,7 +215,7 @@ fn is_ordinal_group_obsolete(
     })?;
     let index = i64::from(index);
     let revision = leader_sts.meta.label(label::REVISION);
-    let is_replaced = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
+    let is_outdated = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
         || (leader_sts.is_observed() && leader_sts.supersedes(&leader.meta));
     // With `OnDelete`, the StatefulSet's own partition does not control the rollout.
     let partition = if leader_sts.on_delete {
@@ -225,7 +223,7 @@ fn is_ordinal_group_obsolete(
     } else {
         leader_sts.partition
     };
-    Ok(index >= i64::from(leader_sts.replicas) || (is_replaced && index >= i64::from(partition)))
+    Ok(index >= i64::from(leader_sts.replicas) || (is_outdated && index >= i64::from(partition)))
 }
 
 fn with_budget_finalizer(pod: &Pod) -> Vec<&str> {

@@ -2,14 +2,14 @@
 
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 use lws_api::names::annotation;
-use serde_json::json;
 
 use super::{Group, steps};
 use crate::model::{Pod, Restart};
 use crate::plan::events::{Action, Event};
 use crate::plan::{Reason, Step};
 
-/// Returns the action of the first rule that matches a restart or, without one, the pod's deletion.
+/// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
+/// is `None`.
 pub(super) fn action(group: &Group<'_>, pod: &Pod, restart: Option<&Restart>) -> FailureAction {
     let rules = group.policy().into_iter().flat_map(|policy| &policy.rules);
     rules
@@ -37,7 +37,8 @@ fn matches(rule: &FailureRule, pod: &Pod, restart: Option<&Restart>) -> bool {
 fn matches_code(codes: &ExitCodes, code: i32) -> bool {
     match codes.operator {
         Some(ExitCodeOperator::In) => codes.values.contains(&code),
-        // A vLLM worker exits with 0 when its process is killed, so 0 does not show the cause.
+        // Exit code 0 never matches, because it says nothing about the cause: a worker of the vLLM
+        // inference server exits with 0 even when its process is killed.
         Some(ExitCodeOperator::NotIn) => code != 0 && !codes.values.contains(&code),
         None => false,
     }
@@ -66,8 +67,7 @@ pub(super) fn record_ignored(group: &Group<'_>) -> Vec<Step> {
         }
         let mut entries = vec![pod.meta.uid.as_str().to_owned()];
         entries.extend(pod.restarts.iter().map(entry));
-        let body =
-            json!({"metadata": {"annotations": {annotation::IGNORED_RESTARTS: entries.join(",")}}});
+        let body = steps::set_annotations([(annotation::IGNORED_RESTARTS, entries.join(","))]);
         let note = format!(
             "Ignored a restart of container {} in pod {}",
             restart.container,

@@ -29,10 +29,10 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     ControlFlow::Break(())
 }
 
-/// Returns the gang reference for the worker pod template.
-pub(super) fn membership(group: &Group<'_>) -> Option<PodGroupRef> {
+/// Returns the values from which the pod webhook derives the PodGroup name of the workers.
+pub(super) fn worker_pod_group(group: &Group<'_>) -> Option<PodGroupRef> {
     let provider = group.snapshot.gangs.provider();
-    provider.worker_membership(&input(group))
+    provider.worker_pod_group(&input(group))
 }
 
 /// Recreates a group whose workers join a different gang than their leader, because neither gang

@@ -1,5 +1,5 @@
-//! Keeps an Ordinal leader gated until the previous group with its index is gone, so that the two
-//! do not compete for capacity.
+//! Keeps the scheduling gate of a leader with `groupIdentity: Ordinal` until the previous group
+//! with its index is gone, so that the two do not compete for capacity.
 //!
 //! A *leftover* StatefulSet is terminating or belongs to a previous leader of the same name.
 
@@ -54,8 +54,8 @@ fn has_predecessor(group: &Group<'_>) -> bool {
 
 /// Returns whether the leader has to wait for `pod` to be removed.
 ///
-/// Nothing deletes an orphaned or restored worker, so waiting for one would never end. It is
-/// adopted instead, unless it belongs to the gang of another leader.
+/// Nothing deletes a worker that was orphaned or restored from a backup, so waiting for one would
+/// never end. It is adopted instead, unless it belongs to the gang of another leader.
 fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
     let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
         != group.leader.meta.annotation(annotation::WORKLOAD_NAME);

@@ -52,10 +52,10 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
 
 fn create(group: &Group<'_>) -> Step {
     let intent = Intent::Create {
-        target: Target {
-            kind: Kind::Service,
-            key: group.leader.key().sibling(&group.leader.subdomain),
-        },
+        target: Target::new(
+            Kind::Service,
+            group.leader.key().sibling(&group.leader.subdomain),
+        ),
         body: Arc::new(replica_service(group.lws, group.leader)),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
             controller: group.controller(),

@@ -22,9 +22,9 @@ pub struct GroupSnapshot {
     pub leader: Option<Arc<Pod>>,
     /// The other pods of the group, by ordinal.
     pub workers: Vec<Arc<Pod>>,
-    /// Deleted workers whose deletion has not been handled yet.
+    /// The last observed state of each deleted worker whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
-    /// The LeaderWorkerSet in the pods' name label.
+    /// The LeaderWorkerSet that the pods' `leaderworkerset.sigs.k8s.io/name` label refers to.
     pub lws: Option<Arc<Lws>>,
     /// Whether the namespace is being deleted.
     pub namespace_terminating: bool,
@@ -34,8 +34,8 @@ pub struct GroupSnapshot {
     pub deployment: Option<Arc<Deployment>>,
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
-    /// All leaders of the LeaderWorkerSet. Empty unless this is a Hash group that has exhausted
-    /// its restart budget.
+    /// All leaders of the LeaderWorkerSet. Empty unless this group has `groupIdentity: Hash` and
+    /// exceeded `maxGroupRestarts`.
     pub leaders: Vec<Arc<Pod>>,
     /// The ControllerRevision in the leader's revision label.
     pub revision: Option<Arc<Revision>>,
@@ -46,7 +46,7 @@ pub struct GroupSnapshot {
     pub worker_sts: Option<Arc<StatefulSet>>,
     /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
     pub endangers_claims: bool,
-    /// The record of this leader's deleted worker StatefulSets.
+    /// How often this leader's worker StatefulSet was deleted, and when it was last created.
     pub deleted_worker_sts: Option<WorkerStsDeletions>,
     /// Pods named `<worker StatefulSet>-<ordinal>`, with that ordinal. Empty if the StatefulSet
     /// exists.
@@ -121,8 +121,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     Some(snapshot)
 }
 
-/// Finds the worker StatefulSet by the leader's hostname. Earlier upstream releases named it after
-/// the leader pod, and such a StatefulSet stays in use.
+/// Finds the worker StatefulSet by the leader's hostname. Earlier releases of the upstream Go
+/// controller named it after the leader pod, and such a StatefulSet stays in use.
 fn worker_sts<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
     let named_after_pod = cache
         .stateful_set(leader.key())
@@ -284,7 +284,8 @@ impl GroupSnapshot {
         })
     }
 
-    /// Returns whether the leader has no workers and an ordinal that is not desired.
+    /// Returns whether the leader has no worker StatefulSet, and an ordinal beyond the replicas of
+    /// both the LeaderWorkerSet and the leader StatefulSet.
     pub(super) fn is_out_of_range(&self, lws: &Lws, leader: &Pod) -> bool {
         let (Some(sts), Some(index)) = (self.owned_leader_sts(lws), leader.meta.group_index())
         else {

@@ -1,7 +1,7 @@
 //! Maintains the `group-ready` condition of the pods that list it as a readiness gate.
 //!
-//! The gate keeps an incomplete group out of the endpoints of Services. Hash leaders always have
-//! it, so that their Deployment paces a rollout by whole groups.
+//! The gate keeps an incomplete group out of the endpoints of Services. Leaders with
+//! `groupIdentity: Hash` always have it, so that their Deployment paces a rollout by whole groups.
 //!
 //! A gate is *open* while its condition is True, and *closed* otherwise.
 
@@ -19,12 +19,13 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     let (snapshot, leader) = (group.snapshot, group.leader);
     let sts = snapshot.owned_worker_sts();
     if !can_serve(snapshot) {
-        // An absent condition also closes the gate, so only the leader gets an initial value. An
-        // Ordinal leader gets it later, because removing its scheduling gate changes its version.
+        // An absent condition also closes the gate, so only the leader gets an initial value. With
+        // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove
+        // the scheduling gate and so change the resourceVersion.
         let has_workers = sts.is_some() || (leader.is_hash() && workers::creates_sts(plan));
         mark_unready_if_broken(snapshot, now, plan);
         if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
-            plan.steps.push(write(leader, false, now));
+            plan.steps.push(set_condition(leader, false, now));
         }
         return;
     }
@@ -32,12 +33,14 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     // open gate does not depend on owners, which may be uncached or awaiting adoption.
     let is_owned = |pod: &Pod| sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
     if named_workers(snapshot).all(is_owned) {
-        // The leader is last, because its readiness lets a rollout continue. Only it waits for an
-        // update of the worker StatefulSet, which cannot proceed until the workers are ready.
+        // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
+        // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
+        // until the workers are ready.
         let is_updated = sts.is_none_or(StatefulSet::has_one_revision);
         let pods = named_workers(snapshot).chain(is_updated.then_some(leader.as_ref()));
         let closed = pods.filter(|pod| pod.has_group_gate && pod.group_ready != Some(true));
-        plan.steps.extend(closed.map(|pod| write(pod, true, now)));
+        plan.steps
+            .extend(closed.map(|pod| set_condition(pod, true, now)));
     }
 }
 
@@ -56,7 +59,7 @@ pub(super) fn mark_unready_if_broken(snapshot: &GroupSnapshot, now: Timestamp, p
     if !open.is_empty() && !can_serve(snapshot) {
         plan.steps.extend(verify_unready(snapshot, &open));
         plan.steps
-            .extend(open.iter().map(|pod| write(pod, false, now)));
+            .extend(open.iter().map(|pod| set_condition(pod, false, now)));
     }
 }
 
@@ -69,15 +72,18 @@ fn can_serve(snapshot: &GroupSnapshot) -> bool {
         .owned_worker_sts()
         .and_then(|sts| u32::try_from(sts.replicas).ok());
     let by_size = leader.group_size().map(|size| size.saturating_sub(1));
-    // The node controller leaves `ContainersReady` True, so the node has to be checked too.
+    // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be checked
+    // too.
     let serves = |pod: &Pod| {
-        is_up(pod) && !pod.meta.is_terminating() && snapshot.lost_nodes.get(pod).is_none()
+        is_running_and_ready(pod)
+            && !pod.meta.is_terminating()
+            && snapshot.lost_nodes.get(pod).is_none()
     };
     u32::try_from(named_workers(snapshot).count()).ok() == by_size.max(by_sts)
         && named_workers(snapshot).chain([leader.as_ref()]).all(serves)
 }
 
-fn is_up(pod: &Pod) -> bool {
+fn is_running_and_ready(pod: &Pod) -> bool {
     pod.phase == Phase::Running && pod.is_ready_without_group()
 }
 
@@ -87,16 +93,17 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
     workers.filter(|pod| snapshot.has_worker_name(pod))
 }
 
-/// Builds the step that ends the reconcile if the evidence of unreadiness is stale. A manager that
-/// has just started may see a pod or node as it was before it became ready.
+/// Builds the step that aborts the reconcile if the cached pod or node that makes the group unready
+/// is stale. A manager that has just started may see a pod or node as it was before it became
+/// ready.
 fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
     let leader = snapshot.leader.as_deref()?;
     let members = || std::iter::once(leader).chain(named_workers(snapshot));
-    // A deletion cannot be undone.
+    // A terminating pod needs no check, because a deletion cannot be undone.
     if members().any(|pod| pod.meta.is_terminating()) {
         return None;
     }
-    let Some(unready) = members().find(|pod| !is_up(pod)) else {
+    let Some(unready) = members().find(|pod| !is_running_and_ready(pod)) else {
         return members().find_map(|pod| node_loss::verify_node(snapshot, pod));
     };
     // The first write already has a precondition on its own pod.
@@ -104,7 +111,7 @@ fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
     (open.first()?.key() != unready.key()).then(|| Step::new(Reason::WorkersUnready, intent))
 }
 
-fn write(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
+fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
     let (status, reason) = if is_ready {
         ("True", "WorkerStatefulSetReady")
     } else {

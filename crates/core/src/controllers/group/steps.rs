@@ -1,10 +1,23 @@
 //! Builders for the group controller's writes. All have a UID precondition, because a replacement
 //! can have the same name.
 
-use serde_json::Value;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::{Value, json};
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
+use crate::resources::string_map;
+
+/// Builds the merge patch that sets annotations.
+pub(super) fn set_annotations(
+    annotations: impl IntoIterator<Item = (&'static str, impl ToString)>,
+) -> Value {
+    let metadata = ObjectMeta {
+        annotations: Some(string_map(annotations)),
+        ..Default::default()
+    };
+    json!({"metadata": metadata})
+}
 
 /// Deletes a pod with foreground propagation.
 pub(super) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
@@ -57,8 +70,5 @@ pub(super) fn pod(pod: &Pod) -> Target {
 }
 
 fn target(kind: Kind, meta: &Meta) -> Target {
-    Target {
-        kind,
-        key: meta.key.clone(),
-    }
+    Target::new(kind, meta.key.clone())
 }

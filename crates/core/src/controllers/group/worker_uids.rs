@@ -1,10 +1,9 @@
 //! Detects workers that were lost while no manager was watching.
 //!
-//! Once a group is complete, its leader is annotated with
+//! Once all pods of a group exist, its leader is annotated with
 //! `<revision>|sha256:<digest of the worker UIDs>:<count>`, plus `:started` if no pod was Pending.
 
 use lws_api::names::{annotation, label};
-use serde_json::json;
 
 use super::{Group, failure, steps};
 use crate::model::identity::sha256_hex;
@@ -73,10 +72,10 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
     let revision = leader.meta.label(label::REVISION);
     let suffix = if started { ":started" } else { "" };
     let value = format!("{revision}|sha256:{}:{count}{suffix}", digest(&workers));
-    let body = json!({"metadata": {"annotations": {
-        annotation::WORKER_UIDS: value,
-        annotation::WORKER_UIDS_LEADER: leader.meta.uid.as_str(),
-    }}});
+    let body = steps::set_annotations([
+        (annotation::WORKER_UIDS, value.as_str()),
+        (annotation::WORKER_UIDS_LEADER, leader.meta.uid.as_str()),
+    ]);
     Some(steps::patch_pod(leader, body, Reason::WorkersRecorded))
 }
 

@@ -22,8 +22,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
-/// Returns `Break` if the leader is really a worker. Without support for start ordinals, the first
-/// worker gets index 0, looks like a leader, and would start an endless chain of StatefulSets.
+/// Returns `Break` if the leader is really a worker. If the cluster ignores `spec.ordinals.start`
+/// of StatefulSets, the first worker gets index 0, looks like a leader, and would start an endless
+/// chain of StatefulSets.
 pub(super) fn check_not_a_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     if group
         .leader
@@ -33,6 +34,7 @@ pub(super) fn check_not_a_worker(group: &Group<'_>, plan: &mut Plan) -> ControlF
     {
         return ControlFlow::Continue(());
     }
+    // The wording is that of the upstream Go controller.
     plan.events.push(group.failed_create(format!(
         "leader pod {} contains mistake annotation '{}': requires Kubernetes ≥v1.27 or v1.26 with StatefulSetStartOrdinal feature",
         group.leader.key(),
@@ -50,7 +52,7 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
     if let Some(sts) = &group.snapshot.worker_sts {
         return check_existing(group, sts, plan);
     }
-    // Workers must match their leader's revision, so the live template is no substitute.
+    // Workers must match their leader's revision, so the current template cannot be used instead.
     if group.snapshot.revision.is_none() {
         requeue(plan, RETRY_DELAY);
         return ControlFlow::Break(());
@@ -103,7 +105,7 @@ fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
 fn waits_for_leader(group: &Group<'_>) -> bool {
     match group.lws.spec.startup_policy() {
         StartupPolicy::LeaderCreated => false,
-        // The `group-ready` gate waits for the workers, so waiting for it would deadlock.
+        // The `group-ready` readiness gate waits for the workers, so waiting for it would deadlock.
         StartupPolicy::LeaderReady => !group.leader.is_ready_without_group(),
     }
 }
@@ -125,19 +127,16 @@ fn report_conflict(group: &Group<'_>, message: String, plan: &mut Plan) {
 }
 
 fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
-    let membership = scheduling::membership(group);
+    let pod_group = scheduling::worker_pod_group(group);
     let template = WorkerSts {
         lws: group.lws,
         spec: &group.spec,
         leader: group.leader,
         topology,
-        pod_group: membership.as_ref(),
+        pod_group: pod_group.as_ref(),
     };
     let intent = Intent::Create {
-        target: Target {
-            kind: Kind::StatefulSet,
-            key: key(group),
-        },
+        target: Target::new(Kind::StatefulSet, key(group)),
         body: Arc::new(worker_sts(&template)),
         on_already_exists: OnAlreadyExists::AcceptIfControlled {
             controller: group.controller(),

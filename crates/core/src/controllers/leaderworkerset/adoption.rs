@@ -1,4 +1,5 @@
-//! Adopts or deletes the children that a restore or an orphaning deletion left without an owner.
+//! Adopts or deletes the children of a LeaderWorkerSet (LWS) that have no owner, after a restore
+//! from a backup or a deletion with `--cascade=orphan`.
 //!
 //! An orphan belongs to the LWS only if its name, labels and selector are those that the controller
 //! would give it. A restore creates objects in any order, so nothing waits for a missing leader:
@@ -24,7 +25,7 @@ use crate::plan::ownership::{
 use crate::plan::{OnError, Step};
 use crate::resources::service::shared_selector;
 
-/// Objects that have the name label of an LWS and no controller.
+/// Objects that are labeled with the name of an LWS and have no controller reference.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Orphans {
     /// Excludes StatefulSets whose deletion could still delete a PersistentVolumeClaim.
@@ -34,11 +35,11 @@ pub struct Orphans {
 }
 
 impl Orphans {
-    pub(super) fn observe(labeled: &ObjectKey, cache: &Cache) -> Self {
-        let keys = |kind| cache.orphans_of(labeled, kind);
+    pub(super) fn observe(lws: &ObjectKey, cache: &Cache) -> Self {
+        let keys = |kind| cache.orphans_of(lws, kind);
         Self {
             stateful_sets: cache
-                .stateful_sets_of(labeled)
+                .stateful_sets_of(lws)
                 .filter(|sts| sts.meta.is_adoptable() && !cache.endangers_claims(sts))
                 .cloned()
                 .collect(),
@@ -63,8 +64,8 @@ impl Orphans {
 
 /// Returns the writes that adopt or delete the orphans of an LWS.
 ///
-/// The leader workload and the Workload are adopted where they would otherwise be created, and
-/// Kubernetes adopts pods.
+/// The leader workload and the gang scheduling Workload are adopted by the code that creates them.
+/// Pods are adopted by their StatefulSet or ReplicaSet.
 pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let (lws, orphans) = (&*snapshot.lws, &snapshot.orphans);
     let revisions = eligible(&snapshot.revisions, &lws.meta.uid)
@@ -75,25 +76,29 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let (services, workers) = (orphans.services.iter(), orphans.pods.iter());
     let stateful_sets = orphans.stateful_sets.iter();
     revisions
-        .chain(services.filter_map(|service| resolve_service(snapshot, &leaders, service)))
-        .chain(stateful_sets.filter_map(|sts| resolve_worker_sts(snapshot, &leaders, sts)))
-        .chain(workers.filter_map(|pod| resolve_worker(snapshot, &leaders, pod)))
+        .chain(services.filter_map(|service| adopt_or_delete_service(snapshot, &leaders, service)))
+        .chain(stateful_sets.filter_map(|sts| adopt_or_delete_worker_sts(snapshot, &leaders, sts)))
+        .chain(workers.filter_map(|pod| delete_unadoptable_worker(snapshot, &leaders, pod)))
         .chain(snapshot.gangs.resolve_orphans(lws, &leaders))
         .map(|step| step.on_error(OnError::Continue))
         .collect()
 }
 
-fn resolve_service(snapshot: &Snapshot, leaders: &Leaders<'_>, service: &Service) -> Option<Step> {
+fn adopt_or_delete_service(
+    snapshot: &Snapshot,
+    leaders: &Leaders<'_>,
+    service: &Service,
+) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &service.meta);
     if meta.key == *lws.key() {
-        let is_owned = meta.is_adoptable() && service.is_reusable_for(&shared_selector(lws));
-        return is_owned.then(|| adopt_by_lws(Kind::Service, meta, lws));
+        let belongs_to_lws = meta.is_adoptable() && service.is_reusable_for(&shared_selector(lws));
+        return belongs_to_lws.then(|| adopt_by_lws(Kind::Service, meta, lws));
     }
     let index = orphaned_service_group(service, lws.key())?;
     adopt_or_delete(Kind::Service, meta, leaders.get(index).copied())
 }
 
-fn resolve_worker_sts(
+fn adopt_or_delete_worker_sts(
     snapshot: &Snapshot,
     leaders: &Leaders<'_>,
     sts: &StatefulSet,
@@ -107,11 +112,15 @@ fn resolve_worker_sts(
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
-fn resolve_worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Option<Step> {
+fn delete_unadoptable_worker(
+    snapshot: &Snapshot,
+    leaders: &Leaders<'_>,
+    pod: &Pod,
+) -> Option<Step> {
     let meta = &pod.meta;
     let index = meta.label(label::GROUP_INDEX);
     let (parent, _) = parse_ordinal(&meta.key.name)?;
-    let is_owned = meta.is_adoptable()
+    let belongs_to_lws = meta.is_adoptable()
         && !pod.is_leader()
         && parent == group_name(snapshot.lws.key(), index)
         && !meta.label(label::GROUP_KEY).is_empty()
@@ -120,13 +129,13 @@ fn resolve_worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Opti
         .get(index)
         .copied()
         .is_some_and(|leader| can_join(leader, meta, &meta.annotations));
-    (is_owned && !is_usable).then(|| delete_orphan(Kind::Pod, meta))
+    (belongs_to_lws && !is_usable).then(|| delete_orphan(Kind::Pod, meta))
 }
 
 /// Returns whether existing workers can run with `leader`.
 ///
-/// A gated leader has not started, so they belong to its predecessor. The address differs after a
-/// restore into another namespace.
+/// A leader with a scheduling gate has not started, so they belong to its predecessor. The leader
+/// address that they were given is wrong after a restore into another namespace.
 fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(
         "{}.{}.{}",
@@ -150,7 +159,7 @@ type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
 fn leaders(snapshot: &Snapshot) -> Leaders<'_> {
     let mut leaders = Leaders::new();
-    // A Hash leader can be restored before its ReplicaSet.
+    // With `groupIdentity: Hash`, a leader can be restored before its ReplicaSet.
     let restored = snapshot
         .orphans
         .pods

@@ -45,7 +45,8 @@ impl Availability {
         *self.0.get(&leader.meta.uid)?
     }
 
-    /// Returns the delay until the next group becomes available. No watch event announces that.
+    /// Returns the delay until the next group becomes available. That causes no watch event, so the
+    /// LeaderWorkerSet must be requeued.
     pub(super) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         until_next(self.0.values().flatten().copied(), now)
     }

@@ -1,11 +1,13 @@
-//! Enforces `persistentVolumeClaimRetentionPolicy` for leaders and workers.
+//! Enforces `persistentVolumeClaimRetentionPolicy` for the PersistentVolumeClaims (claims) of a
+//! LeaderWorkerSet (LWS).
 //!
-//! With `whenDeleted: Delete` the LWS owns the claims, and the garbage collector deletes them.
-//! With `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and
-//! only annotated claims are deleted once their group is gone. Being beyond `replicas` is not
-//! enough: a claim may have been retained by an earlier policy or LWS, or belong to a surge group.
+//! With `whenDeleted: Delete` the LWS owns the claims, and the garbage collector deletes them. With
+//! `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and only
+//! annotated claims are deleted once their group is gone. A group index at or above `replicas` is
+//! not enough, because the claim may have been retained by an earlier policy or LWS, or belong to a
+//! surge group.
 //!
-//! A DisaggregatedSet scales down and deletes its children in every rollout. For a child, the
+//! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. For a child, the
 //! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +97,7 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     steps
 }
 
+/// Returns the write that one claim needs. `running` holds the indexes of the groups with a leader.
 fn reconcile(
     snapshot: &Snapshot,
     retention: &Retention,
@@ -118,14 +121,15 @@ fn reconcile(
         return Some(Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue));
     }
 
-    // Kubernetes would restore its reference until the leader StatefulSet has been updated.
+    // The StatefulSet controller would restore its owner reference until the retention policy of
+    // the leader StatefulSet has been changed to `Retain`.
     let leader_sts = snapshot.leader_sts.as_ref();
     if leader_sts.is_some_and(|sts| sts.deletes_claims && meta.is_controlled_by(&sts.meta.uid)) {
         return None;
     }
 
-    // The previous count covers a scale-down that is applied together with the policy, or before
-    // the policy is first reconciled.
+    // The previous replica count covers a scale-down that is applied together with the policy, or
+    // before the policy is first reconciled.
     let previous =
         leader_sts.and_then(|sts| sts.meta.annotation(annotation::REPLICAS).parse().ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
@@ -151,7 +155,8 @@ fn reconcile(
         "labels": labels,
         "annotations": {annotation::DELETE_WHEN_SCALED: should_annotate.then_some(policy_owner.uid.as_str())},
     }});
-    // No group may be replaced while its StatefulSet still owns a claim.
+    // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout must
+    // wait until this patch succeeds.
     let on_error = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != policy_owner.uid)
     {
         OnError::SkipToStatus
@@ -188,7 +193,8 @@ fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
 /// the last terminating worker has stopped using it.
 fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
-    // A rollout lowers the `replicas` of a child. Only scaling its role lowers the annotation.
+    // A rollout lowers the `replicas` of a child. Only scaling its role lowers the
+    // `initial-replicas` annotation.
     let meta = &snapshot.lws.meta;
     let role_excludes = meta.ds_key().is_none()
         || meta

@@ -11,7 +11,7 @@ use crate::plan::events::{Action, Event, Reference};
 /// The start of the message about a Service that cannot be written.
 pub(super) const SERVICE_NOT_CREATED: &str = "Failed to create headless service for error";
 
-/// Reports that a revision could not be created. The reason is appended.
+/// Reports that a revision could not be created. The cause is appended.
 pub(super) fn revision_not_created(lws: &Lws) -> Event {
     Event::warning(
         lws,

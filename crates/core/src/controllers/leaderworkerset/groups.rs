@@ -1,4 +1,5 @@
-//! Derives the state of each Ordinal group from its leader pod and worker StatefulSet.
+//! Derives the state of each group from its leader pod and worker StatefulSet, for
+//! `groupIdentity: Ordinal`.
 //!
 //! A recreated leader reuses its name, so a worker StatefulSet counts only if the current leader
 //! pod controls it.
@@ -35,7 +36,7 @@ pub(crate) struct Group {
     pub is_terminating: bool,
     /// Both the leader and the worker StatefulSet have the current revision.
     pub is_updated: bool,
-    /// The group has exhausted its restart budget.
+    /// The group is stopped because it exceeded `maxGroupRestarts`.
     pub is_exhausted: bool,
 }
 
@@ -46,7 +47,7 @@ pub(crate) fn groups(
     revision_key: &str,
     waiting: &BTreeSet<Uid>,
 ) -> Vec<Group> {
-    let sts = template_source(snapshot, revision_key);
+    let sts = up_to_date_sts(snapshot, revision_key);
     snapshot
         .leaders
         .iter()
@@ -54,17 +55,19 @@ pub(crate) fn groups(
         .collect()
 }
 
-/// Returns whether the StatefulSet's template changed under leaders of the current revision.
+/// Returns whether the template of the leader StatefulSet was edited without a new revision, as by
+/// `kubectl rollout restart`, and some leaders predate the edit.
 pub(super) fn is_edited(snapshot: &Snapshot, revision_key: &str) -> bool {
-    template_source(snapshot, revision_key).is_some_and(|sts| {
+    up_to_date_sts(snapshot, revision_key).is_some_and(|sts| {
         snapshot.leaders.iter().any(|leader| {
             leader.meta.label(label::REVISION) == revision_key && sts.supersedes(&leader.meta)
         })
     })
 }
 
-/// Returns the leader StatefulSet, unless its status is known to describe another revision.
-fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
+/// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
+/// revision than `revision_key`.
+fn up_to_date_sts<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
     let sts = snapshot.leader_sts.as_deref()?;
     let is_stale = sts.meta.label(label::REVISION) != revision_key
         || snapshot.leaders.iter().any(|leader| {
@@ -75,11 +78,9 @@ fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a
 
 /// Returns a log message for each leader without a valid index.
 pub(super) fn mislabeled_leaders(snapshot: &Snapshot) -> impl Iterator<Item = String> {
-    let mislabeled_leaders = snapshot
-        .leaders
-        .iter()
-        .filter(|leader| leader.meta.group_index().is_none());
-    mislabeled_leaders.map(|leader| {
+    let leaders = snapshot.leaders.iter();
+    let mislabeled = leaders.filter(|leader| leader.meta.group_index().is_none());
+    mislabeled.map(|leader| {
         format!(
             "leader pod {} has group index {:?}",
             leader.key(),
@@ -99,14 +100,15 @@ pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
         .map(|group| {
             // Old workers under a new leader are about to be replaced, so do not rely on them.
             let is_mixed = group.has_updated_leader && !group.is_updated;
-            // An old group needs no waiting period: deleting it costs capacity once it is ready.
-            let counts = if group.has_updated_leader {
+            // `minReadySeconds` does not apply to an old group: it serves as soon as it is ready,
+            // so deleting it would cost capacity.
+            let counts_as_ready = if group.has_updated_leader {
                 group.is_available
             } else {
                 group.is_ready
             };
             let state = GroupState {
-                is_ready: counts && !group.is_terminating && !is_mixed,
+                is_ready: counts_as_ready && !group.is_terminating && !is_mixed,
                 is_updated: group.has_updated_leader,
             };
             (group.index, state)

@@ -1,6 +1,6 @@
-//! Reconciles a LeaderWorkerSet with Hash identity, whose leaders run in a Deployment.
+//! Reconciles a LeaderWorkerSet with `groupIdentity: Hash`, whose leaders run in a Deployment.
 //!
-//! Groups have no order, and the Deployment scales and rolls them. This module never deletes a
+//! Groups have no order, and the Deployment scales and updates them. This module never deletes a
 //! leader. It decides which new leaders may be scheduled ([`replacement`]), which restart counts
 //! they inherit ([`restart_counts`]), and what the [`status`] reports.
 

@@ -30,7 +30,8 @@ pub struct CreateFailure {
     pub message: String,
 }
 
-/// Returns the workloads and leader pods that lack a child, with the kind of that child.
+/// Returns the StatefulSets, ReplicaSets and leader pods that have yet to get a pod, worker
+/// StatefulSet or Service, each with the kind of the missing object.
 pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Kind> {
     let stateful_sets = snapshot
         .stateful_sets
@@ -86,38 +87,42 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 
-/// Adds failed writes, and exhausted and unschedulable groups to `state`. `events` are those
-/// of this reconcile.
+/// Adds failed writes, and exhausted and unschedulable groups to `summary`. `events` are those of
+/// this reconcile.
 pub(super) fn diagnose<'a>(
-    state: &mut StatusSummary,
+    summary: &mut StatusSummary,
     snapshot: &Snapshot,
     revision_key: &str,
     events: impl Iterator<Item = &'a Event>,
 ) {
     let leaders = snapshot.leaders.iter();
-    state.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
-    let own: Vec<_> = events
+    summary.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
+    let own_failures: Vec<_> = events
         .filter(|event| matches!(event.reason, "FailedCreate" | "FailedUpdate"))
         .collect();
-    let other = snapshot.create_failure.as_ref();
-    state.failure = match own.first() {
+    let other_failure = snapshot.create_failure.as_ref();
+    summary.failure = match own_failures.first() {
         Some(event) => Some(stable_cause(&snapshot.lws, event)),
-        None => other.map(|failure| Cause::new("FailedCreate", &failure.message)),
+        None => other_failure.map(|failure| Cause::new("FailedCreate", &failure.message)),
     };
     // Without their Service, ready pods cannot resolve each other.
     let no_service = |event: &&Event| event.note.starts_with(events::SERVICE_NOT_CREATED);
-    if own.iter().any(no_service) || other.is_some_and(|failure| failure.kind == Kind::Service) {
-        for condition in state.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
+    if own_failures.iter().any(no_service)
+        || other_failure.is_some_and(|failure| failure.kind == Kind::Service)
+    {
+        for condition in summary.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
             *condition = PROGRESSING;
         }
     }
-    if state.stalled.is_none() && state.is_degraded && !state.conditions.contains(&AVAILABLE) {
-        state.stalled = exhausted(snapshot, revision_key, state.desired);
+    if summary.stalled.is_none() && summary.is_degraded && !summary.conditions.contains(&AVAILABLE)
+    {
+        summary.stalled = exhausted(snapshot, revision_key, summary.desired);
     }
 }
 
-/// Keeps the stored message while the same operation fails. A status write triggers a reconcile,
-/// so an error that differs on every attempt would otherwise bypass the backoff.
+/// Returns the cause of a failure event, keeping the stored message while the same operation fails.
+/// A status write triggers a reconcile, so an error that differs on every attempt would otherwise
+/// bypass the backoff.
 fn stable_cause(lws: &Lws, event: &Event) -> Cause {
     let stored = find_true(&lws.status.conditions, REPLICA_FAILURE).filter(|stored| {
         stored.observed_generation == Some(lws.meta.generation)
@@ -129,7 +134,7 @@ fn stable_cause(lws: &Lws, event: &Event) -> Cause {
     )
 }
 
-/// Finds a group without restart budget that neither a rollout nor a scale-down replaces.
+/// Finds an exhausted group that neither a rollout nor a scale-down will remove.
 fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Cause> {
     let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
     let serving = snapshot
@@ -156,28 +161,28 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Ca
 /// Sets or removes `ReplicaFailure`, `Stalled` and `Reconciling`.
 pub(super) fn set_conditions(
     conditions: &mut Vec<Condition>,
-    state: &StatusSummary,
+    summary: &StatusSummary,
     generation: i64,
     now: Timestamp,
 ) {
     // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
-    let is_reconciling = state.stalled.is_none() && !state.conditions.contains(&AVAILABLE);
+    let is_reconciling = summary.stalled.is_none() && !summary.conditions.contains(&AVAILABLE);
     let reconciling = is_reconciling.then(|| {
-        let is_updating = state.conditions.contains(&UPDATING);
+        let is_updating = summary.conditions.contains(&UPDATING);
         let activity = if is_updating { UPDATING } else { PROGRESSING };
-        let (ready, updated, desired) = (state.ready, state.updated, state.desired);
+        let (ready, updated, desired) = (summary.ready, summary.updated, summary.desired);
         let mut counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
-        if state.available < ready {
-            counts.push_str(&format!(", {} available", state.available));
+        if summary.available < ready {
+            counts.push_str(&format!(", {} available", summary.available));
         }
-        state
+        summary
             .failure
             .clone()
             .unwrap_or_else(|| Cause::new(activity.reason, counts))
     });
     for (kind, cause) in [
-        (REPLICA_FAILURE, state.failure.clone()),
-        (STALLED, state.stalled.clone()),
+        (REPLICA_FAILURE, summary.failure.clone()),
+        (STALLED, summary.stalled.clone()),
         (RECONCILING, reconciling),
     ] {
         set_or_remove(conditions, kind, cause, generation, now);

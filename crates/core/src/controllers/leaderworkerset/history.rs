@@ -1,26 +1,32 @@
-//! Lists the revisions of a LeaderWorkerSet and builds the patch that returns to one.
+//! Lists the revisions of a LeaderWorkerSet and builds the patch that rolls back to one.
 
 use std::sync::Arc;
 
+use json_patch::jsonptr::PointerBuf;
+use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, TestOperation};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::failure::FailurePolicy;
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::leaderworkerset::{DisruptionPolicy, LeaderWorkerSetSpec};
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::names::label;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 
 use super::revision::{eligible, placement_of, restore};
 use crate::model::{Lws, Pod, Revision};
 use crate::resources::revision::revision_data;
+use crate::resources::to_json;
 use crate::revision::normalize;
 
-/// A revision that a LeaderWorkerSet can return to.
+/// A revision that a LeaderWorkerSet can roll back to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
     /// The ControllerRevision, with its number and change cause.
     pub revision: Arc<Revision>,
     /// The live spec with the fields that this revision stores.
     pub spec: LeaderWorkerSetSpec,
-    /// The live spec matches this revision. No entry does while a new template is rejected.
+    /// The live spec matches this revision. No entry matches while the API server rejects a new
+    /// template.
     pub is_current: bool,
     /// Number of groups that run this revision.
     pub groups: usize,
@@ -69,60 +75,73 @@ fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
 
 /// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement
 /// and change cause of `entry`. It fails if the spec has changed since `lws` was read.
-pub fn undo_patch(lws: &Lws, entry: &Entry) -> Value {
+pub fn undo_patch(lws: &Lws, entry: &Entry) -> Patch {
     let (spec, stored) = (&entry.spec, &lws.meta.annotations);
-    let add = |path: &str, value: Value| json!({"op": "add", "path": path, "value": value});
+    let test = |field: &str, value: Value| {
+        let path = PointerBuf::from_tokens(["metadata", field]);
+        PatchOperation::Test(TestOperation { path, value })
+    };
     let mut patch = vec![
-        json!({"op": "test", "path": "/metadata/uid", "value": lws.meta.uid.as_str()}),
-        json!({"op": "test", "path": "/metadata/generation", "value": lws.meta.generation}),
+        test("uid", lws.meta.uid.as_str().into()),
+        test("generation", lws.meta.generation.into()),
         add(
-            "/spec/leaderWorkerTemplate",
-            json!(spec.leader_worker_template),
+            ["spec", "leaderWorkerTemplate"],
+            &spec.leader_worker_template,
         ),
     ];
     if spec.subdomain_policy() != lws.spec.subdomain_policy() {
-        patch.push(add("/spec/networkConfig", json!(spec.network_config)));
+        patch.push(add(["spec", "networkConfig"], &spec.network_config));
     }
     if spec.failure_policy != lws.spec.failure_policy {
-        patch.push(add("/spec/failurePolicy", json!(spec.failure_policy)));
+        patch.push(add(["spec", "failurePolicy"], &spec.failure_policy));
     }
-    // A disruption policy can add a readiness gate, and with a different one the remaining groups
-    // would restart. A revision does not store the policy's limit, so a cautious one is used.
+    // `disruptionPolicy` can add a readiness gate to the leaders. If that differed from the
+    // revision, its remaining groups would restart. A revision does not store the policy's limit,
+    // so a cautious one is used.
     let mut with_live_policy = spec.clone();
     with_live_policy
         .disruption_policy
         .clone_from(&lws.spec.disruption_policy);
     if with_live_policy.adds_leader_gate() != spec.adds_leader_gate() {
-        let policy = spec
-            .adds_leader_gate()
-            .then(|| json!({"maxUnavailable": 1}));
-        patch.push(add("/spec/disruptionPolicy", json!(policy)));
+        let policy = spec.adds_leader_gate().then_some(DisruptionPolicy {
+            max_unavailable: Some(IntOrString::Int(1)),
+            min_available: None,
+        });
+        patch.push(add(["spec", "disruptionPolicy"], policy));
     }
     let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause())];
     if spec.placement_policy != lws.spec.placement_policy {
-        // Keep the notation of the user's manifest, or applying it again could be denied because
-        // the field contradicts the annotations. The API server drops a field that is null.
+        // Placement is set by a field or by annotations. Use the same form as the user's manifest,
+        // or applying it again could be denied because the field contradicts the annotations. The
+        // API server drops a field that is null.
         let levels = [
             (EXCLUSIVE_TOPOLOGY, spec.group_topology()),
             (SUBGROUP_EXCLUSIVE_TOPOLOGY, spec.subgroup_topology()),
         ];
         let is_annotated = levels.iter().any(|(key, _)| stored.get(key).is_some());
         let field = spec.placement_policy.as_ref().filter(|_| !is_annotated);
-        patch.push(add("/spec/placementPolicy", json!(field)));
+        patch.push(add(["spec", "placementPolicy"], field));
         if is_annotated {
             annotations.extend(levels);
         }
     }
     annotations.retain(|(key, value)| stored.get(key) != *value);
     if !annotations.is_empty() && stored.iter().next().is_none() {
-        patch.push(add("/metadata/annotations", json!({})));
+        patch.push(add(["metadata", "annotations"], Map::new()));
     }
     for (key, value) in annotations {
-        let path = format!("/metadata/annotations/{}", key.replace('/', "~1"));
+        let path = ["metadata", "annotations", key];
         patch.push(match value {
-            Some(value) => add(&path, value.into()),
-            None => json!({"op": "remove", "path": path}),
+            Some(value) => add(path, value),
+            None => PatchOperation::Remove(RemoveOperation {
+                path: PointerBuf::from_tokens(path),
+            }),
         });
     }
-    patch.into()
+    Patch(patch)
+}
+
+fn add<const N: usize>(path: [&str; N], value: impl Serialize) -> PatchOperation {
+    let (path, value) = (PointerBuf::from_tokens(path), to_json(value));
+    PatchOperation::Add(AddOperation { path, value })
 }

@@ -1,4 +1,5 @@
-//! A common view of the leader StatefulSet (Ordinal identity) and Deployment (Hash identity).
+//! A common view of the *leader workload*, which runs the leader pods of a LeaderWorkerSet (LWS): a
+//! StatefulSet for `groupIdentity: Ordinal`, or a Deployment for `groupIdentity: Hash`.
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
@@ -7,7 +8,7 @@ use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid};
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
 
-/// The last apply of a LeaderWorkerSet's leader workload, used to skip no-op applies.
+/// The last server-side apply of a leader workload, used to skip no-op applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// Hash of the applied configuration.
@@ -28,7 +29,7 @@ pub(crate) struct LeaderWorkload<'a> {
     pub template: Option<&'a Value>,
     selector: Option<&'a CompactMap>,
     metadata_hash: u64,
-    /// The managed fields from the initial create have not been moved to the apply manager yet.
+    /// The `managedFields` entry of the create has yet to be converted from `Update` to `Apply`.
     pub needs_managed_fields_upgrade: bool,
 }
 
@@ -64,7 +65,7 @@ impl LeaderWorkload<'_> {
     pub fn matches_template(&self, template: &Value) -> bool {
         let normalize = |template| normalize(&json!({"leaderTemplate": template}));
         self.template
-            .is_none_or(|stored| covers(&normalize(stored), &normalize(template)))
+            .is_none_or(|stored| includes(&normalize(stored), &normalize(template)))
     }
 
     /// Returns `spec.replicas` of the LWS as of the last apply.
@@ -80,7 +81,7 @@ impl LeaderWorkload<'_> {
             .ok()
     }
 
-    /// Returns whether the pod template is annotated for parallel termination.
+    /// Returns whether the pod template is annotated with `podTerminationPolicy: Parallel`.
     pub fn has_parallel_termination(&self) -> bool {
         has_parallel_termination(self.template_annotations)
     }
@@ -115,17 +116,17 @@ pub fn has_parallel_termination(annotations: &CompactMap) -> bool {
 }
 
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.
-fn covers(stored: &Value, written: &Value) -> bool {
+fn includes(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
         (Value::Object(stored), Value::Object(written)) => written
             .iter()
-            .all(|(name, field)| stored.get(name).is_some_and(|found| covers(found, field))),
+            .all(|(name, field)| stored.get(name).is_some_and(|found| includes(found, field))),
         (Value::Array(stored), Value::Array(written)) => {
             stored.len() == written.len()
                 && stored
                     .iter()
                     .zip(written)
-                    .all(|(found, item)| covers(found, item))
+                    .all(|(found, item)| includes(found, item))
         }
         (stored, written) => stored == written,
     }

@@ -1,4 +1,5 @@
-//! Reports the pods on lost nodes, and keeps them from blocking the replacement of Hash groups.
+//! Reports the pods on lost nodes, and keeps them from blocking the replacement of groups with
+//! `groupIdentity: Hash`.
 //!
 //! A node is *lost* if it is not Ready or was deleted. An *exhausted* group is stopped because it
 //! exceeded `maxGroupRestarts`.
@@ -45,10 +46,10 @@ impl NodeLoss {
     /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
     /// capacity that a replacement could use.
     pub(super) fn is_stuck(&self, pod: &Pod) -> bool {
-        // A released pod has stopped, and only finalizers keep it. Foreground deletion keeps such a
-        // leader until its last worker is gone.
+        // Foreground deletion keeps a leader that has already stopped until its last worker is
+        // gone.
         let waits_for_workers =
-            pod.is_released && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
+            pod.awaits_only_finalizers && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
         pod.meta.is_terminating()
             && !pod.is_exhausted()
             && (self.nodes.contains(&pod.node) || waits_for_workers)
@@ -133,13 +134,17 @@ mod tests {
             groups: ["a".into()].into(),
             is_cluster_wide: false,
         };
-        for (group, is_released, expected) in
+        for (group, awaits_only_finalizers, expected) in
             [("a", true, true), ("a", false, false), ("b", true, false)]
         {
             let mut pod = leader("demo-0", json!({label::GROUP_INDEX: group}), false);
             pod.meta.deletion_timestamp = Some(Timestamp::UNIX_EPOCH);
-            pod.is_released = is_released;
-            assert_eq!(loss.is_stuck(&pod), expected, "{group} {is_released}");
+            pod.awaits_only_finalizers = awaits_only_finalizers;
+            assert_eq!(
+                loss.is_stuck(&pod),
+                expected,
+                "{group} {awaits_only_finalizers}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reconciles a LeaderWorkerSet with Ordinal identity, whose leaders run in a StatefulSet.
+//! Reconciles a LeaderWorkerSet with `groupIdentity: Ordinal`, whose leaders run in a StatefulSet.
 //!
 //! [`rollout`] chooses the next step. This module turns it into writes.
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::groups::Group;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, record_baseline};
 use super::plan::{self, Blocked, LwsPlan, StatusInput, WorkloadWrite};
-use super::plan_builder::{PlanBuilder, write_counts};
+use super::plan_builder::{PlanBuilder, write_restart_counts};
 use super::rollout::{GroupStates, RolloutLimits, RolloutStep};
 use super::scheduling::GangReadiness;
 use super::snapshot::Snapshot;
@@ -30,7 +30,7 @@ pub(super) struct OrdinalStatusInput {
     pub replicas: i32,
 }
 
-/// Plans the revision, restart counts, the Workload and PodGroups, the leader StatefulSet and the
+/// Plans the revision, restart counts, the gang scheduling objects, the leader StatefulSet and the
 /// Service.
 pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     let sts = snapshot.leader_sts.as_deref();
@@ -141,7 +141,7 @@ impl<'a> OrdinalPlanner<'a> {
     }
 
     /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
-    /// full budget. Returns the index of the step.
+    /// count of 0. Returns the index of the step.
     fn prune_restart_counts(&mut self) -> Option<usize> {
         let mut counts = self.builder.restart_counts()?;
         self.builder.plan.warnings.extend(
@@ -153,7 +153,7 @@ impl<'a> OrdinalPlanner<'a> {
         if !counts.keep_groups_below(active) {
             return None;
         }
-        let step = write_counts(self.builder.lws, &counts, Reason::CountsObsolete);
+        let step = write_restart_counts(self.builder.lws, &counts, Reason::CountsObsolete);
         Some(self.builder.push(step.on_error(OnError::SkipToStatus)))
     }
 
@@ -181,14 +181,14 @@ impl<'a> OrdinalPlanner<'a> {
         }
         let indexes =
             BTreeSet::from_iter(rollout::replaceable(self.limits, self.next, &self.states));
-        // The group controller removes a group that has exhausted its restart budget.
+        // The group controller itself removes a group that has exceeded `maxGroupRestarts`.
         let deletions: Vec<Step> = leaders
             .filter(|leader| !leader.is_exhausted())
             .filter_map(|leader| {
                 let index = leader
                     .meta
                     .group_index()
-                    .filter(|at| indexes.contains(at))?;
+                    .filter(|index| indexes.contains(index))?;
                 Some(delete_leader(leader).event_on_success(events::replacing(
                     self.builder.lws,
                     leader,
@@ -216,6 +216,7 @@ impl<'a> OrdinalPlanner<'a> {
         let mut on_update: Vec<_> = events::scaling_down(lws, current, next)
             .into_iter()
             .collect();
+        // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
         if !self.builder.revision.template_changed && !current.on_delete {
             on_update.extend(events::updating(
                 lws,
@@ -232,8 +233,9 @@ fn on_delete_patch() -> Value {
     json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
 }
 
-/// Switches the strategy with a merge patch. Server-side apply cannot remove `rollingUpdate` if
-/// another field manager shares it, such as the tool that restored the StatefulSet from a backup.
+/// Switches the update strategy to `OnDelete` with a merge patch. Server-side apply cannot remove
+/// `rollingUpdate` if another field manager shares it, such as the tool that restored the
+/// StatefulSet from a backup.
 fn switch_to_on_delete(sts: &StatefulSet) -> Step {
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
     Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)

@@ -1,4 +1,4 @@
-//! Plans the writes of a LeaderWorkerSet reconcile from one snapshot.
+//! Plans the writes of a LeaderWorkerSet (LWS) reconcile from one snapshot.
 //!
 //! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
 //! replaced. The status is planned afterwards, from the outcome of these writes.
@@ -33,14 +33,14 @@ pub struct LwsPlan {
     pub(super) status_input: Option<StatusInput>,
     /// UIDs of the LWS's PodGroups that are no longer in use.
     pub unneeded: Vec<Uid>,
-    /// The recorded rejection of the current template.
+    /// The API server's rejection of the current template, as stored in the `Stalled` condition.
     pub(super) rejection: Option<String>,
 }
 
 /// The results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct StatusInput {
-    /// Key of the current revision.
+    /// The `template-revision-hash` label of the current revision.
     pub revision_key: String,
     pub group_input: GroupStatusInput,
     /// Index of the step that patches the LWS itself and so changes its resource version.
@@ -139,6 +139,7 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
     Some(Step::new(Reason::StatusDiffers, intent).event_on_success(event))
 }
 
+/// Plans the writes for the `groupIdentity` of the LWS, followed by its PodDisruptionBudget.
 pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     let mut planned = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
@@ -182,12 +183,8 @@ fn terminate_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
 }
 
 fn delete_worker_sts(sts: &StatefulSet) -> Step {
-    let target = Target {
-        kind: Kind::StatefulSet,
-        key: sts.key().clone(),
-    };
     let intent = Intent::Delete {
-        target,
+        target: Target::new(Kind::StatefulSet, sts.key().clone()),
         uid: sts.meta.uid.clone(),
         resource_version: None,
         propagation: Propagation::Foreground,

@@ -1,4 +1,5 @@
-//! The reconcile steps that both identities share: ownership, revision, leader workload, Service.
+//! The steps of a LeaderWorkerSet (LWS) reconcile that do not depend on `groupIdentity`: ownership,
+//! revision, leader workload and Service.
 //!
 //! The *leader workload* is the StatefulSet or Deployment that runs the leader pods. A *revision
 //! key* is the value of the `template-revision-hash` label.
@@ -61,7 +62,8 @@ impl<'a> PlanBuilder<'a> {
         builder
     }
 
-    /// Stays on the revision of the leader workload, and reports a change that is held back.
+    /// Stays on the revision of the leader workload, and reports the template change that is not
+    /// rolled out because the spec has unsupported values.
     fn keep_revision(&mut self) {
         let Some(workload) = self
             .workload
@@ -89,10 +91,7 @@ impl<'a> PlanBuilder<'a> {
             return;
         };
         let key = &self.revision.key;
-        let target = Target {
-            kind: Kind::ControllerRevision,
-            key: self.lws.key().sibling(&new.name),
-        };
+        let target = Target::new(Kind::ControllerRevision, self.lws.key().sibling(&new.name));
         let body = resources::revision::revision(self.lws, &new.name, key, new.number, &new.data);
         let event = events::creating_revision(self.lws, new.reason, key, self.revision_reference());
         let intent = Intent::Create {
@@ -106,8 +105,9 @@ impl<'a> PlanBuilder<'a> {
         let step = Step::new(Reason::RevisionMissing, intent)
             .event_on_success(event)
             .event_on_failure(events::revision_not_created(self.lws));
-        // After a failover, both the revision and its spec may be missing from the cache. The
-        // outdated template would then be stored under the key of the new one.
+        // After a controller failover, the cache may lack both a new revision and the edit of the
+        // LWS that caused it. The outdated template would then be stored under the key of the new
+        // one.
         if new.reason == RevisionReason::Missing {
             self.push(check_owner(Kind::LeaderWorkerSet, &self.lws.meta));
         }
@@ -142,8 +142,8 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Returns whether the leader template gets the parallel termination annotation, which
-    /// preserves the policy after the LWS is deleted.
+    /// Returns whether the leader template gets the annotation for
+    /// `podTerminationPolicy: Parallel`, which preserves the policy after the LWS is deleted.
     ///
     /// The annotation follows the spec only with a new revision, so changing the policy restarts no
     /// pod. After a rollback it is taken from the remaining leaders of that revision.
@@ -167,6 +167,7 @@ impl<'a> PlanBuilder<'a> {
     /// Creates or applies the leader workload unless it is up to date. `on_update` holds the events
     /// to emit after a successful apply.
     pub fn write_workload(&mut self, mut desired: Value, on_update: Vec<Event>) -> WorkloadWrite {
+        // A template with unsupported values must not be rolled out, so keep the stored one.
         let is_paused = self.lws.unsupported.blocks_rollout();
         if is_paused
             && let Some(stored) = self.workload.owned().and_then(|workload| workload.template)
@@ -285,10 +286,7 @@ impl<'a> PlanBuilder<'a> {
 
     /// Returns the object of `kind` that has the LWS's name.
     fn target(&self, kind: Kind) -> Target {
-        Target {
-            kind,
-            key: self.lws.key().clone(),
-        }
+        Target::new(kind, self.lws.key().clone())
     }
 
     /// Appends a step and returns its index.
@@ -328,7 +326,7 @@ fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
 }
 
 /// Patches the restart counts conditionally, because the group controller updates them too.
-pub(super) fn write_counts(lws: &Lws, counts: &RestartCounts, reason: Reason) -> Step {
+pub(super) fn write_restart_counts(lws: &Lws, counts: &RestartCounts, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, counts.patch());
     Step::new(reason, intent)
 }

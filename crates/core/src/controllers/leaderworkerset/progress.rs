@@ -17,26 +17,27 @@ use crate::plan::progress::Rollout;
 pub(super) fn track(
     snapshot: &Snapshot,
     input: &StatusInput,
-    state: &StatusSummary,
+    summary: &StatusSummary,
     now: Timestamp,
 ) -> Option<RolloutProgress> {
     let lws = &snapshot.lws;
     let deadline = lws.spec.progress_deadline_seconds?;
     let rollout = match &input.group_input {
         GroupStatusInput::Ordinal(groups) => ordinal(snapshot, groups, &input.revision_key),
-        GroupStatusInput::Hash(_) => hash(snapshot, state, &input.revision_key, now),
+        GroupStatusInput::Hash(_) => hash(snapshot, summary, &input.revision_key, now),
     };
     rollout.track(lws.status.rollout_progress.as_ref(), Some(deadline), now)
 }
 
-/// Describes the rollout down to the user's partition. Moving the partition starts a new one.
+/// Describes the rollout of the groups at or above the partition in the spec. Changing that
+/// partition counts as a new rollout.
 fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) -> Rollout {
     let (partition, desired) = (input.limits.user_partition, input.limits.desired_replicas);
     let sts = snapshot.leader_sts.as_ref();
     let replicas = sts
         .map_or(0, |sts| sts.replicas.unsigned_abs())
         .max(desired);
-    let below = |end: u32, matches: fn(&Group) -> bool| {
+    let count_below = |end: u32, matches: fn(&Group) -> bool| {
         let groups = input.groups.iter();
         count(groups.filter(|group| (partition..end).contains(&group.index) && matches(group)))
     };
@@ -44,15 +45,21 @@ fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) 
     Rollout {
         target: format!("{revision_key}/{partition}"),
         replicas,
-        outdated: below(desired, |group| !group.has_updated_leader),
-        updated: below(replicas, |group| group.has_updated_leader),
-        ready: below(replicas, |group| group.is_updated && group.is_ready),
-        available: below(replicas, is_done),
-        is_complete: below(desired, is_done) >= desired.saturating_sub(partition),
+        outdated: count_below(desired, |group| !group.has_updated_leader),
+        updated: count_below(replicas, |group| group.has_updated_leader),
+        ready: count_below(replicas, |group| group.is_updated && group.is_ready),
+        available: count_below(replicas, is_done),
+        is_complete: count_below(desired, is_done) >= desired.saturating_sub(partition),
     }
 }
 
-fn hash(snapshot: &Snapshot, state: &StatusSummary, revision_key: &str, now: Timestamp) -> Rollout {
+/// Describes the rollout of the leader Deployment, for `groupIdentity: Hash`.
+fn hash(
+    snapshot: &Snapshot,
+    summary: &StatusSummary,
+    revision_key: &str,
+    now: Timestamp,
+) -> Rollout {
     let waiting = snapshot.availability.waiting(now);
     let (new, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
@@ -65,16 +72,16 @@ fn hash(snapshot: &Snapshot, state: &StatusSummary, revision_key: &str, now: Tim
         .filter(|leader| !waiting.contains(&leader.meta.uid));
     // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
     let old = count(old.iter());
-    let reported = u32::try_from(state.replicas.saturating_sub(state.updated)).unwrap_or(0);
-    let superseded = reported.saturating_sub(old);
+    let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);
+    let superseded = reported_old.saturating_sub(old);
     Rollout {
         target: revision_key.to_owned(),
-        replicas: state.desired,
-        outdated: old.max(reported),
+        replicas: summary.desired,
+        outdated: old.max(reported_old),
         updated: count(new.iter()).saturating_sub(superseded),
         ready: count(ready).saturating_sub(superseded),
         available: count(available).saturating_sub(superseded),
-        is_complete: state.is_update_done,
+        is_complete: summary.is_update_done,
     }
 }
 

@@ -1,8 +1,9 @@
-//! Finds the current ControllerRevision of a LeaderWorkerSet and detects template changes.
+//! Finds the current ControllerRevision of a LeaderWorkerSet (LWS) and detects template changes.
 //!
 //! A revision is identified by its *key*, the `template-revision-hash` label that workloads and
-//! pods also carry. Revisions are compared semantically, because upstream or another release may
-//! have serialized the same template differently, and an upgrade must not restart pods.
+//! pods also carry. Revisions are compared semantically, because the upstream controller
+//! (kubernetes-sigs/lws) or another version of this one may have serialized the same template
+//! differently, and an upgrade must not restart pods.
 //!
 //! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
@@ -40,8 +41,9 @@ pub enum RestoreError {
 
 /// Returns the live spec with the template, network configuration and placement of `revision`.
 ///
-/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout.
-/// `disruptionPolicy` is an empty placeholder if it added the revision's readiness gate.
+/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout. A
+/// revision records only whether `disruptionPolicy` added a readiness gate to the leaders. If so,
+/// the result has an empty policy.
 ///
 /// # Errors
 /// Fails if the revision has no template or cannot be decoded.
@@ -80,11 +82,11 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
     })
 }
 
-/// Returns the exclusive placement of a revision.
+/// Returns the `placementPolicy` of a revision.
 ///
-/// Revisions written by upstream v1.0.0 or by release 0.1.0 do not record it. It is then read from
-/// `leader`, the annotations of a leader or leader template of that revision, so that an upgrade
-/// restarts nothing. Without them, the live placement is assumed.
+/// Revisions written by upstream v1.0.0 or by version 0.1.0 of this controller do not record it. It
+/// is then read from `leader`, the annotations of a leader or leader template of that revision, so
+/// that an upgrade restarts nothing. Without them, the live placement is assumed.
 pub fn placement_of(
     lws: &Lws,
     revision: &Revision,
@@ -100,13 +102,13 @@ pub fn placement_of(
     };
     let group = revision.data.pointer("/spec/leaderWorkerTemplate")?;
     let template = group.get("leaderTemplate").or(group.get("workerTemplate"));
-    let own = template.and_then(|template| template.pointer("/metadata/annotations"));
-    // A value from the user's own pod template does not show what the LWS requested.
+    let in_template = template.and_then(|template| template.pointer("/metadata/annotations"));
+    // A value from the user's own pod template was not set through the LWS's placement.
     let level = |key: &str, live: Option<&str>| {
-        let own = own.and_then(|own| own.get(key)?.as_str());
+        let in_template = in_template.and_then(|in_template| in_template.get(key)?.as_str());
         leader
             .get(key)
-            .filter(|value| Some(*value) != own || Some(*value) == live)
+            .filter(|value| Some(*value) != in_template || Some(*value) == live)
     };
     GroupPlacement::exclusive(
         level(annotation::EXCLUSIVE_TOPOLOGY, lws.spec.group_topology()),
@@ -117,8 +119,8 @@ pub fn placement_of(
     )
 }
 
-/// Returns whether a revision is newer than upstream v1.0.0 and release 0.1.0, so that its data
-/// includes any placement.
+/// Returns whether a revision is annotated to show that its data includes `placementPolicy` if one
+/// was set. See [`placement_of`].
 pub(super) fn records_placement(revision: &Revision) -> bool {
     revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true"
 }
@@ -278,7 +280,8 @@ impl DesiredData {
     ///
     /// It is normally recreated under the same key, so that no pod restarts. But the spec may have
     /// changed since. One key would then denote two templates, and Kubernetes would replace leaders
-    /// that count as updated. So a template that visibly differs starts a regular rollout.
+    /// that count as updated. So a regular rollout starts if the workload's pod template differs
+    /// from the spec.
     fn replace_missing(
         &self,
         lws: &Lws,

@@ -1,4 +1,5 @@
-//! Chooses the next step of an Ordinal rollout: the leader StatefulSet's replicas and partition.
+//! Chooses the next replicas and partition of the leader StatefulSet in a rollout of a
+//! LeaderWorkerSet (LWS) with `groupIdentity: Ordinal`.
 //!
 //! The *baseline* is the number of groups before the rollout, and the *floor* is the baseline minus
 //! `maxUnavailable`. As in a Deployment, no step takes either of two counts below the floor:
@@ -245,7 +246,7 @@ pub fn next_step(
     }
 }
 
-/// Returns the old groups that may be deleted once the StatefulSet has `applied`, unready first.
+/// Returns the old groups that may be deleted once the step `applied` is written, unready first.
 pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupStates) -> Vec<u32> {
     let RolloutStep {
         replicas,
@@ -283,25 +284,26 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     indexes
 }
 
-/// Returns the number of groups that the floor refers to.
+/// Returns the baseline.
 ///
-/// An LWS can grow for days while the user's partition holds its rollout. The baseline follows, or
-/// resuming would take down all the added capacity at once.
+/// An LWS can be scaled up while the user's partition pauses its rollout. The baseline grows with
+/// it. Otherwise resuming would replace all the added groups at the same time.
 fn baseline(
     limits: RolloutLimits,
     current: StsState,
     template_changed: bool,
     groups: &GroupStates,
 ) -> u32 {
-    let is_held = limits.user_partition > 0
+    let is_paused = limits.user_partition > 0
         && current.partition <= limits.user_partition
         && count(groups, limits.user_partition..u32::MAX, GroupState::is_old) == 0;
     let ready = count(groups, 0..u32::MAX, |group| {
-        group.is_ready && (template_changed || is_held || group.is_old())
+        group.is_ready && (template_changed || is_paused || group.is_old())
     });
     limits.raise_baseline(current.baseline.unwrap_or(current.desired_replicas), ready)
 }
 
+/// The inputs from which a step is computed.
 #[derive(Clone, Copy)]
 struct Rollout<'a> {
     limits: RolloutLimits,
@@ -314,9 +316,9 @@ struct Rollout<'a> {
 impl Rollout<'_> {
     /// Returns the step that is written together with a new template.
     ///
-    /// The partition covers every existing desired group, so the write replaces none of them. It
-    /// also covers the surge groups of an interrupted rollout that the floor depends on. Added
-    /// groups are above it and start on the new template.
+    /// The partition is above every existing desired group, so the write replaces none of them. It
+    /// is also above those surge groups of an interrupted rollout that are needed to stay at the
+    /// floor. Added groups are at or above it and start on the new template.
     fn start(self) -> RolloutStep {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
@@ -340,8 +342,8 @@ impl Rollout<'_> {
         // Clamping the partition makes added groups start on the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
-            // If the StatefulSet webhook was unavailable, nothing raised the partition together
-            // with the edit.
+            // An admission webhook normally raises the partition together with such an edit, but it
+            // may have been unavailable.
             partition = partition.max(self.safe_partition());
         }
         // Scaling is a step of its own and releases no group. The next reconcile decides that from
@@ -384,7 +386,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns the next replica count. Surge is added only while an old group waits for its turn.
+    /// Returns the next replica count. Surge is added only while an old group is not yet released.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.limits.desired_replicas;
         // Desired groups are created before surge groups, which compete for the same resources.
@@ -417,7 +419,7 @@ impl Rollout<'_> {
         })
     }
 
-    /// Lowers the partition as far as both limits allow.
+    /// Lowers the partition as far as the serving and kept counts allow.
     ///
     /// It does not rise, because updated leaders below it would restart on the old template.
     fn next_partition(self, current: u32) -> u32 {

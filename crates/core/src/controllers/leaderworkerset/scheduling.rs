@@ -19,7 +19,8 @@ impl PlanBuilder<'_> {
     /// Plans the objects that must precede the leader workload. Returns whether that workload may
     /// be written, and the input of the status condition if `spec.scheduling` is set.
     ///
-    /// `rollout` is the desired state of the leader StatefulSet, or `None` with Hash identity.
+    /// `rollout` is the desired state of the leader StatefulSet, or `None` with
+    /// `groupIdentity: Hash`.
     pub fn prepare_gangs(
         &mut self,
         rollout: Option<RolloutStep>,
@@ -38,7 +39,8 @@ impl PlanBuilder<'_> {
                 .map_err(|error| SchedulingError::new(SchedulingReason::Invalid, error.to_string()))
         };
         let workload = self.workload.owned();
-        // After a complete rollout the other revisions are only history, and no leader gets them.
+        // After a complete rollout the other revisions are kept only for rollbacks, and no new
+        // leader uses them.
         let is_rolled_out = !self.revision.template_changed
             && snapshot
                 .leader_sts

@@ -1,4 +1,4 @@
-//! Collects the cached objects that a LeaderWorkerSet reconcile reads.
+//! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 //!
 //! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
@@ -33,34 +33,36 @@ pub struct Snapshot {
     pub replica_sets: BTreeSet<Uid>,
     /// The pods on nodes that are not ready.
     pub node_loss: NodeLoss,
-    /// All pods that are not stuck because of a lost node. Empty unless a Hash leader is gated.
+    /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
+    /// with `groupIdentity: Hash` has a scheduling gate.
     pub pods: Vec<Arc<Pod>>,
-    /// Gated Hash leaders whose per-group Service exists.
+    /// Those leaders with a scheduling gate whose per-group Service exists.
     pub leaders_with_service: BTreeSet<Uid>,
     /// The Service with the LWS's name, regardless of its owner.
     pub service: Option<Arc<Service>>,
-    /// PersistentVolumeClaims that have the name label of the LWS.
+    /// PersistentVolumeClaims that are labeled with the LWS's name.
     pub claims: Vec<Arc<VolumeClaim>>,
     /// The retention policy of the live spec. It also applies while `lws` holds the previous
     /// revision because the new template is rejected. With `None`, no claim is changed.
     pub retention: Option<Retention>,
     /// Candidates for adoption.
     pub orphans: Orphans,
-    /// The state of `disruptionPolicy`, if the set has or needs a PodDisruptionBudget.
+    /// The state of `disruptionPolicy`, if the LWS has or needs a PodDisruptionBudget.
     pub budgets: Option<Budgets>,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
     pub availability: Availability,
-    /// StatefulSets that have the name label of the LWS, by name.
+    /// StatefulSets that are labeled with the LWS's name, by name.
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
-    /// ControllerRevisions that have the name label of the LWS, by name.
+    /// ControllerRevisions that are labeled with the LWS's name, by name.
     pub revisions: Vec<Arc<Revision>>,
-    /// The last apply of the leader workload. The runtime fills this in.
+    /// The last server-side apply of the leader workload. Set by the `runtime` module.
     pub applied: Option<Applied>,
-    /// The group failures that this manager has observed. The runtime fills this in.
+    /// The group failures that this manager has observed. Set by the `runtime` module.
     pub failures: Vec<RecentFailure>,
-    /// The cause of a missing child. The manager fills this in from events, which are not cached.
+    /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
+    /// from `FailedCreate` events, which are not cached.
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
     pub gangs: GangSnapshot,
@@ -71,12 +73,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let lws = cache.lws(key)?.clone();
     let stateful_sets = cache
         .stateful_sets_of(key)
-        .map(|workload| {
-            (
-                workload.key().name.clone(),
-                cache.with_ready_workers(workload),
-            )
-        })
+        .map(|sts| (sts.key().name.clone(), cache.with_ready_workers(sts)))
         .collect();
     let leaders: Vec<_> = cache.leaders_of(key).cloned().collect();
     let gated: Vec<_> = leaders
@@ -175,7 +172,7 @@ mod tests {
         let mut observed = observe(key, &cache).unwrap();
         assert!(
             observed.stateful_sets.remove(&key.name).is_some(),
-            "the leader StatefulSet has the name label too"
+            "the leader StatefulSet is labeled with the LWS's name too"
         );
         // The leaders of the fixture have no owner.
         assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());

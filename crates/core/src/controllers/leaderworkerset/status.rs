@@ -1,4 +1,4 @@
-//! Plans the status update of a LeaderWorkerSet and the cleanup after a rollout.
+//! Plans the status update of a LeaderWorkerSet (LWS) and the cleanup after a rollout.
 //!
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::leader_workload::LeaderWorkload;
 use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
-use super::plan_builder::write_counts;
+use super::plan_builder::write_restart_counts;
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
@@ -68,13 +68,13 @@ pub fn plan_status(
         ),
     };
     let error = dry_run::server_error(&plan.plan.steps, outcome);
-    let overdue = error.filter(|_| dry_run::is_overdue(&lws.status.conditions, key, now));
+    let persistent_error = error.filter(|_| dry_run::is_overdue(&lws.status.conditions, key, now));
     let rejection = dry_run::rejection(
-        plan.rejection.as_deref().or(overdue),
+        plan.rejection.as_deref().or(persistent_error),
         &plan.plan.steps,
         outcome,
     );
-    // Deployment tools read `Stalled` only for an observed generation.
+    // Helm and Flux read `Stalled` only if `observedGeneration` is current.
     let is_observed = succeeded || rejection.is_some();
     let is_applied = succeeded && rejection.is_none();
     summary.is_update_done &= plan.rejection.is_none();
@@ -113,9 +113,9 @@ pub fn plan_status(
     if is_update_done {
         // A status write changes the resource version, so this patch would conflict. The reconcile
         // that the status write triggers prunes the counts instead.
-        let counts = obsolete_counts(snapshot, status_input).filter(|_| !writes_status);
+        let counts = prune_restart_counts(snapshot, status_input).filter(|_| !writes_status);
         if can_delete_old_revisions(snapshot, status_input, response) {
-            steps.extend(obsolete_revisions(snapshot, status_input));
+            steps.extend(prune_revisions(snapshot, status_input));
         }
         steps.extend(counts);
     }
@@ -142,10 +142,7 @@ fn write_status(
         .and_then(|step| outcome.responses.get(step)?.as_ref());
     let version = written.and_then(|object| object.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::LeaderWorkerSet,
-            key: lws.key().clone(),
-        },
+        target: Target::new(Kind::LeaderWorkerSet, lws.key().clone()),
         uid: lws.meta.uid.clone(),
         resource_version: Some(
             version.map_or_else(|| lws.meta.resource_version.clone(), Into::into),
@@ -174,21 +171,19 @@ fn can_delete_old_revisions(
     status_input: &StatusInput,
     response: Option<&Value>,
 ) -> bool {
-    match status_input.group_input {
-        GroupStatusInput::Hash(_) => true,
-        GroupStatusInput::Ordinal(_) => match response {
-            Some(response) => {
-                stateful_set(response).is_some_and(|object| object.is_rollout_complete())
-            }
-            None => snapshot
-                .leader_sts
-                .as_ref()
-                .is_some_and(|object| object.is_rollout_complete()),
-        },
+    if matches!(status_input.group_input, GroupStatusInput::Hash(_)) {
+        return true;
+    }
+    match response {
+        Some(response) => stateful_set(response).is_some_and(|sts| sts.is_rollout_complete()),
+        None => snapshot
+            .leader_sts
+            .as_deref()
+            .is_some_and(StatefulSet::is_rollout_complete),
     }
 }
 
-/// Updates the number and the change cause of the current revision.
+/// Gives the current revision the highest number and the current `kubernetes.io/change-cause`.
 fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
     let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
     let current = revision::by_key(revisions, &lws.uid, revision_key)?;
@@ -196,14 +191,15 @@ fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
 }
 
 /// Returns whether a patch leaves the immutable data of a revision unchanged. The API server
-/// escapes `<`, `>` and `&` when it applies one, and release 0.1.0 stored them unescaped.
+/// escapes `<`, `>` and `&` when it applies one, and version 0.1.0 of this controller stored them
+/// unescaped.
 fn is_patchable(revision: &Revision) -> bool {
     revision::records_placement(revision)
         || canonical(&revision.data).len() == revision.data.to_string().len()
 }
 
 /// Deletes the unused revisions beyond `revisionHistoryLimit`.
-fn obsolete_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step> {
+fn prune_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step> {
     let lws = &snapshot.lws;
     let in_use: BTreeSet<&str> = snapshot
         .leaders
@@ -219,11 +215,11 @@ fn obsolete_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<St
 }
 
 /// Drops the restart counts of old revisions.
-fn obsolete_counts(snapshot: &Snapshot, status_input: &StatusInput) -> Option<Step> {
+fn prune_restart_counts(snapshot: &Snapshot, status_input: &StatusInput) -> Option<Step> {
     let mut counts = RestartCounts::from_lws(&snapshot.lws).ok()?;
     counts
         .keep_revision(&status_input.revision_key)
-        .then(|| write_counts(&snapshot.lws, &counts, Reason::CountsObsolete))
+        .then(|| write_restart_counts(&snapshot.lws, &counts, Reason::CountsObsolete))
 }
 
 fn replicas(leader_sts: &Value) -> i32 {

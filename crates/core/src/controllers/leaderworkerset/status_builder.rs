@@ -1,7 +1,8 @@
 //! Builds the replica counts and conditions of a LeaderWorkerSet's status.
 //!
-//! Each identity summarizes its groups in a [`StatusSummary`] (Ordinal here, Hash in
-//! `hash::status`), which is then merged into the stored status.
+//! The groups are summarized in a [`StatusSummary`], here for `groupIdentity: Ordinal` and in
+//! `hash::status` for `Hash`. The summary is then merged into the stored status. An *exhausted*
+//! group is stopped because it exceeded `maxGroupRestarts`.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -24,7 +25,7 @@ const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more re
 /// Numbers of Ordinal groups. A *desired* group has an index below `spec.replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 struct GroupCounts {
-    /// Groups that have exhausted their restart budget.
+    /// Exhausted groups, surge included.
     exhausted: u32,
     /// Desired groups that are exhausted.
     exhausted_desired: u32,
@@ -210,7 +211,8 @@ fn set_unschedulable(
     is_new.then(|| Event::warning(lws, UNSCHEDULABLE, Action::Update, message))
 }
 
-/// Turns the stored conditions that no longer apply false. They keep their ordinary reason.
+/// Sets the stored conditions that no longer apply to false. They keep their reason, unless it
+/// names a problem that is now over.
 fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
@@ -231,7 +233,7 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
     }
 }
 
-/// A summary of the groups that does not depend on their identity.
+/// A summary of the groups that does not depend on `groupIdentity`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct StatusSummary {
     /// Groups that exist.
@@ -301,11 +303,11 @@ pub(super) struct StatusUpdate {
     pub warnings: Vec<Event>,
 }
 
-/// Merges `state` into the stored status. `observedGeneration` advances only if `is_observed`, so
+/// Merges `summary` into the stored status. `observedGeneration` advances only if `is_observed`, so
 /// that clients do not mistake a spec that failed to apply for one that is in effect.
 pub(super) fn build_status(
     lws: &Lws,
-    state: &StatusSummary,
+    summary: &StatusSummary,
     is_observed: bool,
     now: Timestamp,
 ) -> StatusUpdate {
@@ -313,42 +315,42 @@ pub(super) fn build_status(
     let mut conditions = lws.status.conditions.clone();
     let mut changed = false;
     let mut warning = None;
-    for condition in &state.conditions {
+    for condition in &summary.conditions {
         if condition.kind == PROGRESSING.kind
-            && let Some(cause) = state.missed_deadline(lws, now)
+            && let Some(cause) = summary.missed_deadline(lws, now)
         {
             warning = set_not_progressing(&mut conditions, &cause, generation, now)
                 .then(|| Event::warning(lws, DEADLINE_EXCEEDED, Action::Update, cause.message));
-        } else if *condition == PROGRESSING && state.unschedulable > 0 {
-            warning = set_unschedulable(&mut conditions, lws, state.unschedulable, now);
+        } else if *condition == PROGRESSING && summary.unschedulable > 0 {
+            warning = set_unschedulable(&mut conditions, lws, summary.unschedulable, now);
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
         }
     }
-    clear_others(&mut conditions, &state.conditions, now);
+    clear_others(&mut conditions, &summary.conditions, now);
     for condition in &mut conditions {
         condition.observed_generation = Some(generation);
     }
-    let main_condition = if state.is_degraded {
-        state.conditions.last()
+    let main_condition = if summary.is_degraded {
+        summary.conditions.last()
     } else {
-        state.conditions.first()
+        summary.conditions.first()
     };
     let suffix = format!(
         ", with {} groups ready of total {} groups",
-        state.ready, state.desired
+        summary.ready, summary.desired
     );
     let event = main_condition
         .filter(|_| changed)
         .map(|condition| (condition.reason, format!("{}{suffix}", condition.message)));
     let status = LeaderWorkerSetStatus {
-        available_replicas: state.available,
+        available_replicas: summary.available,
         recent_failures: lws.status.recent_failures.clone(),
         conditions,
-        rollout_progress: state.progress.clone(),
-        ready_replicas: state.ready,
-        updated_replicas: state.updated,
-        replicas: state.replicas,
+        rollout_progress: summary.progress.clone(),
+        ready_replicas: summary.ready,
+        updated_replicas: summary.updated,
+        replicas: summary.replicas,
         hpa_pod_selector: selector(lws),
         observed_generation: if is_observed {
             generation

@@ -1,4 +1,5 @@
-//! Keeps an LWS on its previous revision while the API server rejects the new template.
+//! Checks a new template with a server-side dry run, and keeps the LeaderWorkerSet (LWS) on its
+//! previous revision while the API server rejects it.
 //!
 //! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
@@ -69,7 +70,8 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
     let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, key) else {
         return Ok(desired);
     };
-    let previous = with_previous_template(snapshot).and_then(|it| plan_by_identity(&it, now).ok());
+    let previous =
+        with_previous_template(snapshot).and_then(|old| plan_by_identity(&old, now).ok());
     let Some(mut previous) = previous.filter(|plan| !has_dry_run(plan)) else {
         desired.rejection = Some(rejection);
         return Ok(desired);
@@ -93,6 +95,7 @@ fn has_dry_run(plan: &LwsPlan) -> bool {
         .any(|step| step.reason == Reason::TemplateChanged)
 }
 
+/// Returns the snapshot with the spec reverted to the revision of the leader workload.
 fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
     let lws = &*snapshot.lws;
     let workload = match lws.spec.group_identity() {
@@ -106,8 +109,8 @@ fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
     )?;
     let mut spec = restore(lws, revision).ok()?;
     spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
-    // The limits in the spec are meant for the rejected template. They must not release more
-    // groups to the previous one, which may be a canary or broken.
+    // The limits in the spec are meant for the rejected template. They must not cause more groups
+    // to be updated to the previous one, which may be a canary or broken.
     let strategy = spec.rollout_strategy.get_or_insert_default();
     let limits = strategy
         .rolling_update_configuration

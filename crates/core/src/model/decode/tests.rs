@@ -10,7 +10,7 @@ use super::*;
 use crate::model::{Pod, wire};
 
 /// A time that Kubernetes stores, but that is beyond the range of `Timestamp`.
-const LATE: &str = "9999-12-31T00:00:00Z";
+const OUT_OF_RANGE: &str = "9999-12-31T00:00:00Z";
 
 fn nested(depth: usize) -> String {
     format!("{}1{}", r#"{"f:a":"#.repeat(depth), "}".repeat(depth))
@@ -20,7 +20,7 @@ fn decode<K: DeserializeOwned>(object: &Value) -> K {
     serde_json::from_str(&object.to_string()).unwrap()
 }
 
-fn assert_survives<K: Resource + Clone + DeserializeOwned>(object: &str) {
+fn assert_decodes<K: Resource + Clone + DeserializeOwned>(object: &str) {
     let list = format!(r#"{{"metadata": {{}}, "items": [{object}, {object}]}}"#);
     let list: ObjectList<K> = serde_json::from_str(&list).unwrap();
     assert_eq!(list.items[1].name_any(), "bad");
@@ -31,9 +31,9 @@ fn assert_survives<K: Resource + Clone + DeserializeOwned>(object: &str) {
 
 #[test]
 fn no_value_fails_a_list_a_watch_or_a_response() {
-    let late = format!("{LATE:?}");
+    let out_of_range = format!("{OUT_OF_RANGE:?}");
     for value in [
-        &late,
+        &out_of_range,
         &nested(300),
         "99999999999",
         "1e999",
@@ -53,15 +53,15 @@ fn no_value_fails_a_list_a_watch_or_a_response() {
             let rest = rest.replace('@', value);
             let object =
                 format!(r#"{{"metadata": {{"name": "bad", "labels": {{"a": "b"}}, {rest}}}"#);
-            assert_survives::<Lenient<wire::Pod>>(&object);
-            assert_survives::<Lenient<wire::StatefulSet>>(&object);
-            assert_survives::<Lenient<Service>>(&object);
-            assert_survives::<Lenient<ControllerRevision>>(&object);
-            assert_survives::<Lenient<PartialObjectMeta<Node>>>(&object);
-            assert_survives::<Lenient<LeaderWorkerSet>>(&object);
-            assert_survives::<Lenient<LeaderWorkerSet, Unsupported>>(&object);
-            assert_survives::<Lenient<DisaggregatedSet, Unsupported>>(&object);
-            assert_survives::<Lenient<DisaggregatedSetRoleScaler, Unsupported>>(&object);
+            assert_decodes::<Lenient<wire::Pod>>(&object);
+            assert_decodes::<Lenient<wire::StatefulSet>>(&object);
+            assert_decodes::<Lenient<Service>>(&object);
+            assert_decodes::<Lenient<ControllerRevision>>(&object);
+            assert_decodes::<Lenient<PartialObjectMeta<Node>>>(&object);
+            assert_decodes::<Lenient<LeaderWorkerSet>>(&object);
+            assert_decodes::<Lenient<LeaderWorkerSet, Unsupported>>(&object);
+            assert_decodes::<Lenient<DisaggregatedSet, Unsupported>>(&object);
+            assert_decodes::<Lenient<DisaggregatedSetRoleScaler, Unsupported>>(&object);
             assert_eq!(parse(&object).unwrap()["metadata"]["name"], "bad");
         }
     }
@@ -69,13 +69,13 @@ fn no_value_fails_a_list_a_watch_or_a_response() {
 
 #[test]
 fn kube_deserialize_guard_does_not_isolate_bad_metadata() {
-    let object = json!({"metadata": {"managedFields": [{"time": LATE}]}}).to_string();
+    let object = json!({"metadata": {"managedFields": [{"time": OUT_OF_RANGE}]}}).to_string();
     assert!(serde_json::from_str::<DeserializeGuard<PartialObjectMeta<Node>>>(&object).is_err());
 }
 
 #[test]
 fn extreme_timestamps_keep_a_pod_ready_and_terminating() {
-    let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": LATE});
+    let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": OUT_OF_RANGE});
     let pod: Lenient<wire::Pod> = decode(&json!({
         "metadata": {"deletionTimestamp": "12026-01-01T00:00:00Z", "annotations": {"time": "x"}},
         "status": {"conditions": vec![ready; 200]},
@@ -91,7 +91,7 @@ fn only_an_error_in_the_spec_pauses_a_custom_resource() {
     let conditions = vec![json!({"observedGeneration": 1e30}); 500];
     for (replicas, is_paused) in [(3, false), (99_999_999_999_i64, true)] {
         let lws: Lenient<LeaderWorkerSet, Unsupported> = decode(&json!({
-            "metadata": {"managedFields": [{"time": LATE}]},
+            "metadata": {"managedFields": [{"time": OUT_OF_RANGE}]},
             "spec": {"replicas": replicas},
             "status": {"replicas": 2, "conditions": conditions},
         }));

@@ -1,8 +1,8 @@
 //! Deduplicates and rate-limits events.
 //!
-//! The first occurrence of an event is posted immediately. Identical repetitions update its series.
-//! New events are limited by a token bucket per object and reason, so a flood of one reason does
-//! not hide another. The caller posts the events and never reports failures back.
+//! The first occurrence of an event is posted immediately. Identical repetitions update its
+//! `series` field. New events are limited by a token bucket per object and reason, so a flood of
+//! one reason does not hide another. The caller posts the events and never reports failures back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Requests and outcomes for each kind of step. [`Ownership`] defines foreign and leftover objects.
+//! Requests and outcomes for each kind of step. The expected controller has the UID `lws-uid`, and
+//! an object with another controller is *foreign*.
 
 use super::*;
 use crate::model::ObjectKey;
@@ -190,9 +191,9 @@ fn equivalent_unowned_service_is_accepted() {
 fn existing_terminating_object_is_a_conflict() {
     let mut executor = fail_first(vec![create("x", false)], ErrorKind::AlreadyExists);
     executor.next_request();
-    let mut leftover = owned_by("foreign_owner");
-    leftover["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
-    executor.handle_response(Ok(leftover));
+    let mut terminating = owned_by("foreign_owner");
+    terminating["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    executor.handle_response(Ok(terminating));
     let outcome = executor.finish();
     assert!(outcome.conflict && outcome.stopped);
     assert_eq!(outcome.events, []);
@@ -222,8 +223,8 @@ fn error_includes_the_context_of_the_step() {
     for (step, message) in [
         (create("x", false), "denied"),
         (
-            create("x", false).context("counting".into()),
-            "counting: denied",
+            create("x", false).context("creating x".into()),
+            "creating x: denied",
         ),
     ] {
         let executor = fail_first(vec![step], ErrorKind::Rejected);
@@ -266,7 +267,7 @@ fn stale_patch_aborts_and_waits_for_the_cache() {
             json!({"metadata": {"annotations": {"a": "b"}, "uid": "u", "resourceVersion": "5"}})
         );
         executor.handle_response(Err(failure(kind)));
-        assert_eq!(executor.next_request(), None, "the leader is not deleted");
+        assert_eq!(executor.next_request(), None, "the delete is not sent");
         let outcome = executor.finish();
         assert!(outcome.conflict && outcome.failure.is_none());
         assert_eq!(

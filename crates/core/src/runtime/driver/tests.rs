@@ -27,10 +27,7 @@ fn key() -> ObjectKey {
 }
 
 fn target() -> Target {
-    Target {
-        kind: Kind::LeaderWorkerSet,
-        key: key(),
-    }
+    Target::new(Kind::LeaderWorkerSet, key())
 }
 
 fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {

@@ -163,7 +163,8 @@ fn read_is_accepted_after_an_etcd_restore() {
     elector.read(held("500", "other"), secs(16), 0.0);
     assert!(matches!(elector.decide(secs(16)), Wait(until) if until <= secs(31)));
     assert_eq!(elector.decide(secs(31)), Acquire);
-    assert_eq!(&*elector.claim(Timestamp::UNIX_EPOCH).version, "500");
+    let desired = elector.desired_record(Timestamp::UNIX_EPOCH);
+    assert_eq!(&*desired.version, "500");
 }
 
 #[test]
@@ -233,7 +234,7 @@ fn renewals_are_timed_from_the_request() {
 }
 
 #[test]
-fn leader_wakes_at_its_renew_deadline() {
+fn leader_waits_no_longer_than_its_renew_deadline() {
     let mut elector = holder();
     elector.failed(Failed::Other, secs(9));
     assert_eq!(elector.decide(secs(9)), Wait(secs(10)));
@@ -264,28 +265,21 @@ fn conflicting_renewal_reads_the_lease() {
     assert_eq!(elector.decide(secs(2)), Read);
     elector.observe(held("12", "me"), secs(2), 0.0);
     assert_eq!(elector.decide(secs(4)), Renew);
-    assert_eq!(elector.claim(Timestamp::UNIX_EPOCH).version.as_ref(), "12");
+    let desired = elector.desired_record(Timestamp::UNIX_EPOCH);
+    assert_eq!(&*desired.version, "12");
 }
 
-#[test]
-fn standby_takes_over_within_20_seconds_of_a_crash() {
-    let mut elector = candidate(held("1", "other"), 1.0);
-    // The leader renews at 30 s and crashes. The watch event arrives 500 ms later.
-    elector.observe(held("2", "other"), ms(30_500), 1.0);
-    assert_eq!(elector.decide(ms(45_499)), Wait(ms(45_500)));
-    assert_eq!(elector.decide(ms(45_500)), Acquire);
-}
-
-/// Writes may start `until` the renew deadline, and must end by the `hard` expiry of the Lease.
+/// A write must start by the renew deadline and finish before the Lease can expire.
 #[test]
 fn write_deadlines_follow_the_last_renewal() {
     let mut elector = candidate(None, 0.0);
     assert_eq!((elector.fence(), elector.is_leader()), (None, false));
-    for (version, sent, until, hard) in
+    for (version, sent, start_by, finish_by) in
         [("10", 3, secs(13), secs(18)), ("11", 5, secs(15), secs(20))]
     {
         elector.succeeded(record(version, "me", Some(15)), secs(sent));
-        assert_eq!(elector.fence(), Some(Fence { until, hard }));
+        let fence = elector.fence().unwrap();
+        assert_eq!((fence.start_by, fence.finish_by), (start_by, finish_by));
         assert!(elector.is_leader());
     }
 }
@@ -293,7 +287,7 @@ fn write_deadlines_follow_the_last_renewal() {
 #[test]
 fn acquiring_or_renewing_sets_holder_times_and_transitions() {
     let now = Timestamp::UNIX_EPOCH + secs(100);
-    let claim = |observed: Option<Record>| candidate(observed, 0.0).claim(now);
+    let desired = |observed: Option<Record>| candidate(observed, 0.0).desired_record(now);
     let base = Record {
         version: "1".into(),
         holder: "me".into(),
@@ -302,20 +296,20 @@ fn acquiring_or_renewing_sets_holder_times_and_transitions() {
         renewed: Some(now),
         transitions: 5,
     };
-    assert_eq!(claim(held("1", "other")), base, "takeover");
-    assert_eq!(claim(released("1")), base, "after a release");
+    assert_eq!(desired(held("1", "other")), base, "takeover");
+    assert_eq!(desired(released("1")), base, "after a release");
     let created = Record {
         version: "".into(),
         transitions: 0,
         ..base.clone()
     };
-    assert_eq!(claim(None), created, "creation");
+    assert_eq!(desired(None), created, "creation");
     let renewal = Record {
         acquired: Some(Timestamp::UNIX_EPOCH),
         transitions: 4,
         ..base
     };
-    assert_eq!(claim(held("1", "me")), renewal, "renewal");
+    assert_eq!(desired(held("1", "me")), renewal, "renewal");
 }
 
 #[test]

@@ -245,7 +245,7 @@ fn failure_takes_precedence_over_conflict_and_plan_error() {
         message: "x".into(),
         retry_after: None,
     };
-    let bad = Outcome {
+    let failing = Outcome {
         failure: Some(failure),
         ..Outcome::default()
     };
@@ -260,15 +260,15 @@ fn failure_takes_precedence_over_conflict_and_plan_error() {
     for (requeue, error, outcomes, expected_requeue, expected) in [
         (None, None, vec![&good], None, &None),
         (Some(9), None, vec![&good, &good], Some(9), &None),
-        (None, None, vec![&good, &bad], None, &rejected),
-        (None, None, vec![&stale, &bad], None, &rejected),
+        (None, None, vec![&good, &failing], None, &rejected),
+        (None, None, vec![&stale, &failing], None, &rejected),
         (None, Some(error(None)), vec![&stale], None, &conflict),
         (None, Some(error(None)), vec![&good], None, &unknown),
         (Some(9), Some(error(Some(5))), vec![&good], Some(5), &after),
         (
             Some(3),
             Some(error(Some(5))),
-            vec![&bad],
+            vec![&failing],
             Some(3),
             &rejected,
         ),

@@ -52,8 +52,8 @@ fn from_parent_template(
     (names, template.settings.clone())
 }
 
-/// Returns the PodGroups of a group of `size` pods: one at the replica level, one per role at the
-/// role level, and none if the gang spans the LeaderWorkerSet.
+/// Returns the PodGroups of a group of `size` pods: one for the whole group, one each for the
+/// leader and the workers, or none if the gang spans the LeaderWorkerSet.
 pub(crate) fn group_pod_groups<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,

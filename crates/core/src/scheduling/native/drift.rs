@@ -7,7 +7,7 @@ use crate::scheduling::{SchedulingError, SchedulingReason, Template};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Difference {
     None,
-    Count,
+    MinCount,
 }
 
 /// Compares the settings, ignoring server-side defaults. Fails if an immutable field differs or was
@@ -43,7 +43,7 @@ pub(super) fn compare(
     }
     match (stored.policy, desired.policy) {
         (stored, desired) if stored == desired => Ok(Difference::None),
-        (Policy::Gang { .. }, Policy::Gang { .. }) => Ok(Difference::Count),
+        (Policy::Gang { .. }, Policy::Gang { .. }) => Ok(Difference::MinCount),
         _ => Err(drift_error(object)),
     }
 }

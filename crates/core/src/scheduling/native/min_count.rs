@@ -3,9 +3,10 @@
 /// Returns the number of pods that is guaranteed to exist. A higher count could block the gang
 /// indefinitely.
 ///
-/// `existing` holds the sizes of the current groups and `size` is the desired size. Each group may
-/// have either, and a missing group may return with the smallest. With 3 replicas of size 3 and
-/// existing groups of 3 and 2, the result is 3 + 2 + 2.
+/// `existing` holds the sizes of the current groups and `size` is the desired size. An existing
+/// group may keep its size or be replaced with the desired one, and a missing group may be
+/// recreated with the smallest size in use. With 3 replicas of size 3 and existing groups of 3 and
+/// 2, the result is 3 + 2 + 2.
 pub(crate) fn lws_min_count(replicas: u32, size: u32, existing: &[u32]) -> u32 {
     let mut guaranteed: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
     guaranteed.sort_unstable();

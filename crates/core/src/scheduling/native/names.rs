@@ -1,5 +1,5 @@
-//! Names of Workloads and PodGroups. They match upstream's, so running pods keep their gang after a
-//! migration.
+//! Names of Workloads and PodGroups. They match those of the upstream Go controller, so running
+//! pods keep their PodGroup after a migration from it.
 
 use lws_api::names::{annotation, label};
 
@@ -9,9 +9,9 @@ use crate::revision::fnv::fnv_1a;
 
 /// The maximum length of an object name.
 const MAX_NAME_LENGTH: usize = 253;
-/// The length of the *incarnation*, a random suffix that distinguishes a recreated group from its
-/// predecessor, so that each gets its own PodGroup.
-pub(crate) const INCARNATION_LENGTH: usize = 5;
+/// The length of the random suffix that distinguishes a recreated group from its predecessor, so
+/// that each gets its own PodGroup.
+pub(crate) const RANDOM_SUFFIX_LENGTH: usize = 5;
 
 /// The pods that a PodGroup covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +57,8 @@ fn join_truncated(base: &str, suffix: &str) -> String {
     format!("{base}{suffix}")
 }
 
-/// Splits a `workload-name` annotation, `<workload>[.<incarnation>]`, into its two parts.
-pub(crate) fn split_incarnation(value: &str) -> (&str, &str) {
+/// Splits a `workload-name` annotation, `<workload>[.<random suffix>]`, into its two parts.
+pub(crate) fn split_random_suffix(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 
@@ -66,9 +66,9 @@ pub(crate) fn split_incarnation(value: &str) -> (&str, &str) {
 /// well formed and refers to `workload`, and otherwise `workload`.
 pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
     let value = leader.meta.annotation(annotation::WORKLOAD_NAME);
-    let (name, random) = split_incarnation(value);
+    let (name, random) = split_random_suffix(value);
     let is_well_formed =
-        name == workload && (name == value || is_safe_string(random, INCARNATION_LENGTH));
+        name == workload && (name == value || is_safe_string(random, RANDOM_SUFFIX_LENGTH));
     if is_well_formed { value } else { workload }
 }
 

@@ -57,8 +57,8 @@ impl<'a> TemplateSource<'a> {
         }
     }
 
-    /// Returns the prefix of PodGroup names. A parent's name is not used, because its children
-    /// would collide.
+    /// Returns the prefix of PodGroup names. A parent's name is not used, because all
+    /// LeaderWorkerSets that share the parent would get the same names.
     pub fn name(self, lws: &Lws) -> String {
         match self {
             Self::Own(workload) => workload.key().name.to_string(),

@@ -52,7 +52,8 @@ pub(crate) fn plan_lws(
     check_groups(input, scheduling)
 }
 
-/// Creates, adopts or updates the Workload. Returns `None` if the leaders must wait.
+/// Creates, adopts or updates the Workload. Returns `None` if the leader StatefulSet or Deployment
+/// must not be written yet.
 fn use_own_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -140,7 +141,7 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
         Level::Set if input.lws.spec.replicas() > 0 => {
             BTreeSet::from([pod_group_name(workload, PodGroupScope::Lws, "", "")])
         }
-        // A leader references its PodGroup before that is created.
+        // A leader references its PodGroup before that is created, so no name has to be reserved.
         Level::Set | Level::Replica => BTreeSet::new(),
         Level::Role => input
             .leaders
@@ -190,7 +191,8 @@ pub(crate) fn plan_group(
         ));
         return Ok(());
     };
-    // An error in one PodGroup must not block the other, which existing pods may be waiting for.
+    // An error in one PodGroup must not block the second PodGroup of the group, which existing pods
+    // may be waiting for.
     let mut errors = Vec::new();
     for desired in group_pod_groups(lws, scheduling, source, leader, size(leader, input.spec))? {
         let note = format!("Failed to write PodGroup {}", desired.name);
@@ -205,6 +207,7 @@ pub(crate) fn plan_group(
     SchedulingError::joined(errors).map_or(Ok(()), Err)
 }
 
+/// Returns whether all PodGroups of the leader's group exist and are usable.
 pub(crate) fn has_pod_groups(
     gangs: &GangSnapshot,
     lws: &Lws,
@@ -224,7 +227,7 @@ pub(crate) fn has_pod_groups(
     )
 }
 
-pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<PodGroupRef> {
+pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     let level = Level::from_spec(input.lws.spec.scheduling.as_ref()?)?;
     let name = input.gangs.source(input.lws).ok()??.name(input.lws);
     let workload = worker_annotation(input.leader, &name).to_owned();
@@ -232,14 +235,14 @@ pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<PodGroupRef> {
 }
 
 /// Detects a worker StatefulSet that an earlier release created without the random suffix of the
-/// leader's PodGroup name. Hash leaders have no suffix.
+/// leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = workers
         .template_annotations
         .get_or_empty(annotation::WORKLOAD_NAME);
     is_annotated(input.leader)
         && !input.leader.is_hash()
-        && worker_membership(input).is_some_and(|desired| desired.workload != current)
+        && worker_pod_group(input).is_some_and(|desired| desired.workload != current)
 }
 
 fn check_served(gangs: &GangSnapshot) -> Result<(), SchedulingError> {

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::drift::{Difference, compare, drift_error};
 use crate::model::{Kind, Lws, Meta, PodGroup, PodGroupSettings, Target};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::scheduling::native::resources::{pod_group, pod_group_policy_patch, workload_reference};
+use crate::resources::string_map;
+use crate::scheduling::native::resources::{
+    merge_patch, pod_group, pod_group_policy_patch, workload_reference,
+};
 use crate::scheduling::{SchedulingError, SchedulingReason};
 
 /// A desired PodGroup.
@@ -47,10 +50,12 @@ pub(crate) fn ensure(
         return Ok(Some(create(desired)));
     };
     let count_differs = check_existing(desired, stored)?;
-    let body = changes(desired, stored, count_differs);
-    let is_same = body == json!({});
-    let intent = Intent::patch_unchanged(Kind::PodGroup, &stored.meta, body);
-    Ok((!is_same).then(|| Step::new(Reason::PodGroupDiffers, intent)))
+    let spec = count_differs.then(|| pod_group_policy_patch(desired.settings.policy));
+    let patch = merge_patch(changed_metadata(desired, stored), spec);
+    Ok(patch.map(|body| {
+        let intent = Intent::patch_unchanged(Kind::PodGroup, &stored.meta, body);
+        Step::new(Reason::PodGroupDiffers, intent)
+    }))
 }
 
 fn create(desired: &DesiredPodGroup<'_>) -> Step {
@@ -93,28 +98,20 @@ pub(crate) fn check_existing(
         return Err(drift_error(&desired.display_name()));
     }
     compare(&stored.settings, &desired.settings, &desired.display_name())
-        .map(|difference| difference == Difference::Count)
+        .map(|difference| difference == Difference::MinCount)
 }
 
-fn changes(desired: &DesiredPodGroup<'_>, stored: &PodGroup, count_differs: bool) -> Value {
-    let mut body = json!({});
-    for (key, value) in &desired.labels {
-        if stored.meta.label(key) != value {
-            let label = json!({"metadata": {"labels": {*key: value}}});
-            json_patch::merge(&mut body, &label);
-        }
-    }
-    if let Some(workload) = desired.workload {
+/// Returns the labels that differ, and all owner references if that of the Workload is missing.
+fn changed_metadata(desired: &DesiredPodGroup<'_>, stored: &PodGroup) -> ObjectMeta {
+    let labels = desired.labels.iter().cloned();
+    let labels = string_map(labels.filter(|(key, value)| stored.meta.label(key) != value.as_str()));
+    let missing_owner = desired.workload.map(workload_reference).filter(|workload| {
         let mut owners = stored.owners.iter();
-        if !owners.any(|owner| owner.uid == workload.uid.as_str()) {
-            let mut owners = stored.owners.clone();
-            owners.push(workload_reference(workload));
-            let owners = json!({"metadata": {"ownerReferences": owners}});
-            json_patch::merge(&mut body, &owners);
-        }
+        owners.all(|owner| owner.uid != workload.uid)
+    });
+    ObjectMeta {
+        labels: Some(labels).filter(|labels| !labels.is_empty()),
+        owner_references: missing_owner.map(|owner| [stored.owners.clone(), vec![owner]].concat()),
+        ..Default::default()
     }
-    if count_differs {
-        json_patch::merge(&mut body, &pod_group_policy_patch(desired.settings.policy));
-    }
-    body
 }

@@ -1,9 +1,10 @@
 //! The Workloads and PodGroups of native gang scheduling (`scheduling.k8s.io`).
 
 use k8s_openapi::api::scheduling::v1beta1 as api;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use lws_api::names::GROUP;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use crate::model::{
     Disruption, Kind, Lws, Meta, ObjectKey, PodGroupSettings, Policy, StoredTemplate, Workload,
@@ -36,12 +37,12 @@ pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
     })
 }
 
-/// Builds the merge patch that changes the policies of a Workload's templates. It repeats their
-/// other fields, because a merge patch replaces the whole list.
-pub fn workload_policy_patch(
+/// Builds the `spec` of a merge patch that changes the policies of a Workload's templates. It
+/// repeats their other fields, because a merge patch replaces the whole list.
+pub(super) fn workload_policy_patch(
     stored: &Workload,
     policy: impl Fn(&StoredTemplate) -> Policy,
-) -> Value {
+) -> api::WorkloadSpec {
     let templates = stored
         .templates
         .iter()
@@ -51,11 +52,10 @@ pub fn workload_policy_patch(
             preemption_policy: template.preemption_policy.as_deref().map(str::to_owned),
             ..pod_group_template(&template.name, &template.settings)
         });
-    let spec = api::WorkloadSpec {
+    api::WorkloadSpec {
         pod_group_templates: Some(templates.collect()),
         ..Default::default()
-    };
-    json!({"spec": spec})
+    }
 }
 
 /// Builds a PodGroup.
@@ -84,13 +84,22 @@ pub(crate) fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
     })
 }
 
-/// Builds the merge patch that changes the policy of a PodGroup.
-pub fn pod_group_policy_patch(policy: Policy) -> Value {
-    let spec = api::PodGroupSpec {
+/// Builds the `spec` of a merge patch that changes the policy of a PodGroup.
+pub(super) fn pod_group_policy_patch(policy: Policy) -> api::PodGroupSpec {
+    api::PodGroupSpec {
         scheduling_policy: scheduling_policy(policy),
         ..Default::default()
-    };
-    json!({"spec": spec})
+    }
+}
+
+/// Builds a merge patch from the changed metadata and spec. Returns `None` if both are empty.
+pub(super) fn merge_patch(metadata: ObjectMeta, spec: Option<impl Serialize>) -> Option<Value> {
+    let mut patch = Map::new();
+    if metadata != ObjectMeta::default() {
+        patch.insert("metadata".to_owned(), to_json(metadata));
+    }
+    patch.extend(spec.map(|spec| ("spec".to_owned(), to_json(spec))));
+    (!patch.is_empty()).then_some(Value::Object(patch))
 }
 
 /// Returns a non-controlling owner reference to a Workload.

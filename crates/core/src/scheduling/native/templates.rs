@@ -36,8 +36,8 @@ impl Sizes {
     }
 }
 
-/// Returns the scheduling [`Level`] and its templates. The policy defaults to `gang` at the replica
-/// level and to `basic` at the others. Fails if several levels are configured.
+/// Returns the scheduling [`Level`] and its templates. The policy defaults to `gang` for a PodGroup
+/// that covers one group, and otherwise to `basic`. Fails if several levels are configured.
 pub(crate) fn templates(
     spec: &LeaderWorkerSetSpec,
     scheduling: &Scheduling,

@@ -14,7 +14,7 @@ use super::min_count::lws_min_count;
 use super::templates::{Sizes, templates};
 use super::{pod_groups, workload};
 use crate::model::fixture::leader;
-use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupSettings, Policy, Uid, Workload};
+use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupSettings, Policy, Workload};
 use crate::plan::Intent;
 use crate::plan::ownership::Ownership;
 use crate::resources::tests::demo_with;
@@ -268,7 +268,7 @@ fn pod_group_uses_the_size_of_its_own_group() {
 }
 
 #[test]
-fn role_level_has_one_pod_group_per_role() {
+fn leader_and_workers_can_have_separate_pod_groups() {
     let lws = lws_with(json!({}));
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let claim = json!([{"name": "net", "resourceClaimTemplateName": "t"}]);
@@ -313,10 +313,11 @@ fn only_changes_to_immutable_fields_are_drift() {
     let basic = json!({"schedulingPolicy": {"gang": null, "basic": {}}});
     let count = json!({"schedulingPolicy": {"gang": {"minCount": 2}}});
     let plain = json!({});
-    let (drift, gate) = (Err("drift"), |name| Err(name));
+    // `Err` holds a word of the expected message.
+    let (drift, feature_gate) = (Err("drift"), |name| Err(name));
     for (stored, desired, expected) in [
         (&plain, &plain, Ok(Difference::None)),
-        (&count, &plain, Ok(Difference::Count)),
+        (&count, &plain, Ok(Difference::MinCount)),
         (&basic, &plain, drift),
         (&plain, &basic, drift),
         (&basic, &basic, Ok(Difference::None)),
@@ -333,8 +334,12 @@ fn only_changes_to_immutable_fields_are_drift() {
         (&topology, &topology, Ok(Difference::None)),
         (&other, &topology, drift),
         (&topology, &plain, drift),
-        (&plain, &topology, gate("TopologyAwareWorkloadScheduling")),
-        (&plain, &claims, gate("DRAWorkloadResourceClaims")),
+        (
+            &plain,
+            &topology,
+            feature_gate("TopologyAwareWorkloadScheduling"),
+        ),
+        (&plain, &claims, feature_gate("DRAWorkloadResourceClaims")),
         (&claims, &plain, drift),
     ] {
         let found = compare(&settings(stored.clone()), &settings(desired.clone()), "it");
@@ -465,17 +470,17 @@ fn create_accepts_an_existing_workload_by_owner_uid() {
         panic!("expected a create")
     };
     let crate::plan::OnAlreadyExists::AcceptIfControlled {
-        controller: by,
+        controller,
         foreign,
     } = accept
     else {
         panic!("expected an owner check")
     };
-    assert_eq!(by.uid, Uid::from("11111111-2222-3333-4444-555555555555"));
+    assert_eq!(controller.uid, lws.meta.uid);
     assert!(foreign.contains("not controlled by LeaderWorkerSet vllm"));
     let meta = workload_for(&lws, &json!({})).meta;
     assert_eq!(
-        crate::plan::ownership::classify(&meta, &by),
+        crate::plan::ownership::classify(&meta, &controller),
         Ownership::Owned
     );
 }

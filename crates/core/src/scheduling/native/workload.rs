@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{GROUP, label};
-use serde_json::json;
 
 use super::drift::{Difference, compare_template, drift_error};
 use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
+use crate::resources::string_map;
 use crate::scheduling::native::resources as build;
 use crate::scheduling::{SchedulingError, SchedulingReason, Template, workload_name};
 
@@ -117,21 +118,22 @@ fn update(
     }
     let mut counts_differ = false;
     for template in desired {
-        counts_differ |= compare_template(stored, template)? == Difference::Count;
+        counts_differ |= compare_template(stored, template)? == Difference::MinCount;
     }
-    let mut body = json!({});
-    if stored.meta.label(label::NAME) != &*lws.key().name {
-        let label = json!({"metadata": {"labels": {label::NAME: &*lws.key().name}}});
-        json_patch::merge(&mut body, &label);
-    }
-    if counts_differ {
-        let patch = build::workload_policy_patch(stored, |template| {
+    let name = &*lws.key().name;
+    let is_mislabeled = stored.meta.label(label::NAME) != name;
+    let metadata = ObjectMeta {
+        labels: is_mislabeled.then(|| string_map([(label::NAME, name)])),
+        ..Default::default()
+    };
+    let spec = counts_differ.then(|| {
+        build::workload_policy_patch(stored, |template| {
             let named = desired.iter().find(|item| *item.name == *template.name);
             named.map_or(template.settings.policy, |item| item.settings.policy)
-        });
-        json_patch::merge(&mut body, &patch);
-    }
-    let is_same = body == json!({});
-    let intent = Intent::patch_unchanged(Kind::Workload, &stored.meta, body);
-    Ok((!is_same).then(|| Step::new(Reason::WorkloadDiffers, intent)))
+        })
+    });
+    Ok(build::merge_patch(metadata, spec).map(|body| {
+        let intent = Intent::patch_unchanged(Kind::Workload, &stored.meta, body);
+        Step::new(Reason::WorkloadDiffers, intent)
+    }))
 }

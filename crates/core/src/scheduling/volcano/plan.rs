@@ -102,7 +102,8 @@ fn ensure_pod_groups(
     SchedulingError::joined(errors).map_or(Ok(()), Err)
 }
 
-/// Lists the desired indexes that have a leader or a PodGroup, or get a leader next.
+/// Lists the group indexes below `replicas` that have a leader or a PodGroup, or are among the
+/// first [`LOOKAHEAD`] indexes without a leader.
 fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<ExpectedGroup<'a>> {
     let leaders: BTreeMap<u32, &Pod> = input
         .leaders
@@ -184,6 +185,7 @@ pub(crate) fn plan_group(
     Ok(())
 }
 
+/// Returns whether the leader's PodGroup is usable, or the leader needs none.
 pub(crate) fn has_pod_group(gangs: &GangSnapshot, lws: &Lws, leader: &Pod) -> bool {
     // A leader created before Volcano was enabled may run without a gang, unless `spec.scheduling`
     // requests one.

@@ -1,4 +1,4 @@
-//! Reads the revisions of either kind into one [`History`].
+//! Reads the revisions of a LeaderWorkerSet or DisaggregatedSet into a [`History`].
 
 use std::sync::Arc;
 
@@ -58,9 +58,7 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
         is_in_use: entry.groups > 0,
         change_cause: entry.revision.change_cause().map(str::to_owned),
         templates: Ok(templates(&entry.spec)),
-        undo: serde_json::from_value(lws_history::undo_patch(lws, entry))
-            .map(Patch::Json)
-            .map_err(|error| error.to_string()),
+        undo: Ok(Patch::Json(lws_history::undo_patch(lws, entry))),
     });
     History {
         entries: entries.collect(),
@@ -69,7 +67,7 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
     }
 }
 
-/// Returns the fields that a revision stores, without their patch directives.
+/// Returns the fields that a revision stores, without the strategic merge `$patch` directives.
 fn templates(spec: &LeaderWorkerSetSpec) -> Value {
     let mut data = revision_data(spec);
     let spec = data.get_mut("spec").and_then(Value::as_object_mut);

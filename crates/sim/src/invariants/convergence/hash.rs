@@ -11,7 +11,7 @@ use crate::actors::deployment::resolve;
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::{annotation, controller, is_leader, label, number, uid};
 use crate::apiserver::{Kind, str_at};
-use crate::invariants::objects::{controller_uid, has_replacement_gate, is_exhausted, serves};
+use crate::invariants::objects::{controller_uid, has_replacement_gate, is_exhausted, is_serving};
 
 impl Converged<'_> {
     /// Checks that exactly the desired groups exist, all ready and updated.
@@ -22,7 +22,8 @@ impl Converged<'_> {
         };
         let current_replicas = number(deployment, "/spec/replicas");
         if current_replicas != replicas {
-            return Invariant::Converges.fail(format!("{current_replicas} groups of {replicas}"));
+            return Invariant::Converges
+                .fail(format!("{current_replicas} groups, expected {replicas}"));
         }
         if self.is_broken() || self.has_orphans() {
             return self.check_hash_children(false);
@@ -33,7 +34,8 @@ impl Converged<'_> {
         }
         let leaders: Vec<_> = self.pods().filter(|pod| is_leader(pod)).collect();
         if i64::try_from(leaders.len()) != Ok(replicas) {
-            return Invariant::Converges.fail(format!("{} leaders of {replicas}", leaders.len()));
+            return Invariant::Converges
+                .fail(format!("{} leaders, expected {replicas}", leaders.len()));
         }
         let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
         let pods = i64::try_from(self.pods().count()).unwrap_or(0);
@@ -48,12 +50,12 @@ impl Converged<'_> {
         self.check_status(replicas)
     }
 
-    /// Checks that exhausted groups are reported, and that the others serve within
-    /// `maxUnavailable`.
+    /// Checks that exhausted groups are reported, and that at most `maxUnavailable` of the others
+    /// are unready.
     fn check_degraded(&self, replicas: i64) -> Result<(), Violation> {
         let leaders = || self.pods().filter(|pod| is_leader(pod));
         let stopped = leaders().filter(|pod| is_exhausted(pod)).count() as i64;
-        let serving = leaders().filter(|pod| serves(pod)).count() as i64;
+        let serving = leaders().filter(|pod| is_serving(pod)).count() as i64;
         let unavailable =
             &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"]["maxUnavailable"];
         let max_unavailable = resolve(unavailable, replicas, false).max(1);
@@ -81,9 +83,9 @@ impl Converged<'_> {
             .filter(|pod| label(pod, labels::GROUP_INDEX) == index)
             .collect();
         if has_replacement_gate(leader) {
-            return Invariant::Converges.fail(format!("{name} is still gated"));
+            return Invariant::Converges.fail(format!("{name} still has its scheduling gate"));
         }
-        if i64::try_from(pods.len()) != Ok(size) || !pods.iter().all(|pod| serves(pod)) {
+        if i64::try_from(pods.len()) != Ok(size) || !pods.iter().all(|pod| is_serving(pod)) {
             return Invariant::Converges.fail(format!(
                 "group {name} has {} pods of {size}, or not all are ready",
                 pods.len()
@@ -95,25 +97,26 @@ impl Converged<'_> {
         };
         if !pods.iter().all(|pod| is_updated(pod)) {
             return Invariant::RolloutCompletes
-                .fail(format!("group {name} is not of revision {revision}"));
+                .fail(format!("group {name} does not have revision {revision}"));
         }
-        let sets = self.store.list(Kind::StatefulSet);
-        let own = sets.filter(|(_, sts)| controller_uid(sts) == Some(uid(leader)));
+        let stateful_sets = self.store.list(Kind::StatefulSet);
+        let own = stateful_sets.filter(|(_, sts)| controller_uid(sts) == Some(uid(leader)));
         match (own.count(), size) {
             (0, 1) | (1, 2..) => Ok(()),
-            (sets, _) => {
-                Invariant::Converges.fail(format!("group {name} has {sets} worker StatefulSets"))
-            }
+            (stateful_sets, _) => Invariant::Converges.fail(format!(
+                "group {name} has {stateful_sets} worker StatefulSets"
+            )),
         }
     }
 
     /// Checks the number of StatefulSets and Services. Without `exact`, Services may be missing.
     fn check_hash_children(&self, exact: bool) -> Result<(), Violation> {
         let leaders = self.labeled(Kind::Pod).filter(|pod| is_leader(pod)).count();
-        let sets = self.labeled(Kind::StatefulSet).count();
-        if sets > leaders {
-            return Invariant::NoExtraObjects
-                .fail(format!("{sets} StatefulSets of {leaders} leaders"));
+        let stateful_sets = self.labeled(Kind::StatefulSet).count();
+        if stateful_sets > leaders {
+            return Invariant::NoExtraObjects.fail(format!(
+                "{stateful_sets} StatefulSets for {leaders} leaders"
+            ));
         }
         let unique =
             str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");

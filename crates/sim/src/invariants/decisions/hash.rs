@@ -1,8 +1,8 @@
 //! Plan checks for Hash identity.
 //!
-//! With Hash identity, a Deployment runs the leaders, and each new leader waits at a scheduling
-//! gate until the controller ungates it. A group is exhausted when it is stopped for exceeding
-//! `maxGroupRestarts`.
+//! With Hash identity, a Deployment runs the leaders. Each new leader has a scheduling gate until
+//! the controller removes it, which *ungates* the leader. A group is exhausted when it is stopped
+//! for exceeding `maxGroupRestarts`. A plan is the list of writes that one reconcile computes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,12 +24,13 @@ pub(super) fn check_lws_plan(snapshot: &Snapshot, steps: &[Step]) -> Result<(), 
     for body in steps.iter().filter_map(leader_workload) {
         let replicas = number(body, "/spec/replicas");
         if replicas != desired {
-            return Invariant::MaxSurge.fail(format!("{replicas} groups of {desired}"));
+            return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
         }
     }
     let deletes_pod = |step: &&Step| {
         let is_pod = step.intent.target().kind == Kind::Pod;
-        // The commit check verifies that an obsolete orphan is an ownerless worker.
+        // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
+        // worker without an owner.
         is_pod
             && step.reason != Reason::OrphanObsolete
             && matches!(step.intent, Intent::Delete { .. })
@@ -88,7 +89,7 @@ fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Viol
         let count = groups.get(&replica_set_id(pod)).copied().unwrap_or(0);
         if count > desired_replicas {
             return reject(format!(
-                "{name} is ungated as one of {count} groups of {desired_replicas}"
+                "{name} is ungated as one of {count} groups, {desired_replicas} desired"
             ));
         }
     }
@@ -115,8 +116,8 @@ fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Viol
 /// so starting an old replacement would be wasted.
 fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str) -> bool {
     let spec = &snapshot.lws.spec;
-    let budget = RolloutLimits::from_spec(spec).ok();
-    let max_unavailable = budget.map_or(0, |budget| i64::from(budget.max_unavailable));
+    let limits = RolloutLimits::from_spec(spec).ok();
+    let max_unavailable = limits.map_or(0, |limits| i64::from(limits.max_unavailable));
     let live = || snapshot.pods.iter().filter(|pod| is_live(pod));
     let starts = |pod: &&Arc<Pod>| pod.meta.label(label::REVISION) == desired && !pod.ready;
     let (all, starting) = (live().count(), live().filter(starts).count());
@@ -131,7 +132,8 @@ fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
     all.difference(&live).count()
 }
 
-/// Checks that an ungated group inherits an unowned restart count of its revision.
+/// Checks that an ungated group inherits a restart count of its revision whose group no longer
+/// exists.
 fn check_count_inherited(
     snapshot: &Snapshot,
     steps: &[Step],
@@ -182,7 +184,7 @@ pub(super) fn check_group_plan(
 ) -> Result<(), Violation> {
     for step in steps {
         if step.reason == Reason::WorkerStsMissing && leader.is_hash() && leader.is_gated() {
-            let message = format!("workers for {}, which is gated", leader.key());
+            let message = format!("workers are created for the gated leader {}", leader.key());
             return Invariant::ReplacementGate.fail(message);
         }
         let Intent::SetCondition { condition, .. } = &step.intent else {
@@ -192,7 +194,8 @@ pub(super) fn check_group_plan(
         let workers = workers.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
         let workers_ready = leader.group_size() == Some(1)
             || workers.is_some_and(|sts| {
-                // A worker with the gate becomes Ready only after this write.
+                // A worker with the `group-ready` readiness gate becomes Ready only after this
+                // write.
                 let gated = snapshot.workers.iter().filter(|pod| {
                     pod.has_group_gate
                         && pod.containers_ready

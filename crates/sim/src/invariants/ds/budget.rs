@@ -1,9 +1,18 @@
-//! An independent oracle for the replicas that one rollout step may add and remove.
+//! An independent check of the replicas that one step of a DisaggregatedSet rollout adds and
+//! removes. It shares no code with the controller.
 //!
 //! All vectors are indexed by role.
 //!
-//! `docs/design/disaggregatedset.md` defines target, drain, active, parked, committed, serving,
-//! floor, window and bootstrap.
+//! - The *target* is the revision of the current spec. A step *drains* (scales down) at most one
+//!   old revision, the *active* one. The other old revisions are *parked*.
+//! - A ready group is *serving* if its revision has a ready group of every role that it requires.
+//! - A role's *budget* is its `maxSurge` and `maxUnavailable`, and its *floor* is the number of
+//!   groups that must stay ready, normally `replicas - maxUnavailable`.
+//! - The *window* limits how far one role may get ahead of the slowest role.
+//! - A *rename* removes some roles and adds others, their *successors*.
+//! - A *bootstrap* adds one group beyond `maxSurge` to break a deadlock.
+//!
+//! `docs/design/disaggregatedset.md` explains the rules.
 
 use jiff::Timestamp;
 
@@ -29,7 +38,7 @@ pub struct RoleLimits {
 pub struct Revision {
     /// The revision hash.
     pub name: String,
-    /// Creation time of the newest child.
+    /// Creation time of the revision's newest LeaderWorkerSet.
     pub created: Option<Timestamp>,
     /// Replicas before draining began.
     pub baseline: Vec<i64>,
@@ -45,7 +54,7 @@ pub struct Revision {
 
 impl Revision {
     /// Returns how many ready groups of a role the step can remove.
-    fn lost(&self, step: &Step, role: usize) -> i64 {
+    fn ready_removed(&self, step: &Step, role: usize) -> i64 {
         (self.spec[role] - step.old_replicas[role] - self.unready_tail[role]).max(0)
     }
 
@@ -54,7 +63,7 @@ impl Revision {
     }
 }
 
-/// A slice in a rollout.
+/// The state of one slice (an independent copy of all roles) during a rollout.
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
     /// True if `scaleDownDuringRollout` is `Immediate`.
@@ -145,8 +154,8 @@ impl Slice {
         self.old.iter().filter(|old| self.is_renamed(old))
     }
 
-    /// Checks whether a budget lets a role go down completely. That of a removed role counts only
-    /// while new pods are unschedulable.
+    /// Checks whether `maxUnavailable` covers all groups of a role. For a removed role, that counts
+    /// only while new pods are unschedulable.
     fn allows_outage(&self, active: &Revision) -> bool {
         self.roles
             .iter()
@@ -202,9 +211,9 @@ impl Slice {
         if let Some(active) = step.active.and_then(|index| self.old.get(index)) {
             self.check_whole_revision(active, step)?;
             self.check_window(active, step)?;
-            let is_safe = self.is_safe(active, step, 0)
-                || (self.has_unschedulable_pods() && self.is_safe(active, step, 1));
-            if !is_safe {
+            let keeps_floors = self.keeps_floors(active, step, 0)
+                || (self.has_unschedulable_pods() && self.keeps_floors(active, step, 1));
+            if !keeps_floors {
                 return self.fail(Invariant::RoleBudgets, "a role falls below its floor", step);
             }
             self.check_max_unavailable(step, active)?;
@@ -260,13 +269,16 @@ impl Slice {
     }
 
     /// Checks that each role keeps its floor of ready groups, and of serving ones.
-    fn is_safe(&self, active: &Revision, step: &Step, excess: i64) -> bool {
-        if self.role_indexes().all(|role| active.lost(step, role) == 0) {
+    fn keeps_floors(&self, active: &Revision, step: &Step, excess: i64) -> bool {
+        if self
+            .role_indexes()
+            .all(|role| active.ready_removed(step, role) == 0)
+        {
             return true;
         }
         let mut after = active.clone();
         for (role, groups) in after.committed.iter_mut().enumerate() {
-            *groups = (*groups - active.lost(step, role)).max(0);
+            *groups = (*groups - active.ready_removed(step, role)).max(0);
         }
         let target = Revision {
             baseline: self.desired_replicas(),
@@ -286,7 +298,7 @@ impl Slice {
                 }
             }
             let floor = self.floor(active, role, excess);
-            let is_untouched = active.lost(step, role) == 0;
+            let is_untouched = active.ready_removed(step, role) == 0;
             let keeps_serving = self.allows_outage(active)
                 || (is_untouched && serving_groups(&after.baseline, &after.committed, role) > 0)
                 || serving_after >= serving_before.min(floor);
@@ -337,18 +349,19 @@ impl Slice {
         self.target.committed == self.target.spec
     }
 
-    /// Checks whether waiting for the target's groups cannot move the rollout on.
+    /// Checks whether the rollout cannot progress by waiting for groups of the target to become
+    /// ready.
     fn is_stalled(&self) -> bool {
         let mut roles = self.roles.iter().zip(&self.target.spec);
         self.is_target_ready() || roles.any(|(limits, groups)| limits.desired > 0 && *groups == 0)
     }
 
-    /// Checks that a step goes below a role's budget only because of unschedulable pods.
+    /// Checks that a step exceeds a role's `maxUnavailable` only because of unschedulable pods.
     fn check_max_unavailable(&self, step: &Step, active: &Revision) -> Result<(), Violation> {
         let shortfalls = self.roles.iter().enumerate().map(|(role, limits)| {
             let committed = |old: &Revision| old.committed[role];
             let ready = self.old.iter().map(committed).sum::<i64>() + committed(&self.target);
-            let taken = active.lost(step, role);
+            let taken = active.ready_removed(step, role);
             let left = ready - taken.min(committed(active));
             let floor = limits.desired - limits.unavailable;
             if ready < floor { 0 } else { floor - left }

@@ -1,7 +1,9 @@
 //! DisaggregatedSet invariants that are checked after every write.
 //!
 //! A [`Commit`] is a write that the API server has stored. A child is the LeaderWorkerSet of one
-//! role, slice and revision. `docs/design/disaggregatedset.md` defines the rollout terms.
+//! role, slice and revision. A rollout scales up the *target* revision, which is that of the
+//! current spec, and *drains* (scales down) the old ones. The glossary in `docs/README.md` defines
+//! slices, sub-roles and scalers.
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::Snapshot;
@@ -13,7 +15,7 @@ use super::read;
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::objects::{controller_uid, is_by_manager, serves, starts_deletion};
+use crate::invariants::objects::{controller_uid, is_by_manager, is_serving, starts_deletion};
 use crate::invariants::status::check_status_update;
 use crate::invariants::{Invariant, Violation, WriteContext};
 
@@ -27,8 +29,8 @@ const MANAGED_ANNOTATIONS: [&str; 6] = [
     annotations::SUBROLE_SCALE_PLAN,
 ];
 
-/// Records a write in the history and checks it. `strict_budgets` also checks the ready groups,
-/// which is valid only if no other actor removes any.
+/// Records a write in the history and checks it. `strict_budgets` also checks `maxUnavailable`
+/// against the stored pods, which is valid only if nothing else removes ready groups.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
@@ -44,31 +46,31 @@ pub fn check_commit(
         crate::invariants::claims::check_deletion(store, commit)?;
     }
     check_leader_stops_first(store, history, commit)?;
-    let Some(observed) = context.ds_snapshot.as_deref().filter(|_| by_manager) else {
+    let Some(snapshot) = context.ds_snapshot.as_deref().filter(|_| by_manager) else {
         record(history, commit);
         return Ok(());
     };
     let is_adoption = commit.before.as_ref().is_some_and(|before| {
         controller(before).is_none()
             && controller(&commit.object).is_some()
-            && label(before, labels::NAME) == &*observed.ds.key().name
+            && label(before, labels::NAME) == &*snapshot.ds.key().name
             && before["spec"] == commit.object["spec"]
     });
     if is_adoption {
         return Ok(());
     }
-    check_ownership(observed, commit, context)?;
+    check_ownership(snapshot, commit, context)?;
     match (commit.key.kind, &commit.before) {
-        (Kind::LeaderWorkerSet, None) => check_creation(store, history, commit, observed)?,
+        (Kind::LeaderWorkerSet, None) => check_creation(store, history, commit, snapshot)?,
         (Kind::LeaderWorkerSet, Some(before))
             if commit.change == Change::Deleted || starts_deletion(commit) =>
         {
-            check_deletion(history, before, context, observed)?;
+            check_deletion(history, before, context, snapshot)?;
         }
         (Kind::LeaderWorkerSet, Some(before)) => {
-            check_update(history, commit, before, observed)?;
+            check_update(history, commit, before, snapshot)?;
             if strict_budgets && history.was_available {
-                check_ready_groups(store, observed)?;
+                check_ready_groups(store, snapshot)?;
             }
         }
         (Kind::RoleScaler, Some(before)) if before["spec"] != commit.object["spec"] => {
@@ -79,7 +81,8 @@ pub fn check_commit(
     Ok(())
 }
 
-/// Checks that no worker stops while its leader can still have requests, unless something failed.
+/// Checks that no worker stops while its leader exists and may still be serving requests. Runs with
+/// pod failures or manual edits are exempt.
 fn check_leader_stops_first(
     store: &Store,
     history: &History,
@@ -88,7 +91,7 @@ fn check_leader_stops_first(
     let pod = &commit.object;
     let is_collected =
         commit.key.kind == Kind::Pod && commit.by == "garbage-collector" && is_terminating(pod);
-    if !is_collected || history.disturbed {
+    if !is_collected || history.disrupted {
         return Ok(());
     }
     let owner = |object: &Value, kind| {
@@ -105,14 +108,14 @@ fn check_leader_stops_first(
     }
 }
 
-/// Records disruptions by other actors, which relax some checks.
+/// Records disruptions by other clients, which relax some checks.
 fn record(history: &mut History, commit: &Commit) {
     let is_child = commit.key.kind == Kind::LeaderWorkerSet;
     // `chaos` is the author of injected faults.
     let by_user = matches!(commit.by, "user" | "chaos");
     let is_descendant = is_child || matches!(commit.key.kind, Kind::Pod | Kind::StatefulSet);
     if by_user && is_descendant {
-        history.disturbed = true;
+        history.disrupted = true;
     }
     if by_user && is_child {
         history.tampered.insert(uid(&commit.object).to_owned());
@@ -123,7 +126,7 @@ fn record(history: &mut History, commit: &Commit) {
         && is_ready(before)
         && !is_ready(&commit.object)
     {
-        history.disturbed = true;
+        history.disrupted = true;
     }
 }
 
@@ -145,19 +148,19 @@ fn check_ds(history: &mut History, commit: &Commit, by_manager: bool) -> Result<
 
 /// Checks that the manager writes only to owned objects, with the planned UID.
 fn check_ownership(
-    observed: &Snapshot,
+    snapshot: &Snapshot,
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
     let object = commit.before.as_ref().unwrap_or(&commit.object);
-    let ds_uid = observed.ds.meta.uid.as_str();
-    if let Some(planned_uid) = context
-        .planned_uid
-        .as_deref()
-        .filter(|planned_uid| *planned_uid != uid(object))
+    let ds_uid = snapshot.ds.meta.uid.as_str();
+    if let Some(planned_uid) = &context.planned_uid
+        && planned_uid != uid(object)
     {
-        return Invariant::Preconditions
-            .fail(format!("{} was deleted as {planned_uid}", commit.key));
+        return Invariant::Preconditions.fail(format!(
+            "{} was deleted, but its UID is not {planned_uid}",
+            commit.key
+        ));
     }
     let is_owned = match commit.key.kind {
         Kind::DisaggregatedSet => uid(object) == ds_uid,
@@ -187,9 +190,9 @@ fn check_creation(
     store: &Store,
     history: &mut History,
     commit: &Commit,
-    observed: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<(), Violation> {
-    let (child, ds) = (&commit.object, &observed.ds);
+    let (child, ds) = (&commit.object, &snapshot.ds);
     let [slice_label, role] = [labels::SLICE, labels::ROLE].map(|name| label(child, name));
     let name = format!("{}-{slice_label}-{}-{role}", ds.key().name, revision(child));
     let slices = u32::try_from(ds.spec.slices()).unwrap_or_default();
@@ -209,7 +212,7 @@ fn check_creation(
     if duplicates.count() > 1 {
         return Invariant::ChildCreation.fail(format!("{} is a duplicate", commit.key));
     }
-    check_revision(history, child, observed)
+    check_revision(history, child, snapshot)
 }
 
 /// Checks that a new child has the target revision, which is the spec's hash or an existing
@@ -217,21 +220,21 @@ fn check_creation(
 fn check_revision(
     history: &mut History,
     child: &Value,
-    observed: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<(), Violation> {
     let (name, role) = (revision(child), label(child, labels::ROLE));
-    let (ds_uid, target) = (observed.ds.meta.uid.as_str().to_owned(), &observed.target);
-    let id = (ds_uid.clone(), observed.ds.meta.generation);
-    let content = history.contents.get(&id).cloned().unwrap_or_default();
+    let (ds_uid, target) = (snapshot.ds.meta.uid.as_str().to_owned(), &snapshot.target);
+    let id = (ds_uid.clone(), snapshot.ds.meta.generation);
+    let revision_data = history.revision_data.get(&id).cloned().unwrap_or_default();
     history
         .created_from
-        .insert(uid(child).to_owned(), content.clone());
-    let mut existing = observed.children.list.iter();
+        .insert(uid(child).to_owned(), revision_data.clone());
+    let mut existing = snapshot.children.list.iter();
     let is_known = name == target.hash || existing.any(|child| child.revision() == name);
     if name != target.revision || !is_known {
         return Invariant::ChildCreation.fail(format!("{name} is not the target revision"));
     }
-    let expected: Vec<(String, Value)> = serde_json::from_str(&content).unwrap_or_default();
+    let expected: Vec<(String, Value)> = serde_json::from_str(&revision_data).unwrap_or_default();
     let template = expected.into_iter().find(|(desired, _)| desired == role);
     let template_key = (ds_uid.clone(), name.to_owned(), role.to_owned());
     let template = template.map_or(Value::Null, |(_, template)| template);
@@ -239,7 +242,9 @@ fn check_revision(
     if *first.or_insert_with(|| template.clone()) != template {
         return Invariant::ChildCreation.fail(format!("{name} has two templates of {role}"));
     }
-    let hash = history.hashes.entry((ds_uid.clone(), content.clone()));
+    let hash = history
+        .hashes
+        .entry((ds_uid.clone(), revision_data.clone()));
     let hash = hash.or_insert_with(|| target.hash.clone()).clone();
     let templates_with_hash = history
         .hashes
@@ -247,7 +252,7 @@ fn check_revision(
         .filter(|((owner, _), other)| *owner == ds_uid && **other == hash)
         .count();
     if hash != target.hash || templates_with_hash > 1 {
-        let message = format!("{} and {hash} both identify {content}", target.hash);
+        let message = format!("{} and {hash} both identify {revision_data}", target.hash);
         return Invariant::ChildCreation.fail(message);
     }
     Ok(())
@@ -258,22 +263,23 @@ fn check_deletion(
     history: &History,
     before: &Value,
     context: &WriteContext,
-    observed: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<(), Violation> {
     let name = str_at(before, "/metadata/name").unwrap_or_default();
     match context.reason {
         Some(Reason::RevisionDrained) => {
             let is_tampered = history.tampered.contains(uid(before));
             let groups = number(before, "/spec/replicas");
-            if revision(before) == observed.target.revision || (groups > 0 && !is_tampered) {
+            if revision(before) == snapshot.target.revision || (groups > 0 && !is_tampered) {
                 return Invariant::DrainBeforeDelete
                     .fail(format!("{name} is deleted with {groups} groups"));
             }
         }
         Some(Reason::SliceRemoved) => {
-            let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
+            let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
             if slice(before) < slices {
-                return Invariant::SliceIsolation.fail(format!("{name} is deleted with its slice"));
+                return Invariant::SliceIsolation
+                    .fail(format!("{name} is deleted although its slice is desired"));
             }
         }
         reason => {
@@ -289,7 +295,7 @@ fn check_update(
     history: &History,
     commit: &Commit,
     before: &Value,
-    observed: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<(), Violation> {
     let (key, child) = (&commit.key, &*commit.object);
     if immutable_fields(before) != immutable_fields(child) {
@@ -297,19 +303,19 @@ fn check_update(
             .fail(format!("an immutable field of {key} changed"));
     }
     let [from, to] = [before, child].map(|lws| number(lws, "/spec/replicas"));
-    let is_old = revision(child) != observed.target.revision;
-    let is_rolling = read::is_rolling(observed, slice(child));
-    let is_immediate = observed.ds.spec.scale_down_policy()
+    let is_old = revision(child) != snapshot.target.revision;
+    let is_rolling = read::is_rolling(snapshot, slice(child));
+    let is_immediate = snapshot.ds.spec.scale_down_policy()
         == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
     // When roles are renamed, the new roles may shrink even with the `Deferred` policy.
-    let is_new_role = !observed.children.in_slice(slice(child)).any(|old| {
-        old.revision() != observed.target.revision
+    let is_new_role = !snapshot.children.in_slice(slice(child)).any(|old| {
+        old.revision() != snapshot.target.revision
             && old.role() == label(child, labels::ROLE)
             && old.replicas() > 0
             && !old.is_terminating()
     });
-    let was_observed = observed.children.list.iter().any(|observed| {
-        *observed.lws.meta.resource_version
+    let was_observed = snapshot.children.list.iter().any(|cached| {
+        *cached.lws.meta.resource_version
             == *str_at(before, "/metadata/resourceVersion").unwrap_or_default()
     });
     if !was_observed {
@@ -320,7 +326,7 @@ fn check_update(
     if (to > from && is_old) || (to < from && !may_shrink) {
         return Invariant::RolesAdvanceTogether.fail(format!("{key} changed from {from} to {to}"));
     }
-    check_initial_replicas(history, key, before, child, observed)?;
+    check_initial_replicas(history, key, before, child, snapshot)?;
     check_sub_role_sum(key, child)
 }
 
@@ -334,7 +340,8 @@ fn immutable_fields(child: &Value) -> Value {
     if let Some(spec) = stripped["spec"].as_object_mut() {
         spec.remove("replicas");
         spec.remove("rolloutStrategy");
-        // The limit may change, but adding or removing the policy can change the leaders.
+        // The policy's `maxUnavailable` may change, but adding or removing the policy can change
+        // the leader pods.
         if let Some(policy) = spec.get_mut("disruptionPolicy") {
             policy.take();
         }
@@ -353,19 +360,20 @@ fn immutable_fields(child: &Value) -> Value {
     stripped
 }
 
-/// Checks that an old child's initial size is unchanged and was once the role's desired size.
+/// Checks that an old child's `initial-replicas` annotation is unchanged and was once the role's
+/// desired size.
 fn check_initial_replicas(
     history: &History,
     key: &Key,
     before: &Value,
     child: &Value,
-    observed: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<(), Violation> {
     let size = |child: &Value| {
         let value = annotation(child, annotations::INITIAL_REPLICAS);
         value.parse::<u32>().ok().map(i64::from)
     };
-    let is_old = revision(child) != observed.target.revision;
+    let is_old = revision(child) != snapshot.target.revision;
     let role = label(child, labels::ROLE);
     if is_old && size(before).is_some() && size(before) != size(child) && !has_sub_roles(child) {
         return Invariant::InitialReplicas.fail(format!(
@@ -374,18 +382,18 @@ fn check_initial_replicas(
             size(child)
         ));
     }
-    let is_scaled = history.scaled.contains(role);
-    let ds_uid = observed.ds.meta.uid.as_str().to_owned();
-    let content = history
+    let is_scaled = history.roles_with_scaler_or_sub_roles.contains(role);
+    let ds_uid = snapshot.ds.meta.uid.as_str().to_owned();
+    let revision_data = history
         .created_from
         .get(uid(child))
         .cloned()
         .unwrap_or_default();
-    let known = history.sizes.get(&(ds_uid, content, role.to_owned()));
+    let known = history.sizes.get(&(ds_uid, revision_data, role.to_owned()));
     let is_known = known.is_none_or(|known| size(child).is_none_or(|size| known.contains(&size)));
     let follows_spec =
         !history.tampered.contains(uid(child)) && !is_scaled && !has_sub_roles(child);
-    if is_old && follows_spec && !history.disturbed && !is_known {
+    if is_old && follows_spec && !history.disrupted && !is_known {
         return Invariant::InitialReplicas.fail(format!(
             "{key} never had a desired size of {:?} groups",
             size(child)
@@ -409,11 +417,11 @@ fn check_sub_role_sum(key: &Key, child: &Value) -> Result<(), Violation> {
 }
 
 /// Checks `maxUnavailable` against the stored pods instead of the snapshot.
-fn check_ready_groups(store: &Store, observed: &Snapshot) -> Result<(), Violation> {
-    for role in &observed.ds.spec.roles {
-        let desired = read::desired(observed, role).unwrap_or(0);
+fn check_ready_groups(store: &Store, snapshot: &Snapshot) -> Result<(), Violation> {
+    for role in &snapshot.ds.spec.roles {
+        let desired = read::desired(snapshot, role).unwrap_or(0);
         let (_, unavailable) = read::limits(role, desired);
-        for slice in 0..observed.ds.spec.slices() {
+        for slice in 0..snapshot.ds.spec.slices() {
             let slice = slice.to_string();
             let children = store.list(Kind::LeaderWorkerSet).filter(|(_, child)| {
                 label(child, labels::ROLE) == role.name && label(child, labels::SLICE) == slice
@@ -423,7 +431,7 @@ fn check_ready_groups(store: &Store, observed: &Snapshot) -> Result<(), Violatio
                     let groups = number(child, "/spec/replicas");
                     let leaders = child_lws::leaders(store, key);
                     leaders
-                        .filter(|(ordinal, _, pod)| *ordinal < groups && serves(pod))
+                        .filter(|(ordinal, _, pod)| *ordinal < groups && is_serving(pod))
                         .count()
                 })
                 .sum();

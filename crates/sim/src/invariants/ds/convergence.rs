@@ -14,7 +14,7 @@ use super::history::{self, History};
 use crate::actors::kubelet::{BROKEN, is_condition_true};
 use crate::actors::{annotation, controller, ds_user, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::objects::{controller_uid, elements, serves};
+use crate::invariants::objects::{controller_uid, elements, is_serving};
 use crate::invariants::{Invariant, Violation};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
@@ -26,11 +26,11 @@ const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0
 pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
     match store.get(&ds_user::key()) {
         Some(ds) => Converged { store, history, ds }.check(may_stall),
-        None => check_nothing_left_behind(store),
+        None => check_no_objects_remain(store),
     }
 }
 
-fn check_nothing_left_behind(store: &Store) -> Result<(), Violation> {
+fn check_no_objects_remain(store: &Store) -> Result<(), Violation> {
     let left = store.all().find(|(key, object)| {
         let is_child = matches!(
             key.kind,
@@ -139,7 +139,7 @@ impl Converged<'_> {
     /// Returns whether a child was created from the current templates.
     fn has_target_revision(&self, child: &Child<'_>) -> bool {
         let created_from = self.history.created_from.get(uid(child.object));
-        created_from.is_some_and(|content| *content == history::content(self.ds))
+        created_from.is_some_and(|revision_data| *revision_data == history::revision_data(self.ds))
     }
 
     /// Returns whether a role with replicas has an image that never becomes ready.
@@ -213,7 +213,7 @@ impl Converged<'_> {
         let groups = number(child.object, "/spec/replicas");
         let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
         let pods = self.leaders(child.key);
-        let ready = pods.iter().filter(|pod| serves(pod)).count();
+        let ready = pods.iter().filter(|pod| is_serving(pod)).count();
         let is_expected = i64::try_from(ready) == Ok(groups)
             && pods.len() == ready
             && initial == groups.to_string();
@@ -276,7 +276,7 @@ impl Converged<'_> {
 
     /// Checks that an old revision has all of its roles or none.
     fn check_whole_revisions(&self) -> Result<(), Violation> {
-        if self.history.disturbed {
+        if self.history.disrupted {
             return Ok(());
         }
         let mut states = BTreeSet::new();
@@ -288,7 +288,8 @@ impl Converged<'_> {
                 continue;
             }
             let revision_and_slice = (label(child.object, labels::REVISION), slice);
-            // Ready groups count for their own role, so they may outlive the other roles.
+            // A ready group counts toward the availability of its role, so it may outlive the other
+            // roles of its revision.
             if self.has_ready_group(revision_and_slice) {
                 continue;
             }

@@ -1,8 +1,9 @@
 //! DisaggregatedSet invariants that are checked for every plan, against its snapshot.
 //!
 //! A plan is the list of writes ([`Step`]s) that one reconcile derives from a snapshot of the
-//! cache. `docs/design/disaggregatedset.md` defines slices, children, the target revision and
-//! draining.
+//! cache. A child is the LeaderWorkerSet of one role, revision and slice (a copy of all roles). A
+//! rollout scales up the *target* revision, which is that of the current spec, and *drains* (scales
+//! down) the old ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,26 +20,26 @@ use crate::invariants::{Invariant, Violation};
 
 /// Checks planned steps, including status writes.
 pub fn check_decision(
-    observed: &Snapshot,
+    snapshot: &Snapshot,
     steps: &[Step],
     now: Timestamp,
 ) -> Result<(), Violation> {
-    if observed.ds.meta.is_terminating() && !steps.is_empty() {
+    if snapshot.ds.meta.is_terminating() && !steps.is_empty() {
         return Invariant::NoCreateWhileTerminating
             .fail("the plan writes for a terminating DisaggregatedSet");
     }
-    // Adoption changes only owner references, which the commit check verifies.
+    // Adoption changes only owner references, which `ds::commits` verifies.
     let is_adoption =
         |step: &Step| matches!(step.reason, Reason::OwnerCheck | Reason::OrphanAdopted);
     if !steps.is_empty() && steps.iter().all(is_adoption) {
         return Ok(());
     }
-    check_slice_isolation(observed, steps)?;
-    check_replicas_known(observed, steps)?;
-    let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
+    check_slice_isolation(snapshot, steps)?;
+    check_replicas_known(snapshot, steps)?;
+    let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
     for slice in 0..slices {
-        let plan = SlicePlan::new(observed, slice, steps);
-        if read::is_rolling(observed, slice) {
+        let plan = SlicePlan::new(snapshot, slice, steps);
+        if read::is_rolling(snapshot, slice) {
             plan.check_rollout_step(now)?;
         } else {
             plan.check_scaling()?;
@@ -48,7 +49,7 @@ pub fn check_decision(
         .iter()
         .filter(|step| step.reason != Reason::OwnerCheck)
         .filter_map(status_patch);
-    status.try_for_each(|body| check_status(observed, body))
+    status.try_for_each(|body| check_status(snapshot, body))
 }
 
 fn replicas(step: &Step) -> Option<i64> {
@@ -58,21 +59,22 @@ fn replicas(step: &Step) -> Option<i64> {
     }
 }
 
-fn child_of<'a>(observed: &'a Snapshot, step: &Step) -> Option<&'a Child> {
+fn child_of<'a>(snapshot: &'a Snapshot, step: &Step) -> Option<&'a Child> {
     let name = &step.intent.target().key.name;
-    let mut children = observed.children.list.iter();
+    let mut children = snapshot.children.list.iter();
     children.find(|child| child.name() == name)
 }
 
 /// Checks that a slice's steps affect only its children and that only surplus slices are removed.
-fn check_slice_isolation(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
+fn check_slice_isolation(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
     for step in steps {
-        let Some(child) = child_of(observed, step) else {
+        let Some(child) = child_of(snapshot, step) else {
             continue;
         };
         let is_removed = step.reason == Reason::SliceRemoved;
-        // Batch 0 holds the steps for the whole set, and batch `n + 1` those for slice `n`.
+        // Steps are grouped into batches: 0 for the whole DisaggregatedSet, and `n + 1` for slice
+        // `n`.
         let is_foreign = step.batch > 0 && step.batch != child.slice + 1;
         if is_foreign || is_removed != (child.slice >= slices) {
             let name = child.name();
@@ -84,9 +86,9 @@ fn check_slice_isolation(observed: &Snapshot, steps: &[Step]) -> Result<(), Viol
 }
 
 /// Checks that no child changes while a role's desired replicas are unknown.
-fn check_replicas_known(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let mut roles = observed.ds.spec.roles.iter();
-    let is_unknown = roles.any(|role| read::desired(observed, role).is_none());
+fn check_replicas_known(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let mut roles = snapshot.ds.spec.roles.iter();
+    let is_unknown = roles.any(|role| read::desired(snapshot, role).is_none());
     let changes = |step: &&Step| {
         matches!(
             step.reason,
@@ -110,10 +112,10 @@ struct SlicePlan<'a> {
 }
 
 impl<'a> SlicePlan<'a> {
-    fn new(observed: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
+    fn new(snapshot: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
         let steps = steps.iter().filter(|step| step.batch == slice + 1);
         Self {
-            snapshot: observed,
+            snapshot,
             slice,
             steps: steps.collect(),
         }
@@ -137,8 +139,9 @@ impl<'a> SlicePlan<'a> {
             let has_sub_roles =
                 role.is_some_and(|role| role.has_sub_roles()) || child.has_sub_role_state();
             if !has_sub_roles && desired != Some(groups) {
-                return Invariant::RoleReplicas
-                    .fail(format!("{name} gets {groups} groups of {desired:?}"));
+                return Invariant::RoleReplicas.fail(format!(
+                    "{name} is scaled to {groups}, expected {desired:?}"
+                ));
             }
         }
         Ok(())
@@ -195,8 +198,8 @@ impl<'a> SlicePlan<'a> {
         })
     }
 
-    /// Checks that an incompletely observed slice is not scaled. Slices with sub-roles are exempt,
-    /// because the oracle does not model them.
+    /// Checks that a slice is not scaled while the cache lacks some of its groups. Slices with
+    /// sub-roles are exempt, because [`budget`] does not model them.
     fn check_unmodeled_slice(
         &self,
         changes: &BTreeMap<&str, (&Child, i64)>,
@@ -207,7 +210,7 @@ impl<'a> SlicePlan<'a> {
             || children.any(|child| child.has_sub_role_state());
         match changes.values().next() {
             Some((child, groups)) if !has_sub_roles => Invariant::RoleBudgets.fail(format!(
-                "{} gets {groups} groups despite incomplete observations",
+                "{} is scaled to {groups} although the cache is incomplete",
                 child.name()
             )),
             Some(_) | None => Ok(()),
@@ -221,7 +224,7 @@ impl<'a> SlicePlan<'a> {
             {
                 let name = &target.key.name;
                 return Invariant::ChildCreation
-                    .fail(format!("{name} begins with groups in a rollout"));
+                    .fail(format!("{name} is created with replicas during a rollout"));
             }
         }
         Ok(())
@@ -273,10 +276,10 @@ impl<'a> SlicePlan<'a> {
             let child = children.find(|child| {
                 child.revision() == target && child.role() == role.name && !child.is_terminating()
             });
-            let observed = child.and_then(|child| self.snapshot.observations.get(child.name()));
-            let ready = observed
-                .and_then(|observed| observed.as_ref().ok())
-                .map(|observed| observed.committed());
+            let observation = child.and_then(|child| self.snapshot.observations.get(child.name()));
+            let ready = observation
+                .and_then(|result| result.as_ref().ok())
+                .map(|observation| observation.committed());
             let desired = read::desired(self.snapshot, role).unwrap_or(0);
             desired == 0 || ready.is_some_and(|ready| i64::from(ready) >= desired)
         })
@@ -299,13 +302,13 @@ fn status_patch(step: &Step) -> Option<&Value> {
 }
 
 /// Checks the status counts and conditions against the children in the snapshot.
-fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let roles = &observed.ds.spec.roles;
-    let slices = i64::from(observed.ds.spec.slices());
+fn check_status(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
+    let roles = &snapshot.ds.spec.roles;
+    let slices = i64::from(snapshot.ds.spec.slices());
     let mut is_available = true;
     for role in roles.iter().filter(|role| !role.has_sub_roles()) {
         let sum = |field: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
-            let children = observed.children.list.iter();
+            let children = snapshot.children.list.iter();
             children
                 .filter(|child| child.role() == role.name)
                 .filter(|child| revision.is_none_or(|revision| child.revision() == revision))
@@ -313,15 +316,15 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
                 .sum()
         };
         let desired =
-            read::desired(observed, role).map(|desired_replicas| desired_replicas * slices);
-        let target = Some(observed.target.revision.as_str());
+            read::desired(snapshot, role).map(|desired_replicas| desired_replicas * slices);
+        let target = Some(snapshot.target.revision.as_str());
         let replicas = sum(|child| child.lws.status.replicas, None);
         let ready = sum(|child| child.lws.status.ready_replicas, None);
         let updated = sum(|child| child.lws.status.updated_replicas, target);
         is_available &= [replicas, ready, updated]
             .iter()
             .all(|count| Some(*count) == desired);
-        if observed.ds.spec.min_ready_seconds_for(role) > Some(0) {
+        if snapshot.ds.spec.min_ready_seconds_for(role) > Some(0) {
             is_available &= sum(|child| child.lws.status.available_replicas, None) == ready;
         }
         let entry = elements(&body["status"]["roleStatuses"])
@@ -344,7 +347,7 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
     }
     let has_sub_roles = roles.iter().any(|role| role.has_sub_roles());
     let reports_available = is_condition_true(body, "Available");
-    let child_fails = observed
+    let child_fails = snapshot
         .children
         .list
         .iter()
@@ -355,9 +358,10 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
     let is_overdue = body["status"]["rolloutProgress"]["lastProgressTime"].is_string()
         && is_condition_true(body, "Stalled");
     // Helm and Flux treat a resource as ready unless it is either Reconciling or Stalled.
-    let blocks_helm = is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
+    let is_pending_for_helm =
+        is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
     if reports_available && !is_available
-        || !reports_available && !blocks_helm
+        || !reports_available && !is_pending_for_helm
         || reports_available == (is_condition_true(body, "Progressing") || is_overdue)
         || (is_available && !reports_available && !has_sub_roles && !child_fails)
     {

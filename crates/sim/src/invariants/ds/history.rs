@@ -1,4 +1,7 @@
-//! History of the DisaggregatedSets of a run.
+//! The facts about earlier writes that the DisaggregatedSet invariants need.
+//!
+//! A child is a LeaderWorkerSet that a DisaggregatedSet owns. *Revision data* is the result of
+//! [`revision_data`]. Unless noted, a UID is that of the DisaggregatedSet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +18,22 @@ pub type ReplicaCounts = BTreeMap<(String, String), i64>;
 /// History of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The serialized role templates (see `content`), by UID and generation.
-    pub contents: BTreeMap<(String, i64), String>,
-    /// The revision hash, by UID and content.
+    /// The revision data, by UID and generation.
+    pub revision_data: BTreeMap<(String, i64), String>,
+    /// The revision hash, by UID and revision data.
     pub hashes: BTreeMap<(String, String), String>,
     /// The template of the first child, by UID, revision and role.
     pub templates: BTreeMap<(String, String, String), Value>,
-    /// All desired sizes of a role, by UID, content and role.
+    /// All desired sizes of a role, by UID, revision data and role.
     pub sizes: BTreeMap<(String, String, String), BTreeSet<i64>>,
-    /// Roles that ever had a scaler or sub-roles.
-    pub scaled: BTreeSet<String>,
-    /// The content that each child was created from, by child UID.
+    /// Roles that ever had a DisaggregatedSetRoleScaler or sub-roles.
+    pub roles_with_scaler_or_sub_roles: BTreeSet<String>,
+    /// The revision data that each child was created from, by child UID.
     pub created_from: BTreeMap<String, String>,
     /// UIDs of the children that a user edited.
     pub tampered: BTreeSet<String>,
-    /// Another actor removed a ready group or edited a child.
-    pub disturbed: bool,
+    /// Something other than the controller removed a ready group or edited a child.
+    pub disrupted: bool,
     /// The DisaggregatedSet has been Available.
     pub was_available: bool,
     /// The sequence of distinct replica counts that the controller observed.
@@ -40,23 +43,23 @@ pub struct History {
 impl History {
     /// Records a spec.
     pub fn record(&mut self, ds: &Value) {
-        let content = content(ds);
+        let revision_data = revision_data(ds);
         let id = (uid(ds).to_owned(), number(ds, "/metadata/generation"));
         for role in elements(&ds["spec"]["roles"]) {
             let name = str_at(role, "/name").unwrap_or_default().to_owned();
             if role.get("scaling").is_some() || role.get("subRoles").is_some() {
-                self.scaled.insert(name.clone());
+                self.roles_with_scaler_or_sub_roles.insert(name.clone());
             }
-            let key = (id.0.clone(), content.clone(), name);
+            let key = (id.0.clone(), revision_data.clone(), name);
             let sizes = self.sizes.entry(key).or_default();
             sizes.insert(number(role, "/spec/replicas"));
         }
-        self.contents.insert(id, content);
+        self.revision_data.insert(id, revision_data);
     }
 
     /// Records the replica counts in a snapshot.
-    pub fn record_snapshot(&mut self, observed: &Snapshot) {
-        let children = observed.children.list.iter();
+    pub fn record_snapshot(&mut self, snapshot: &Snapshot) {
+        let children = snapshot.children.list.iter();
         let counts: ReplicaCounts = children
             .map(|child| {
                 let key = (child.revision().to_owned(), child.role().to_owned());
@@ -71,7 +74,7 @@ impl History {
 
 /// Serializes the fields that define a revision: the role specs, sorted by name, without replicas
 /// and rollout strategy.
-pub fn content(ds: &Value) -> String {
+pub fn revision_data(ds: &Value) -> String {
     let mut roles: Vec<(String, Value)> = elements(&ds["spec"]["roles"])
         .map(|role| {
             let name = str_at(role, "/name").unwrap_or_default().to_owned();

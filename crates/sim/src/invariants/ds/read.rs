@@ -1,7 +1,8 @@
-//! Converts a snapshot to the input of [`super::budget`] without using the planner.
+//! Converts a snapshot of the cache to the input of [`super::budget`], which defines the rollout
+//! terms, without using the controller's own conversion.
 //!
-//! `docs/design/disaggregatedset.md` defines slices, the target revision and committed groups. A
-//! child is the LeaderWorkerSet of one role, slice and revision.
+//! A child is the LeaderWorkerSet of one role, revision and slice (a copy of all roles). A scaler
+//! is a DisaggregatedSetRoleScaler.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,28 +14,28 @@ use lws_core::controllers::disaggregatedset::children::Child;
 
 use super::budget::{Revision, RoleLimits, Slice};
 
-/// The time after which an unschedulable pod allows a rollout to exceed its budget.
+/// The time after which an unschedulable pod allows a rollout to exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
-pub fn desired(observed: &Snapshot, role: &Role) -> Option<i64> {
+pub fn desired(snapshot: &Snapshot, role: &Role) -> Option<i64> {
     if role.has_sub_roles() {
         let children = role.sub_roles().iter();
         let counts = children.map(|child| match child.scaling_mode() {
             ScalingMode::Static => Some(i64::from(child.replicas())),
-            ScalingMode::External => scaler_replicas(observed, &role.name, &child.name),
+            ScalingMode::External => scaler_replicas(snapshot, &role.name, &child.name),
         });
         return counts.sum();
     }
     match role.scaling_mode() {
         ScalingMode::Static => Some(role.spec.as_ref().map_or(1, |spec| spec.replicas().into())),
-        ScalingMode::External => scaler_replicas(observed, &role.name, ""),
+        ScalingMode::External => scaler_replicas(snapshot, &role.name, ""),
     }
 }
 
-fn scaler_replicas(observed: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
-    let scaler = observed.scalers.iter().find(|scaler| {
-        scaler.meta.is_controlled_by(&observed.ds.meta.uid)
+fn scaler_replicas(snapshot: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
+    let scaler = snapshot.scalers.iter().find(|scaler| {
+        scaler.meta.is_controlled_by(&snapshot.ds.meta.uid)
             && !scaler.meta.is_terminating()
             && scaler.target() == (role, sub_role)
     });
@@ -71,9 +72,9 @@ pub fn limits(role: &Role, replicas: i64) -> (i64, i64) {
 }
 
 /// Returns the non-terminating children of a slice, by revision and role.
-fn by_revision(observed: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
+fn by_revision(snapshot: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
     let mut all: BTreeMap<&str, BTreeMap<&str, &Child>> = BTreeMap::new();
-    let children = observed.children.list.iter();
+    let children = snapshot.children.list.iter();
     for child in children.filter(|child| child.slice == slice && !child.is_terminating()) {
         let by_role = all.entry(child.revision()).or_default();
         by_role.insert(child.role(), child);
@@ -82,19 +83,20 @@ fn by_revision(observed: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str,
 }
 
 /// Returns whether a slice has children of an old revision.
-pub fn is_rolling(observed: &Snapshot, slice: u32) -> bool {
-    let revisions = by_revision(observed, slice);
+pub fn is_rolling(snapshot: &Snapshot, slice: u32) -> bool {
+    let revisions = by_revision(snapshot, slice);
     revisions
         .keys()
-        .any(|name| *name != observed.target.revision)
+        .any(|name| *name != snapshot.target.revision)
 }
 
-/// Returns the oracle's input, or `None` for a slice with sub-roles or incomplete observations.
-pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
-    let spec = &observed.ds.spec;
-    let mut revisions = by_revision(observed, slice);
+/// Returns the state of a slice, or `None` if it has sub-roles or the cache lacks some of its
+/// groups.
+pub fn slice(snapshot: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
+    let spec = &snapshot.ds.spec;
+    let mut revisions = by_revision(snapshot, slice);
     let target = revisions
-        .remove(&*observed.target.revision)
+        .remove(&*snapshot.target.revision)
         .unwrap_or_default();
     let current = spec.roles.iter().map(|role| role.name.as_str());
     let mut names: Vec<&str> = current.collect();
@@ -107,13 +109,13 @@ pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
     }
     let old: Option<Vec<Revision>> = revisions
         .iter()
-        .map(|(name, children)| revision(observed, name, children, &names, now))
+        .map(|(name, children)| revision(snapshot, name, children, &names, now))
         .collect();
     let mut old = old?;
     old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
-    let new = revision(observed, &observed.target.revision, &target, &names, now)?;
+    let new = revision(snapshot, &snapshot.target.revision, &target, &names, now)?;
     let is_deferred = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
-    let recorded = observed
+    let recorded = snapshot
         .ds
         .meta
         .annotation(lws_api::names::ds_annotation::MAX_UNAVAILABLE);
@@ -129,7 +131,7 @@ pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
             });
             continue;
         };
-        let mut desired_replicas = desired(observed, role)?;
+        let mut desired_replicas = desired(snapshot, role)?;
         let (surge, unavailable) = limits(role, desired_replicas);
         let old_groups: i64 = old.iter().filter_map(|old| old.spec.get(index)).sum();
         if is_deferred && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
@@ -142,7 +144,7 @@ pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
             unavailable,
             is_unschedulable: target
                 .get(name)
-                .is_some_and(|child| is_unschedulable(observed, child, now)),
+                .is_some_and(|child| is_unschedulable(snapshot, child, now)),
         });
     }
     Some(Slice {
@@ -153,17 +155,17 @@ pub fn slice(observed: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
     })
 }
 
-fn is_unschedulable(observed: &Snapshot, child: &Child, now: Timestamp) -> bool {
-    let observed = observed
+fn is_unschedulable(snapshot: &Snapshot, child: &Child, now: Timestamp) -> bool {
+    let observation = snapshot
         .observations
         .get(child.name())
-        .and_then(|observed| observed.as_ref().ok());
-    let since = observed.and_then(|observed| observed.unschedulable_since);
+        .and_then(|result| result.as_ref().ok());
+    let since = observation.and_then(|observation| observation.unschedulable_since);
     since.is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT)
 }
 
 fn revision(
-    observed: &Snapshot,
+    snapshot: &Snapshot,
     name: &str,
     children: &BTreeMap<&str, &Child>,
     roles: &[&str],
@@ -190,7 +192,7 @@ fn revision(
             }
             continue;
         };
-        let observation = observed.observations.get(child.name())?.as_ref().ok()?;
+        let observation = snapshot.observations.get(child.name())?.as_ref().ok()?;
         let spec = i64::from(child.replicas());
         if i64::from(observation.ready()) < reported_ready(child) {
             return None;
@@ -208,7 +210,7 @@ fn revision(
             .lws
             .spec
             .min_ready_seconds
-            .filter(|_| name == observed.target.revision);
+            .filter(|_| name == snapshot.target.revision);
         let committed = observation.committed_where(|group| {
             min_ready.is_none_or(|seconds| {
                 let has_passed = |since| now.duration_since(since).as_secs() >= i64::from(seconds);

@@ -1,7 +1,7 @@
 //! Gang scheduling invariants that are checked after every write.
 //!
 //! A [`Commit`] is a write that the API server has stored. A leader is ungated when the controller
-//! removes its scheduling gate.
+//! removes its scheduling gate. The scheduling [`Level`] is the scope of one PodGroup.
 
 use lws_api::names::label as labels;
 use lws_core::plan::Reason;
@@ -13,7 +13,7 @@ use crate::actors::scheduler::{is_live, members, min_count, node_name, pod_group
 use crate::actors::{controller, is_leader, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 use crate::invariants;
-use crate::invariants::objects::{group_size, is_by_manager, starts_deletion};
+use crate::invariants::objects::{group_size, is_by_manager, lws_of, starts_deletion};
 use crate::invariants::{Invariant, Violation, WriteContext};
 
 /// Records a write in the history and checks it. `lws_history` must already include the write.
@@ -65,16 +65,11 @@ fn check_level_unchanged(commit: &Commit) -> Result<(), Violation> {
     let before = commit.before.as_deref();
     let changes = |before: &&Value| level(before) != level(&commit.object);
     match before.filter(|before| !is_terminating(before) && changes(before)) {
-        Some(_) => Invariant::SchedulingObjects.fail("the level of the set changed"),
+        Some(_) => {
+            Invariant::SchedulingObjects.fail("the scheduling level of the LeaderWorkerSet changed")
+        }
         None => Ok(()),
     }
-}
-
-/// Returns the scheduling level of the LeaderWorkerSet that a written pod belongs to.
-fn requested_level(store: &Store, pod: &Commit) -> Option<Level> {
-    let name = label(&pod.object, labels::NAME);
-    let lws = store.get(&Key::new(Kind::LeaderWorkerSet, &pod.key.namespace, name))?;
-    level(lws)
 }
 
 /// Checks that a new pod references its own group's PodGroup, which no other group uses.
@@ -85,7 +80,7 @@ fn check_membership(
     commit: &Commit,
 ) -> Result<(), Violation> {
     let pod = &commit.object;
-    let requested = requested_level(store, commit);
+    let requested = lws_of(store, commit).and_then(level);
     let Some(level) = requested.filter(|_| controller(pod).is_some()) else {
         return Ok(());
     };
@@ -120,10 +115,11 @@ fn check_membership(
     }
 }
 
-/// Checks that a leader is ungated only after its PodGroups exist and its predecessors are deleted.
+/// Checks that a leader is ungated only after its PodGroups exist and the old pods of its group are
+/// deleted.
 fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let leader = &commit.object;
-    let requested = requested_level(store, commit);
+    let requested = lws_of(store, commit).and_then(level);
     let mut groups = Vec::from_iter(pod_group_name(leader).map(str::to_owned));
     if requested == Some(Level::Role) && group_size(leader) > 1 {
         groups.extend(worker_pod_group_name(leader));
@@ -137,7 +133,8 @@ fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(
         let same = |name| label(pod, name) == label(leader, name);
         same(labels::NAME) && same(labels::GROUP_INDEX)
     };
-    // In a gang of the whole set, an orphan shares the leader's PodGroup and is adopted.
+    // If the whole LeaderWorkerSet is one gang, an orphan shares the leader's PodGroup and is
+    // adopted.
     let is_adoptable = |pod: &Value| {
         let orphaned = |c: &Commit| uid(&c.object) == uid(pod) && controller(&c.object).is_none();
         pod_group_name(pod) == pod_group_name(leader) && store.log().iter().any(orphaned)
@@ -156,7 +153,7 @@ fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(
     }
 }
 
-/// Checks that a bound pod's PodGroup exists, unless another actor deleted it.
+/// Checks that a bound pod's PodGroup exists, unless another client deleted it.
 fn check_pod_group_exists(
     store: &Store,
     history: &History,

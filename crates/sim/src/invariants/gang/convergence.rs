@@ -23,17 +23,17 @@ use crate::invariants::objects::{
 };
 use crate::invariants::{self, Invariant, Violation};
 
-/// Checks a converged cluster. `leading` holds the indexes of the active managers.
+/// Checks a converged cluster. `active_managers` holds the indexes of the active managers.
 pub fn check_converged(
     store: &Store,
     history: &History,
     lws_history: &invariants::History,
-    leading: &BTreeSet<usize>,
+    active_managers: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
     check_no_partial_gang(store, history)?;
     let mut is_stuck = false;
     for (key, lws) in store.list(Kind::LeaderWorkerSet) {
-        let set = GangLws {
+        let gang_lws = GangLws {
             store,
             history,
             key,
@@ -41,16 +41,16 @@ pub fn check_converged(
         };
         if level(lws).is_some() {
             is_stuck |= if is_terminating(lws) {
-                set.has_orphans()
+                gang_lws.has_orphans()
             } else {
-                set.check()? || !set.has_capacity()
+                gang_lws.check()? || !gang_lws.has_capacity()
             };
         }
     }
     if is_stuck {
-        invariants::check_deletions(store, lws_history, leading)
+        invariants::check_deletions(store, lws_history, active_managers)
     } else {
-        invariants::check_converged(store, lws_history, leading)
+        invariants::check_converged(store, lws_history, active_managers)
     }
 }
 
@@ -60,9 +60,9 @@ fn check_no_partial_gang(store: &Store, history: &History) -> Result<(), Violati
         let pods = members(store, &key.namespace, &key.name);
         let bound = pods.filter(|(_, pod)| node_name(pod).is_some()).count();
         let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-        let was_scheduled = history.placed.contains(uid(group));
+        let was_scheduled = history.scheduled.contains(uid(group));
         if (1..min_count(group).unwrap_or(1)).contains(&bound) && !was_scheduled {
-            return Invariant::GangMembership.fail(format!("{key} is bound in part"));
+            return Invariant::GangMembership.fail(format!("{key} is only partially bound"));
         }
     }
     Ok(())
@@ -77,7 +77,7 @@ struct GangLws<'a> {
 }
 
 impl GangLws<'_> {
-    /// Checks the scheduling objects, and returns whether another actor blocks a group.
+    /// Checks the scheduling objects, and returns whether another client blocks a group.
     fn check(&self) -> Result<bool, Violation> {
         let workload = self.workload()?;
         let mut is_blocked = false;
@@ -112,12 +112,14 @@ impl GangLws<'_> {
         self.all_pods().filter(|pod| controller(pod).is_some())
     }
 
-    /// Returns whether an orphaned pod exists. It protects its PodGroup, which blocks deletion.
+    /// Returns whether an orphaned pod exists. Its PodGroup then keeps its finalizer, which blocks
+    /// the deletion of the LeaderWorkerSet.
     fn has_orphans(&self) -> bool {
         self.all_pods().any(|pod| controller(pod).is_none())
     }
 
-    /// Returns the size of a gang of the whole set, which excludes exhausted groups.
+    /// Returns the `minCount` if the whole LeaderWorkerSet is one gang. Exhausted groups do not
+    /// count.
     fn total_min_count(&self) -> i64 {
         let groups: Vec<i64> = self
             .live_leaders()
@@ -129,7 +131,8 @@ impl GangLws<'_> {
         total_min_count(&lws, &groups)
     }
 
-    /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair.
+    /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair. In
+    /// a converged cluster, no other leader is terminating.
     fn exhausted_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
         self.all_pods()
             .filter(|pod| is_leader(pod) && is_terminating(pod))
@@ -138,6 +141,10 @@ impl GangLws<'_> {
     fn live_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
         self.all_pods()
             .filter(|pod| is_leader(pod) && !is_terminating(pod))
+    }
+
+    fn has_single_pod_group(&self) -> bool {
+        level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0
     }
 
     fn is_owned(&self, object: &Value) -> bool {
@@ -177,7 +184,7 @@ impl GangLws<'_> {
         Ok(workload)
     }
 
-    /// Checks a pod's PodGroup, and returns whether it is blocked by another actor's deletion.
+    /// Checks a pod's PodGroup, and returns whether it is blocked by another client's deletion.
     fn check_pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
         let name = pod_group_name(pod).unwrap_or_default();
         let Some(group) = self.pod_group(name) else {
@@ -230,7 +237,7 @@ impl GangLws<'_> {
             };
             if min_count(group) != desired {
                 return Invariant::SchedulingObjects.fail(format!(
-                    "PodGroup {name}: {:?} of {desired:?}",
+                    "PodGroup {name} has minCount {:?}, expected {desired:?}",
                     min_count(group)
                 ));
             }
@@ -243,15 +250,13 @@ impl GangLws<'_> {
         let leaders = self.all_pods().filter(|pod| is_leader(pod));
         let worker_pod_groups =
             BTreeSet::from_iter(leaders.filter_map(|pod| self.separate_pod_group(pod)));
-        let is_lws_level =
-            level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
         let unused = self.store.list(Kind::PodGroup).find(|(key, group)| {
             let is_member = |pod: &Arc<Value>| pod_group_name(pod) == Some(&*key.name);
             self.is_owned(group)
                 && label(group, labels::NAME) == &*self.key.name
                 && !self.all_pods().any(is_member)
                 && !worker_pod_groups.contains(&*key.name)
-                && !(is_lws_level && key.name.ends_with("-lws"))
+                && !(self.has_single_pod_group() && key.name.ends_with("-lws"))
         });
         match unused {
             Some((key, _)) => Invariant::PodGroupLifetime.fail(format!("{key} is left behind")),
@@ -274,14 +279,12 @@ impl GangLws<'_> {
     /// Returns whether the single PodGroup of this LeaderWorkerSet is terminating. An orphaned pod
     /// can keep it in that state even if no leader exists.
     fn is_single_pod_group_terminating(&self) -> bool {
-        let is_lws_level =
-            level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
         let references_owned = |pod: &Value| {
             let group = pod_group_name(pod).and_then(|name| self.pod_group(name));
             group.is_some_and(|group| self.is_owned(group))
         };
         let mut pods = self.all_pods();
-        is_lws_level
+        self.has_single_pod_group()
             && pods.any(|pod| {
                 is_live(pod) && references_owned(pod) && self.has_terminating_pod_group(pod)
             })
@@ -308,7 +311,8 @@ impl GangLws<'_> {
         }
     }
 
-    /// Checks that a group is ungated and complete. Returns true if an orphan keeps it gated.
+    /// Checks that a group has all its pods and its leader has no scheduling gate. Returns true if
+    /// the gate stays because of an orphaned pod.
     fn check_group(&self, leader: &Value) -> Result<bool, Violation> {
         let name = str_at(leader, "/metadata/name").unwrap_or_default();
         let group = label(leader, labels::GROUP_INDEX);
@@ -319,7 +323,7 @@ impl GangLws<'_> {
             return if self.all_pods().any(is_orphan) {
                 Ok(true)
             } else {
-                Invariant::Converges.fail(format!("leader {name} is still gated"))
+                Invariant::Converges.fail(format!("leader {name} still has its scheduling gate"))
             };
         }
         let waits = self.lws["spec"]["startupPolicy"] == "LeaderReady" && !is_ready(leader);

@@ -1,4 +1,5 @@
-//! An independent interpretation of `spec.scheduling`.
+//! Derives the expected Workload and PodGroups from `spec.scheduling`, without using the
+//! controller's code.
 
 use lws_api::names::label as labels;
 use serde_json::Value;
@@ -72,7 +73,8 @@ pub fn templates(lws: &Value, size: i64, total_min_count: i64) -> Vec<(&'static 
     all.iter().map(min).collect()
 }
 
-/// Returns the total number of pods that is guaranteed during a resize, given the current sizes.
+/// Returns the `minCount` of a gang that spans the whole LeaderWorkerSet. During a resize, it
+/// counts only the pods that are certain to exist, given the current sizes of the `groups`.
 pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
     let desired = number(lws, "/spec/replicas");
     let size = number(lws, "/spec/leaderWorkerTemplate/size");
@@ -83,7 +85,7 @@ pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
     guaranteed.iter().sum::<i64>().max(1)
 }
 
-/// Returns the name of the workers' PodGroup at the role level.
+/// Returns the name of the workers' PodGroup at [`Level::Role`].
 pub fn worker_pod_group_name(leader: &Value) -> Option<String> {
     let group = label(leader, labels::GROUP_INDEX);
     let revision = label(leader, labels::REVISION);

@@ -1,5 +1,5 @@
-//! Validates delegation: the annotations with which a LeaderWorkerSet uses the Workload of one of
-//! its owners.
+//! Validates delegation: the annotations with which a LeaderWorkerSet uses the `scheduling.k8s.io`
+//! Workload of one of its owners.
 
 use lws_api::names::annotation::{GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP};
 

@@ -25,17 +25,17 @@ pub(super) enum Scope {
 #[serde(untagged)]
 enum Policy {
     /// The policy of the whole LeaderWorkerSet or of each group.
-    Composite(CompositePolicy),
+    SetOrGroup(CompositePolicy),
     /// The policy of the leader or of the workers.
-    Leaf(LeafPolicy),
+    LeaderOrWorkers(LeafPolicy),
 }
 
 impl Policy {
     /// Returns whether `basic` and `gang` are set.
     fn variants(&self) -> [bool; 2] {
         match self {
-            Self::Composite(policy) => [policy.basic.is_some(), policy.gang.is_some()],
-            Self::Leaf(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+            Self::SetOrGroup(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+            Self::LeaderOrWorkers(policy) => [policy.basic.is_some(), policy.gang.is_some()],
         }
     }
 }
@@ -51,13 +51,14 @@ pub(super) struct PodGroupConfig {
 }
 
 impl PodGroupConfig {
-    /// Returns the configurations of a level: two for leader and workers, otherwise one.
+    /// Returns the configurations of the active `level`: two if the leader and the workers are
+    /// scheduled separately, and otherwise one.
     pub fn active(scheduling: &Scheduling, level: Level) -> Vec<Self> {
         let scheduling = scheduling.clone();
         let replica = scheduling.replica.unwrap_or_default();
         let role = |scope, role: RoleScheduling| Self {
             scope,
-            policy: role.scheduling_policy.map(Policy::Leaf),
+            policy: role.scheduling_policy.map(Policy::LeaderOrWorkers),
             constraints: role.scheduling_constraints,
             disruption_mode: role.disruption_mode,
             claims: role.resource_claims.unwrap_or_default(),
@@ -65,14 +66,14 @@ impl PodGroupConfig {
         match level {
             Level::Set => vec![Self {
                 scope: Scope::Lws,
-                policy: scheduling.scheduling_policy.map(Policy::Composite),
+                policy: scheduling.scheduling_policy.map(Policy::SetOrGroup),
                 constraints: scheduling.scheduling_constraints,
                 disruption_mode: scheduling.disruption_mode,
                 claims: Vec::new(),
             }],
             Level::Replica => vec![Self {
                 scope: Scope::Group,
-                policy: replica.scheduling_policy.map(Policy::Composite),
+                policy: replica.scheduling_policy.map(Policy::SetOrGroup),
                 constraints: replica.scheduling_constraints,
                 disruption_mode: replica.disruption_mode,
                 claims: Vec::new(),
@@ -93,8 +94,8 @@ impl PodGroupConfig {
     /// Returns the path and value of `minCount` or `minGroupCount`, if it is set.
     pub fn min_count(&self) -> Option<(String, i32)> {
         let (field, count) = match self.policy.as_ref()? {
-            Policy::Composite(policy) => ("minGroupCount", policy.gang.as_ref()?.min_group_count?),
-            Policy::Leaf(policy) => ("minCount", policy.gang.as_ref()?.min_count?),
+            Policy::SetOrGroup(policy) => ("minGroupCount", policy.gang.as_ref()?.min_group_count?),
+            Policy::LeaderOrWorkers(policy) => ("minCount", policy.gang.as_ref()?.min_count?),
         };
         Some((self.path(&format!("schedulingPolicy.gang.{field}")), count))
     }

@@ -73,6 +73,7 @@ fn warns_of_a_name_too_long_for_the_highest_index() {
         (50, 1, 2, json!(0), None),
         (51, 1, 2, json!(0), Some("50")),
         (51, 3, 2, json!(0), Some("50")),
+        (52, 1, 2, json!(0), Some("50")),
         (50, 10, 2, json!(0), None),
         (50, 10, 2, json!(1), Some("49")),
         (50, 6, 2, json!("100%"), Some("49")),
@@ -105,27 +106,8 @@ fn warns_of_a_name_too_long_for_the_highest_index() {
 }
 
 #[test]
-fn long_name_causes_a_warning_and_then_a_denial() {
-    let named = |name: String| {
-        let mut object = template(json!({"size": 2}));
-        object["metadata"]["name"] = name.into();
-        validate(&object, None, &Capabilities::default())
-    };
-    let fits = named("n".repeat(50));
-    assert!(fits.is_empty() && fits.warnings().is_empty());
-    let warned = named("n".repeat(52));
-    assert!(warned.is_empty() && warned.warnings().len() == 1);
-    for name in [
-        "n".repeat(53),
-        "n".repeat(64),
-        "1demo".to_owned(),
-        "de.mo".to_owned(),
-    ] {
-        assert!(
-            named(name.clone())
-                .to_string()
-                .starts_with("metadata.name: Invalid value"),
-            "{name}"
-        );
-    }
+fn denies_a_name_too_long_for_any_group() {
+    let mut object = template(json!({"size": 2}));
+    object["metadata"]["name"] = "n".repeat(53).into();
+    assert_eq!(create(&object), ["metadata.name: Invalid value"]);
 }

@@ -66,7 +66,7 @@ fn placement_field_conflicts_with_gangs_and_kueue_topology() {
 }
 
 #[test]
-fn templates_that_yield_no_group_are_denied_but_stored_ones_scale() {
+fn unusable_templates_are_denied_but_stored_ones_can_be_scaled() {
     let annotated = |key: &'static str, value: &str| {
         (
             "Ordinal",

@@ -216,13 +216,13 @@ fn denies_conflicting_settings() {
     let nothing = json!({});
     for (case, scheduling, rest, expected) in [
         (
-            "minGroupCount set",
+            "minGroupCount for all groups",
             json!({"schedulingPolicy": {"gang": {"minGroupCount": 2}}}),
             &nothing,
             vec![forbidden(".schedulingPolicy.gang.minGroupCount")],
         ),
         (
-            "minGroupCount replica",
+            "minGroupCount for each group",
             json!({"replica": {"schedulingPolicy": {"gang": {"minGroupCount": 2}}}}),
             &nothing,
             vec![forbidden(".replica.schedulingPolicy.gang.minGroupCount")],
@@ -239,7 +239,12 @@ fn denies_conflicting_settings() {
             &nothing,
             vec![invalid(".replica.worker.schedulingPolicy.gang.minCount")],
         ),
-        ("minCount full", gang_count(2), &nothing, vec![]),
+        (
+            "minCount equals the workers",
+            gang_count(2),
+            &nothing,
+            vec![],
+        ),
         (
             "minCount leader",
             json!({"replica": {"leader": {"schedulingPolicy": {"gang": {"minCount": 2}}}}}),
@@ -248,7 +253,7 @@ fn denies_conflicting_settings() {
         ),
         ("LeaderReady", json!({}), &ready, vec![forbidden("")]),
         (
-            "LeaderReady set",
+            "LeaderReady with one gang for all groups",
             json!({"schedulingPolicy": {"gang": {}}}),
             &ready,
             vec![forbidden("")],
@@ -358,7 +363,7 @@ fn scheduling_is_immutable_except_for_min_count() {
         ),
         ("policy", gang(json!({})), gang(basic), vec![invalid("")]),
         (
-            "policy spelling",
+            "equivalent policy",
             gang(json!({})),
             gang(json!({"replica": {}})),
             vec![invalid("")],

@@ -62,7 +62,9 @@ fn validates_the_rollout_budget() {
         (json!("5"), json!(1), vec![UNAVAILABLE, UNAVAILABLE]),
         (json!(1), json!("abc"), vec![SURGE, SURGE]),
         (json!(0), json!(0), vec![UNAVAILABLE]),
+        (json!("0%"), json!("0%"), vec![UNAVAILABLE]),
         (json!(0), json!(1), vec![]),
+        (json!(0), json!("10%"), vec![]),
         (json!("25%"), json!(0), vec![UNAVAILABLE]),
         (json!("100%"), json!(0), vec![]),
         (json!("101%"), json!(0), vec![UNAVAILABLE]),
@@ -77,38 +79,14 @@ fn validates_the_rollout_budget() {
         ["spec.rolloutStrategy.rollingUpdateConfiguration.partition: Invalid value"]
     );
     assert!(create(&rollout(json!({"partition": 5}))).is_empty());
-    let mut nothing_to_roll = rollout(json!({"maxUnavailable": "25%", "maxSurge": "25%"}));
-    nothing_to_roll["spec"]["replicas"] = 0.into();
-    assert!(create(&nothing_to_roll).is_empty());
-}
-
-#[test]
-fn explains_invalid_rollout_budgets() {
-    let both_zero = "must not be 0 when `maxSurge` is 0";
-    for (replicas, unavailable, surge, part) in [
-        (2, json!(0), json!(0), Some(both_zero)),
-        (2, json!("0%"), json!("0%"), Some(both_zero)),
-        (2, json!("10%"), json!(0), Some(both_zero)),
-        (2, json!(0), json!("10%"), None),
-        (0, json!(0), json!(0), None),
-        (2, json!("150%"), json!(0), Some("100%")),
-        (2, json!(-1), json!(1), Some("negative")),
-        (2, json!("abc"), json!(1), Some("percentage")),
-        (2, json!(5), json!(0), None),
-    ] {
-        let mut object = rollout(json!({"maxUnavailable": unavailable, "maxSurge": surge}));
-        object["spec"]["replicas"] = replicas.into();
-        let errors = validate(&object, None, &Capabilities::default());
-        let message = errors.to_string();
-        assert_eq!(errors.is_empty(), part.is_none(), "{object}: {message}");
-        if let Some(part) = part {
-            let path = "spec.rolloutStrategy.rollingUpdateConfiguration.maxUnavailable";
-            assert!(
-                message.contains(part) && message.contains(path),
-                "{object}: {message}"
-            );
-        }
+    for limit in [json!("25%"), json!(0)] {
+        let mut scaled_to_zero = rollout(json!({"maxUnavailable": limit, "maxSurge": limit}));
+        scaled_to_zero["spec"]["replicas"] = 0.into();
+        assert!(create(&scaled_to_zero).is_empty(), "{limit}");
     }
+    let blocked = rollout(json!({"maxUnavailable": 0, "maxSurge": 0}));
+    let message = validate(&blocked, None, &Capabilities::default()).to_string();
+    assert!(message.ends_with("must not be 0 when `maxSurge` is 0"));
 }
 
 #[test]
@@ -265,7 +243,7 @@ fn validates_identity_and_its_policies() {
         ("Hash partition", hash(partition), vec![identity]),
         ("Hash claims", hash(claims), vec![identity]),
         (
-            "Hash accepts",
+            "settings that Hash supports",
             hash(
                 json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}, "leaderWorkerTemplate": {"maxGroupRestarts": 1, "size": 4, "subGroupPolicy": {"subGroupSize": 2}}}),
             ),

@@ -1,5 +1,5 @@
-//! Validation on update. The *budget* is `maxSurge` and `maxUnavailable`. A *delegated* set uses
-//! the Workload of its owner for gang scheduling.
+//! Validation on update. The *budget* is `maxSurge` and `maxUnavailable`. A *delegated*
+//! LeaderWorkerSet uses the Workload of its owner for gang scheduling.
 
 use serde_json::{Value, json};
 
@@ -158,7 +158,7 @@ fn invalid_stored_object_stays_editable() {
             "rack".into();
         assert!(
             !update(&broken, &annotated).is_empty(),
-            "{key} is read by rules"
+            "changing {key} validates the spec again"
         );
     }
 
@@ -169,7 +169,7 @@ fn invalid_stored_object_stays_editable() {
 }
 
 #[test]
-fn budget_scaled_to_zero_does_not_block_later_updates() {
+fn budget_that_rounds_down_to_zero_does_not_block_later_updates() {
     let percent = |replicas: i64| {
         let mut object = rollout(json!({"maxUnavailable": "25%", "maxSurge": 0}));
         object["spec"]["replicas"] = replicas.into();
@@ -202,21 +202,24 @@ fn reapplying_the_stored_spec_changes_nothing() {
     let stored = rollout(budget);
     assert_eq!(mutate(&stored), None);
     assert!(update(&stored, &stored).is_empty());
-    let mut terse = stored.clone();
+    let mut without_defaults = stored.clone();
     for field in [
         "groupIdentity",
         "groupReplacementPolicy",
         "podTerminationPolicy",
         "networkConfig",
     ] {
-        terse["spec"].as_object_mut().unwrap().remove(field);
+        without_defaults["spec"]
+            .as_object_mut()
+            .unwrap()
+            .remove(field);
     }
-    let patch = mutate(&terse).expect("defaults");
-    json_patch::patch(&mut terse, &patch).unwrap();
-    assert_eq!(terse, stored);
+    let patch = mutate(&without_defaults).expect("defaults");
+    json_patch::patch(&mut without_defaults, &patch).unwrap();
+    assert_eq!(without_defaults, stored);
 }
 
-/// KServe sets the subgroup size to the group size.
+/// KServe, a model serving platform, sets the subgroup size to the group size.
 #[test]
 fn subgroup_may_span_the_whole_group() {
     assert!(update(&subgroups(4, 4), &with_image(subgroups(4, 4), "other")).is_empty());
@@ -244,7 +247,7 @@ fn termination_policy_is_immutable() {
 }
 
 #[test]
-fn controller_of_a_delegated_set_can_be_removed_but_not_replaced() {
+fn controller_of_a_delegated_lws_can_be_removed_but_not_replaced() {
     let owned_by = |uid: Option<&str>| {
         let owners = uid.map(|uid| json!([{"apiVersion": "v1", "kind": "K", "name": "n", "uid": uid, "controller": true}]));
         let annotations = json!({"scheduling.k8s.io/group-template-name": "t"});

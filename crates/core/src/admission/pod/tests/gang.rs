@@ -8,6 +8,8 @@ use super::Pod;
 use crate::model::SchedulerProvider::{Kubernetes, Volcano};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
+/// A Workload name: `<LeaderWorkerSet>-<hash of its UID>`. In the tests, `x7k2p` is the random
+/// suffix of one leader and `7c9d4f5b8` is a revision.
 const WORKLOAD: &str = "vllm-68d7549f75";
 
 fn native(pod: Pod, mode: &str, workload: &str) -> Pod {

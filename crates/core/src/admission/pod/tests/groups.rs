@@ -209,7 +209,8 @@ fn leader_name_defaults_to_the_worker_name_prefix() {
     );
 }
 
-/// Kueue and routers rely on a numeric `group-index`, and on leaders having no `leader-name`.
+/// Kueue and inference request routers rely on a numeric `group-index`, and on leaders having no
+/// `leader-name`.
 #[test]
 fn metadata_matches_what_integrations_select() {
     let name = |key: &str| format!("leaderworkerset.sigs.k8s.io/{key}");

@@ -22,6 +22,7 @@ fn tpu(pod: Pod) -> Pod {
     pod.containers(json!([tpu_container(json!([]))]))
 }
 
+/// Returns the DNS names of the pods with these worker indexes. `base` is the name of the leader.
 fn hosts(base: &str, domain: &str, members: impl Iterator<Item = u32>) -> Vec<String> {
     let host = |index| {
         if index == 0 {
@@ -39,6 +40,7 @@ fn assert_no_variables(pod: &Admitted, container: &str) {
     }
 }
 
+/// Asserts the TPU variables of the first container. `id` is its `TPU_WORKER_ID`.
 fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &str) {
     let addresses: Vec<_> = hosts.iter().map(|host| format!("{host}:{port}")).collect();
     let expected = [
@@ -173,7 +175,7 @@ fn only_non_zero_requests_or_limits_count() {
 }
 
 #[test]
-fn leader_is_a_host_only_if_annotated_true() {
+fn leader_is_a_tpu_host_only_if_leader_requests_tpus_is_true() {
     for (value, id) in [("true", "1"), ("True", "0"), ("false", "0"), ("", "0")] {
         let pod = tpu(Pod::worker("demo-0-1", 2)).annotation("leader-requests-tpus", value);
         let pod = pod.admit();
@@ -257,7 +259,7 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
 }
 
 #[test]
-fn leader_beyond_the_subgroup_size_shares_an_id_with_a_worker() {
+fn extra_leader_in_the_first_subgroup_shares_a_tpu_worker_id() {
     let expected = hosts("demo-0", "demo", 0..=1);
     for (pod, id) in [
         (Pod::leader("demo-0", 3), "0"),

@@ -64,6 +64,7 @@ pub fn undo_patch(ds: &Ds, children: &Children, entry: &Entry) -> Result<Value, 
             restore_size(role, child);
         }
     }
+    // Keep the order of the current spec. Roles that it no longer has come last.
     roles.sort_by_key(|role| {
         ds.spec
             .roles
@@ -85,9 +86,11 @@ pub fn undo_patch(ds: &Ds, children: &Children, entry: &Entry) -> Result<Value, 
     }))
 }
 
+/// Copies the fields that change without a rollout from the `live` spec into the `stored` one.
 fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> LeaderWorkerSetSpec {
     let mut spec = stored;
-    // These policies are valid only with certain templates, so they go back with the template.
+    // These policies are valid only with certain group identities and restart policies. If the undo
+    // changes those, it restores the stored policies too.
     if spec.group_identity() == live.group_identity() {
         spec.group_replacement_policy = live.group_replacement_policy;
     }

@@ -19,10 +19,11 @@ use crate::plan::{OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 
 impl PlanBuilder<'_> {
-    /// Adds the writes that bring the history up to date. A failed one stops nothing else.
+    /// Adds the writes that bring the history up to date. If one fails, the others continue.
     pub(super) fn record_history(&mut self) {
         let (ds, snapshot) = (self.ds(), self.snapshot);
-        // The decoded roles lack a value that an undo would have to restore.
+        // The spec has a field or enum value that this version does not know. A ControllerRevision
+        // would lack it, so an undo could not restore it.
         if ds.unsupported.blocks_rollout() {
             return;
         }
@@ -87,7 +88,8 @@ impl PlanBuilder<'_> {
     fn create_revision(&self, entry: &Entry) -> Option<Step> {
         let ds = self.ds();
         let name = ds_revision::name(ds, &entry.hash);
-        // The revision of a deleted predecessor holds the name until it is garbage collected.
+        // A deleted DisaggregatedSet of the same name may have left a ControllerRevision, which
+        // holds the name until it is garbage collected.
         let mut cached = self.snapshot.revisions.iter();
         if entry.object.is_some() || cached.any(|other| *other.meta.key.name == name) {
             return None;

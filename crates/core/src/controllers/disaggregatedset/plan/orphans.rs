@@ -1,4 +1,5 @@
-//! Adopts the children and scalers that a restore or an orphaning deletion left without an owner.
+//! Adopts the children and scalers that have no owner after a restore from a backup or a deletion
+//! with `--cascade=orphan`.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
@@ -15,7 +16,8 @@ use crate::resources::{child_lws, role_scaler};
 impl PlanBuilder<'_> {
     /// Adopts the orphans whose names match their labels, and returns whether there are any.
     ///
-    /// Nothing else may be planned until then, because their groups and targets are not counted.
+    /// Nothing else may be planned until they are adopted, because the snapshot ignores the groups
+    /// of such a child and the replicas of such a scaler.
     pub(super) fn adopt_orphans(&mut self) -> bool {
         let (ds, snapshot) = (self.ds(), self.snapshot);
         let name = &ds.key().name;

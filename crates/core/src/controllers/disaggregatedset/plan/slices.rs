@@ -8,7 +8,9 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::Role;
-use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, RestartBackoff};
+use lws_api::leaderworkerset::{
+    GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerTemplate, RestartBackoff,
+};
 use lws_api::names::ds_annotation;
 use serde_json::{Map, Value, json};
 
@@ -16,17 +18,18 @@ use super::patches::Patches;
 use super::{IN_PROGRESS_REQUEUE, PlanBuilder, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
+use crate::controllers::disaggregatedset::metadata_patch::MetadataPatch;
 use crate::controllers::disaggregatedset::slice::{
-    OnFailure, Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
+    Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
 };
-use crate::controllers::disaggregatedset::targets::{RoleTarget, RolloutLimits};
+use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
 use crate::controllers::disaggregatedset::{events, slice, timing};
 use crate::model::Kind;
 use crate::plan::batch::CreateBatch;
 use crate::plan::events::Event;
-use crate::plan::{OnError, PlanError, Reason, Step};
-use crate::resources::child_lws;
+use crate::plan::{PlanError, Reason, Step};
 use crate::resources::child_lws::{ChildLws, budget_patch};
+use crate::resources::{child_lws, int32, spec_patch, to_json};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -52,14 +55,15 @@ impl<'a> PlanBuilder<'a> {
                     .map(|child| self.summarize(child, now))
                     .collect(),
             });
-            // Batches consist of whole slices, because a slice serves only with all its roles.
+            // One reconcile creates a limited number of children. Defer whole slices, because a
+            // slice can serve only with all its roles.
             if batch.is_full() {
                 slice_plan.defer_creates();
             }
             if let Some(error) = slice_plan
                 .errors
                 .iter()
-                .find(|it| !matches!(it, SliceError::Step(_)))
+                .find(|error| !matches!(error, SliceError::Step(_)))
             {
                 self.invalid_children
                     .get_or_insert_with(|| format!("Slice {slice}: {error}"));
@@ -106,14 +110,12 @@ impl<'a> PlanBuilder<'a> {
             for step in self.plan.steps.iter_mut().skip(first) {
                 batch.record(step);
                 step.batch = batch_index;
-                step.on_error = match slice_plan.on_failure {
-                    OnFailure::Continue => OnError::Continue,
-                    OnFailure::SkipRemaining => OnError::SkipBatch,
-                };
+                step.on_error = slice_plan.on_error;
             }
         }
     }
 
+    /// Converts a child and the observed state of its pods into the input of slice planning.
     fn summarize(&self, child: &Child, now: Timestamp) -> slice::Child {
         let observation = self.snapshot.observation(child);
         let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
@@ -174,8 +176,9 @@ impl<'a> PlanBuilder<'a> {
                     return;
                 };
                 if let Some(initial) = initial {
-                    let annotations = json!({ds_annotation::INITIAL_REPLICAS: initial.to_string()});
-                    let body = json!({"metadata": {"annotations": annotations}});
+                    let value = Some(initial.to_string());
+                    let body =
+                        MetadataPatch::annotation(ds_annotation::INITIAL_REPLICAS, value).body();
                     slice.patches.merge(child, &body, patch_reason(replicas));
                 }
                 if let Some(scale) = replicas {
@@ -243,9 +246,11 @@ impl<'a> PlanBuilder<'a> {
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
     pub(super) fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
         let reason = patch_reason(Some(scale));
-        slice
-            .patches
-            .merge(child, &json!({"spec": {"replicas": scale.to}}), reason);
+        let scaled = LeaderWorkerSetSpec {
+            replicas: Some(int32(saturating_u32(scale.to))),
+            ..Default::default()
+        };
+        slice.patches.merge(child, &spec_patch(&scaled), reason);
         if scale.emits_event {
             slice
                 .patches
@@ -268,10 +273,14 @@ impl<'a> PlanBuilder<'a> {
             {
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
+            let min_ready = |min_ready_seconds| LeaderWorkerSetSpec {
+                min_ready_seconds,
+                ..Default::default()
+            };
+            let current = min_ready(child.lws.spec.min_ready_seconds);
             if let Some(seconds) = role.map(|role| self.ds().spec.min_ready_seconds_for(role))
-                && seconds != child.lws.spec.min_ready_seconds
+                && let Some(body) = spec_diff(&current, &min_ready(seconds))
             {
-                let body = json!({"spec": {"minReadySeconds": seconds}});
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
             if self.snapshot.is_target(child)
@@ -314,8 +323,8 @@ fn patch_reason(replicas: Option<Scale>) -> Reason {
 /// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
 /// (`None`) gets the defaults.
 fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let limits = role.map_or(RolloutLimits::DEFAULT, |(role, desired)| {
-        RolloutLimits::resolve(role.spec.as_ref(), desired)
+    let limits = role.map_or(RoleLimits::DEFAULT, |(role, desired)| {
+        RoleLimits::resolve(role.spec.as_ref(), desired)
     });
     (
         saturating_u32(limits.max_surge),
@@ -330,9 +339,10 @@ fn limits_patch_if_changed(
     desired: u64,
     child: &LeaderWorkerSetSpec,
 ) -> Option<Value> {
-    let limits = |spec: &LeaderWorkerSetSpec| json!([spec.max_surge(), spec.max_unavailable()]);
+    let limits = |spec: &LeaderWorkerSetSpec| [spec.max_surge(), spec.max_unavailable()];
     let resolved = resolve_limits(Some((role, desired)));
-    let is_current = [limits(role.spec.as_ref()?), json!(resolved)].contains(&limits(child));
+    let integers = [resolved.0, resolved.1].map(|limit| IntOrString::Int(int32(limit)));
+    let is_current = [limits(role.spec.as_ref()?), integers].contains(&limits(child));
     (!is_current).then(|| budget_patch(resolved))
 }
 
@@ -348,59 +358,53 @@ fn saturating_u32(number: u64) -> u32 {
 
 /// Returns the patch for the fields that take effect without a rollout, if they differ.
 fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
-    let (desired, current) = (&role.leader_worker_template, &child.leader_worker_template);
     // Admission rejects restart settings on an old child whose policy never recreates groups.
-    let recreates = current.recreates_groups();
-    let mut template = Map::new();
-    if recreates && desired.max_group_restarts != current.max_group_restarts {
-        template.insert(
-            "maxGroupRestarts".to_owned(),
-            json!(desired.max_group_restarts),
-        );
-    }
-    let backoff = |settings: &RestartBackoff| {
-        let (base, cap) = (settings.base_seconds(), settings.cap_seconds());
-        json!({"baseSeconds": base, "capSeconds": cap})
+    let syncs_restarts = child.leader_worker_template.recreates_groups();
+    let syncs_failure = syncs_restarts || !role.leader_worker_template.recreates_groups();
+    let syncs_disruption =
+        role.disruption_policy != child.disruption_policy && !changes_leader_gate(child, role);
+    let syncs_replacement = child.group_identity() == GroupIdentity::Hash
+        && role.group_replacement_policy() != child.group_replacement_policy();
+    let with_defaults = |backoff: &RestartBackoff| RestartBackoff {
+        base_seconds: Some(backoff.base_seconds()),
+        cap_seconds: Some(backoff.cap_seconds()),
     };
-    let desired_backoff = desired.restart_backoff.as_ref().map(backoff);
-    if recreates && desired_backoff != current.restart_backoff.as_ref().map(backoff) {
-        template.insert("restartBackoff".to_owned(), json!(desired_backoff));
+    let [mut current, desired] = [child, role].map(|spec| {
+        let template = &spec.leader_worker_template;
+        let backoff = template.restart_backoff.as_ref().map(with_defaults);
+        LeaderWorkerSetSpec {
+            leader_worker_template: LeaderWorkerTemplate {
+                max_group_restarts: template.max_group_restarts.filter(|_| syncs_restarts),
+                restart_backoff: backoff.filter(|_| syncs_restarts),
+                ..Default::default()
+            },
+            failure_policy: spec.failure_policy.clone().filter(|_| syncs_failure),
+            disruption_policy: spec.disruption_policy.clone().filter(|_| syncs_disruption),
+            group_replacement_policy: spec.group_replacement_policy.filter(|_| syncs_replacement),
+            ..Default::default()
+        }
+    });
+    // Write both fields of a changed backoff, because the stored one may lack the defaults.
+    if let Some(new) = &desired.leader_worker_template.restart_backoff {
+        let old = &mut current.leader_worker_template.restart_backoff;
+        *old = old.take().filter(|old| old == new);
     }
-    let mut spec = merge_diff(&policies(child), &policies(role));
-    if spec.contains_key("disruptionPolicy") && changes_leader_gate(child, role) {
-        spec.remove("disruptionPolicy");
-    }
-    if !recreates && desired.recreates_groups() {
-        spec.remove("failurePolicy");
-    }
-    if !template.is_empty() {
-        spec.insert("leaderWorkerTemplate".to_owned(), template.into());
-    }
-    let is_hash = child.group_identity() == GroupIdentity::Hash;
-    if is_hash && role.group_replacement_policy() != child.group_replacement_policy() {
-        spec.insert(
-            "groupReplacementPolicy".to_owned(),
-            json!(role.group_replacement_policy),
-        );
-    }
-    (!spec.is_empty()).then(|| json!({"spec": spec}))
+    spec_diff(&current, &desired)
 }
 
-/// Returns the availability settings, which apply to children of all revisions.
-fn policies(spec: &LeaderWorkerSetSpec) -> Value {
-    json!({
-        "failurePolicy": spec.failure_policy,
-        "disruptionPolicy": spec.disruption_policy,
-    })
-}
-
-/// Returns whether the role's disruption policy would make an old child roll its own groups.
+/// Returns whether the role's disruption policy would add or remove the readiness gate on the
+/// leader pods of an old child, which would start a rollout within that child.
 fn changes_leader_gate(child: &LeaderWorkerSetSpec, role: &LeaderWorkerSetSpec) -> bool {
     let synced = LeaderWorkerSetSpec {
         disruption_policy: role.disruption_policy.clone(),
         ..child.clone()
     };
     synced.adds_leader_gate() != child.adds_leader_gate()
+}
+
+/// Returns the merge patch that turns the spec `current` into `desired`, if they differ.
+fn spec_diff(current: &LeaderWorkerSetSpec, desired: &LeaderWorkerSetSpec) -> Option<Value> {
+    (current != desired).then(|| json!({"spec": merge_diff(&to_json(current), &to_json(desired))}))
 }
 
 /// Returns the merge patch that turns the object `current` into the object `desired`.

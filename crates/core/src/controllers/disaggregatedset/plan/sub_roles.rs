@@ -1,13 +1,13 @@
 //! Turns sub-role changes into annotations on the child and labels on its pods.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *child*, *soaking* and related terms.
 
 use jiff::Timestamp;
 use lws_api::names::{annotation, ds_annotation, ds_label};
-use serde_json::{Map, Value, json};
 
 use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::metadata_patch::{Changes, MetadataPatch};
 use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::slice::Scale;
@@ -60,18 +60,18 @@ impl<'a> PlanBuilder<'a> {
                 if let Some(is_surplus) = step.marks.get(&key) {
                     let leader = &group.leader;
                     let annotations = if *is_surplus {
-                        mark(leader)
+                        mark_for_removal(leader)
                     } else {
                         unmark(leader)
                     };
                     slice
                         .others
-                        .push(patch(leader, json!({"annotations": annotations})));
+                        .push(patch(leader, &MetadataPatch::Annotations(annotations)));
                 }
             }
         }
         let Some(write) = &step.write else { return };
-        let counts = json!({"metadata": {"annotations": annotations(child, write)}});
+        let counts = MetadataPatch::Annotations(annotations(child, write)).body();
         slice.patches.merge(child, &counts, Reason::ChildDiffers);
         let from = child.replicas().into();
         if write.replicas != from {
@@ -87,27 +87,27 @@ impl<'a> PlanBuilder<'a> {
 
 /// Relabels the pods of a group. The leader comes last, because its label is authoritative.
 fn label(group: &Group, to: Option<&str>) -> Vec<Step> {
+    let labels = MetadataPatch::Labels([(ds_label::SUBROLE, to.map(str::to_owned))].into());
     let pods = group.workers.iter().chain([&group.leader]);
     pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
-        .map(|pod| patch(pod, json!({"labels": {ds_label::SUBROLE: to}})))
+        .map(|pod| patch(pod, &labels))
         .collect()
 }
 
-/// Returns the annotations that lower the deletion cost of a leader and save the current one.
-fn mark(leader: &Pod) -> Value {
+/// Returns the annotations that lower the deletion cost of a leader and save the current one. It is
+/// saved as `none` if unset, and as `gated` if it applies only while the leader has its scheduling
+/// gate.
+fn mark_for_removal(leader: &Pod) -> Changes {
     let original = match leader.meta.annotation(annotation::POD_DELETION_COST) {
         "" => "none",
         COST_WHILE_GATED if leader.is_gated() => "gated",
         cost => cost,
     };
-    json!({
-        annotation::POD_DELETION_COST: LOWEST_COST,
-        ds_annotation::ORIGINAL_DELETION_COST: original,
-    })
+    cost_annotations(Some(LOWEST_COST), Some(original))
 }
 
 /// Returns the annotations that restore the deletion cost, unless another client has changed it.
-fn unmark(leader: &Pod) -> Value {
+fn unmark(leader: &Pod) -> Changes {
     let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
     let cost = match leader
         .meta
@@ -117,16 +117,24 @@ fn unmark(leader: &Pod) -> Value {
         "gated" => leader.is_gated().then_some(COST_WHILE_GATED),
         original => original.parse::<i32>().is_ok().then_some(original),
     };
-    json!({annotation::POD_DELETION_COST: cost, ds_annotation::ORIGINAL_DELETION_COST: null})
+    cost_annotations(cost, None)
 }
 
-fn patch(pod: &Pod, metadata: Value) -> Step {
-    let intent = Intent::patch_unchanged(Kind::Pod, &pod.meta, json!({"metadata": metadata}));
+fn cost_annotations(cost: Option<&str>, original: Option<&str>) -> Changes {
+    let [cost, original] = [cost, original].map(|value| value.map(str::to_owned));
+    Changes::from([
+        (annotation::POD_DELETION_COST, cost),
+        (ds_annotation::ORIGINAL_DELETION_COST, original),
+    ])
+}
+
+fn patch(pod: &Pod, metadata: &MetadataPatch) -> Step {
+    let intent = Intent::patch_unchanged(Kind::Pod, &pod.meta, metadata.body());
     Step::new(Reason::GroupReassigned, intent)
 }
 
-/// Returns the changed annotations, with null for those to remove.
-fn annotations(child: &Child, write: &ChildPatch) -> Map<String, Value> {
+/// Returns the changed annotations, with `None` for those to remove.
+fn annotations(child: &Child, write: &ChildPatch) -> Changes {
     let initial = write.initial.map(|number| number.to_string());
     let counts = write.current_counts.as_ref().map(Counts::to_json);
     let baseline = write.baseline.as_ref().map(Counts::to_json);
@@ -142,13 +150,13 @@ fn annotations(child: &Child, write: &ChildPatch) -> Map<String, Value> {
     desired
         .into_iter()
         .filter(|(key, value)| child.annotation(key) != value.as_deref())
-        .map(|(key, value)| (key.to_owned(), json!(value)))
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use lws_api::names::REPLACEMENT_GATE;
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::model::wire;
@@ -172,14 +180,14 @@ mod tests {
             (json!({COST: "-100"}), true, "gated", true, Some("-100")),
             (json!({COST: "-100"}), true, "gated", false, None),
         ] {
-            let marked = mark(&leader(&before, was_gated));
+            let marked = json!(mark_for_removal(&leader(&before, was_gated)));
             assert_eq!(marked, json!({COST: "-2147483648", ORIGINAL: saved}));
             assert_eq!(
-                unmark(&leader(&marked, is_gated)),
+                json!(unmark(&leader(&marked, is_gated))),
                 json!({COST: restored, ORIGINAL: null})
             );
         }
         let edited = leader(&json!({COST: "3", ORIGINAL: "7"}), false);
-        assert_eq!(unmark(&edited), json!({COST: "3", ORIGINAL: null}));
+        assert_eq!(json!(unmark(&edited)), json!({COST: "3", ORIGINAL: null}));
     }
 }

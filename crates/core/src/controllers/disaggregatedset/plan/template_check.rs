@@ -15,7 +15,8 @@ use crate::plan::{Intent, Reason, Step};
 use crate::resources::dry_run;
 
 impl PlanBuilder<'_> {
-    /// Inserts dry runs before the first new child. Returns the recorded rejection, if it applies.
+    /// Inserts dry-run requests before the creation of the first child. Returns the API server's
+    /// error if the status shows that an earlier dry run of this revision failed.
     pub(super) fn check_templates(&mut self) -> Option<String> {
         let (ds, revision) = (self.ds(), self.snapshot.target.revision.as_str());
         let mut children = self.snapshot.children.list.iter();

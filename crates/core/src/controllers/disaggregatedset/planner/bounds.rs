@@ -29,7 +29,8 @@ impl Revision {
         self.groups.iter().any(|groups| groups.replicas > 0)
     }
 
-    /// Returns the counts, or zeros if a required role has none: such a revision cannot serve.
+    /// Returns `count` for each role, or zeros if it is 0 for a required role: such a revision
+    /// cannot serve.
     pub fn serving(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
         let required = self.groups.iter().zip(&self.baselines);
         let mut required = required.filter(|(_, size)| **size > 0).peekable();
@@ -70,7 +71,8 @@ enum Position {
     Target,
 }
 
-/// One role. The *active* revision is the one to drain; the other old ones are *parked*.
+/// The counts and limits of one role. The *active* revision is the one to drain; the other old ones
+/// are *parked*.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoleBounds {
     /// Desired size, `maxSurge` and `maxUnavailable`.
@@ -97,11 +99,11 @@ pub(crate) struct RoleBounds {
     pub total_ready: u64,
     /// Largest intended size among the old revisions that have replicas.
     pub old_size: u64,
-    /// Intended size of a role that a rename replaces; 0 for other roles.
+    /// Intended size of a role that a rename removes; 0 for other roles.
     pub replaced_size: u64,
     /// Replicas that a rename has yet to drain.
     pub replaced_replicas: u64,
-    /// The role is a new name in a rename.
+    /// The role is added by a rename, to take over from a removed role.
     pub is_successor: bool,
     /// The size that `maxSurge` is added to.
     pub surge_base: u64,
@@ -129,12 +131,12 @@ impl RoleBounds {
 /// The bounds of all roles, for one choice of the active revision.
 #[derive(Clone, Debug)]
 pub(crate) struct Bounds {
-    /// One per role.
+    /// One row per role, indexed like `Rollout::roles`.
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
     pub allows_outage: bool,
     /// Replicas above a role's ceiling may drain ahead of the other roles.
-    releases_excess: bool,
+    drains_excess_first: bool,
     /// Set while new roles replace removed ones.
     pub rename: Option<Rename>,
 }
@@ -172,10 +174,11 @@ impl Bounds {
         let nothing = Revision::old(&[], rollout.roles.len());
         let parked = rollout.old_revisions();
         let mut bounds = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
-        let forward = Self::new(rollout, None).rows;
-        for (row, successor) in bounds.rows.iter_mut().zip(&forward) {
+        // Only the regular bounds identify the successors of a rename.
+        let regular = Self::new(rollout, None).rows;
+        for (row, successor) in bounds.rows.iter_mut().zip(&regular) {
             if successor.is_successor {
-                row.floor = row.floor.max(Rename::successor_floor(successor, &forward));
+                row.floor = row.floor.max(Rename::successor_floor(successor, &regular));
             }
         }
         bounds
@@ -183,13 +186,14 @@ impl Bounds {
 
     /// Returns how many groups of a role may drain regardless of the other roles' progress.
     pub fn excess(&self, row: &RoleBounds) -> u64 {
-        if self.releases_excess && row.role.desired > 0 {
+        if self.drains_excess_first && row.role.desired > 0 {
             row.total_replicas().saturating_sub(row.ceiling())
         } else {
             0
         }
     }
 
+    /// Adds up the groups of each role over the revisions.
     fn sum(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
         let ready = |groups: &Groups| groups.ready;
         let committed = |groups: &Groups| groups.committed;
@@ -244,7 +248,7 @@ impl Bounds {
         Self {
             rows,
             allows_outage: false,
-            releases_excess: false,
+            drains_excess_first: false,
             rename: None,
         }
     }
@@ -252,7 +256,7 @@ impl Bounds {
     fn set_ceilings(&mut self, policy: ScaleDownPolicy) {
         let is_immediate = policy == ScaleDownPolicy::Immediate;
         let grows = self.rows.iter().any(|row| row.role.desired > row.old_size);
-        self.releases_excess = is_immediate || grows;
+        self.drains_excess_first = is_immediate || grows;
         for row in &mut self.rows {
             // Without surge the cluster may be full, and then the role that grows needs the
             // capacity of the role that shrinks.

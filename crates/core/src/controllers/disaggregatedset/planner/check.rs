@@ -123,11 +123,11 @@ impl Checker<'_> {
     }
 
     fn keeps_window(&self) -> bool {
-        let phase = |(row, count): (&RoleBounds, u64)| {
+        let size_and_progress = |(row, count): (&RoleBounds, u64)| {
             let progress = count.max(row.target.replicas);
             (scale_up::needed_replicas(self.bounds, row), progress)
         };
-        let sizes: Vec<(u64, u64)> = self.target().map(phase).collect();
+        let sizes: Vec<(u64, u64)> = self.target().map(size_and_progress).collect();
         let window = Window::new(sizes.iter().copied());
         let mut grown = self.target().zip(&sizes);
         let is_within = self.step.kind == StepKind::GrowOnly
@@ -139,10 +139,11 @@ impl Checker<'_> {
             |(row, count): (&RoleBounds, u64)| (row.baseline, row.baseline.saturating_sub(count));
         let window = Window::new(self.old().map(drained));
         let mut old = self.old();
-        is_within && old.all(|(row, count)| count >= self.lowest_in(window, row))
+        is_within && old.all(|(row, count)| count >= self.lowest_in_window(window, row))
     }
 
-    fn lowest_in(&self, window: Option<Window>, row: &RoleBounds) -> u64 {
+    /// Returns the lowest count to which the step may drain a role of the active revision.
+    fn lowest_in_window(&self, window: Option<Window>, row: &RoleBounds) -> u64 {
         let max_progress = window.map_or(0, |window| window.max_progress(row.baseline));
         let held = row
             .baseline
@@ -155,14 +156,15 @@ impl Checker<'_> {
         held.min(row.active.replicas.saturating_sub(ahead))
     }
 
+    /// Checks that the active revision keeps a group of every required role, or of none.
     fn keeps_complete(&self) -> bool {
-        let left = || {
+        let required_roles = || {
             let required = |row: &RoleBounds| row.baseline > 0 && row.active.replicas > 0;
             self.old().filter(move |(row, _)| required(row))
         };
         self.bounds.allows_outage
-            || left().all(|(_, count)| count == 0)
-            || left().all(|(_, count)| count > 0)
+            || required_roles().all(|(_, count)| count == 0)
+            || required_roles().all(|(_, count)| count > 0)
     }
 
     fn keeps_available(&self) -> bool {

@@ -8,10 +8,10 @@ use super::window::Window;
 /// Returns the next replicas of the active revision, never more than it has.
 pub(super) fn next_replicas(bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
-    hold_window(bounds, &mut counts);
+    keep_within_window(bounds, &mut counts);
     keep_complete(bounds, &mut counts);
     // Keeping a role's last group reduces its progress, which moves the window back.
-    hold_window(bounds, &mut counts);
+    keep_within_window(bounds, &mut counts);
     // The counts were derived per role, but whether the revision serves depends on all of them.
     // Draining nothing is always safe.
     if is_safe(bounds, &counts) {
@@ -24,8 +24,8 @@ pub(super) fn next_replicas(bounds: &Bounds) -> Vec<u64> {
 /// Checks that a scale-down leaves every role at its floor, or no worse off than it is.
 ///
 /// The second case lets a rollout replace a revision that is already broken. The requirement counts
-/// all ready groups, but only committed ones can meet it, so two consecutive drains cannot spend
-/// the same spare group.
+/// all ready groups, but only committed ones can meet it, so a group that the previous drain is
+/// still removing cannot justify the next drain.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
     let pairs = || bounds.rows.iter().zip(counts);
     if pairs().all(|(row, count)| row.active.lost_at(*count) == 0) {
@@ -38,8 +38,8 @@ pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
         // A role that loses no group itself still stops serving if another role loses its last.
         let keeps_serving = removed == 0 && left > 0
             || row.serving_elsewhere() + left >= row.total_serving.min(row.floor);
-        // Ready groups are protected even while their revision does not serve: they take minutes to
-        // load, and serve again as soon as the missing role recovers.
+        // Ready groups are protected even while their revision does not serve: they can take
+        // minutes to start, and serve again as soon as the missing role recovers.
         let keeps_ready = removed == 0 || committed_left >= row.total_ready.min(row.floor);
         (bounds.allows_outage || keeps_serving) && keeps_ready
     })
@@ -63,7 +63,8 @@ fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
     }
 }
 
-/// Returns the lowest count of each role that meets both conditions of [`is_safe`].
+/// Returns the lowest count of each role that keeps the serving and ready groups that [`is_safe`]
+/// requires.
 pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
     let nothing = vec![0; bounds.rows.len()];
     if is_safe(bounds, &nothing) {
@@ -104,7 +105,7 @@ fn min_replicas(row: &RoleBounds, ready: u64, needed: u64) -> u64 {
 
 /// Keeps each role from draining far ahead of the others, except for replicas above its ceiling.
 /// This only raises counts, so it costs no availability.
-fn hold_window(bounds: &Bounds, counts: &mut [u64]) {
+fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let drained = |(row, count): (&RoleBounds, &mut u64)| {
         let removed = row.baseline.saturating_sub(*count);
         (row.baseline, removed)

@@ -4,7 +4,7 @@
 //! they are coupled by fractions: removed roles drain as the successors become ready, and the
 //! successors grow as the removed roles drain.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *drain*, *target* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *drain*, *serving* and related terms.
 
 use super::bounds::{Revision, RoleBounds};
 use super::window::{Progress, Window};
@@ -45,7 +45,7 @@ impl Rename {
                 }
             }
         }
-        resolve_budgets(rows);
+        adjust_max_unavailable(rows);
         let successors = rows.iter().filter(|row| row.is_successor);
         let ready =
             Window::new(successors.map(|row| (row.role.desired, row.target_serving)))?.slowest;
@@ -98,7 +98,8 @@ impl Rename {
         }
     }
 
-    /// Returns the ready groups of a successor that earlier drains relied on, at least one.
+    /// Returns the ready groups that a successor must keep, because removed roles have already been
+    /// drained in exchange for them. The result is at least 1.
     pub fn successor_floor(successor: &RoleBounds, rows: &[RoleBounds]) -> u64 {
         let removed = rows.iter().filter(|row| row.replaced_size > 0);
         let needed = removed.map(|row| {
@@ -113,7 +114,7 @@ impl Rename {
 
 /// Adjusts the `maxUnavailable` that the removed roles had before their removal to the limits of
 /// their successors.
-fn resolve_budgets(rows: &mut [RoleBounds]) {
+fn adjust_max_unavailable(rows: &mut [RoleBounds]) {
     let successors = || rows.iter().filter(|row| row.is_successor);
     let forbids_loss = successors().all(|row| row.role.max_unavailable == 0);
     let forbids_surge = successors().all(|row| row.role.max_surge == 0);

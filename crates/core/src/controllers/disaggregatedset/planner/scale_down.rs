@@ -22,8 +22,9 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     }
 }
 
-/// Returns the size that a role of the target is trimmed to while a rename of all roles cannot
-/// start serving. Its surplus may hold the quota that another role's first group needs.
+/// Returns the size that a role of the target is reduced (*trimmed*) to if the update renames all
+/// roles and the target does not serve yet. The role's surplus groups may hold the quota that
+/// another role's first group needs.
 pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
     let shares_role = bounds
         .rows
@@ -37,7 +38,8 @@ pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
     }
 }
 
-/// Raises `goal` so that groups that may be loading, and are needed later, are kept.
+/// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
+/// are kept. If no pod is bound to a node yet, one group is enough.
 fn bounded(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;
     let kept = if row.role.is_unscheduled {

@@ -38,6 +38,7 @@ pub(super) fn next_replicas(bounds: &Bounds, limits: &[Limit]) -> Vec<u64> {
     grown.collect()
 }
 
+/// Returns the larger of a role's old and new size.
 fn size(row: &RoleBounds) -> u64 {
     row.baseline.max(row.role.desired)
 }
@@ -78,13 +79,13 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
         .max(row.target.replicas)
 }
 
-/// Returns how many groups of a role may be starting at a time. The largest role gets its whole
-/// `budget` (`maxSurge + maxUnavailable`), and smaller roles a proportional part.
-fn max_starting(size: u64, budget: u64, largest: u64) -> u64 {
+/// Returns how many groups of a role may be starting at a time. The largest role may start `limit`
+/// groups (`maxSurge + maxUnavailable`), and smaller roles a proportional part.
+fn max_starting(size: u64, limit: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;
     }
-    size.saturating_mul(budget).div_ceil(largest)
+    size.saturating_mul(limit).div_ceil(largest)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Selects the old revision to drain and the least disruptive kind of step.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms, and the
+//! parent module for the kinds of step.
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
@@ -12,7 +13,7 @@ pub enum Decision {
     /// No old replicas remain and the target is ready, so the old children can be deleted.
     Complete,
     /// The replica counts are final, but some groups of the target are not ready yet.
-    Settling,
+    AwaitingReadiness,
     /// Replica counts change.
     Step(Step),
     /// No step is safe until more groups become ready.
@@ -29,10 +30,10 @@ pub fn decide(rollout: &Rollout) -> Decision {
         return if is_ready(rollout) {
             Decision::Complete
         } else {
-            Decision::Settling
+            Decision::AwaitingReadiness
         };
     }
-    converge(rollout).map_or(Decision::Blocked, Decision::Step)
+    finish_target(rollout).map_or(Decision::Blocked, Decision::Step)
 }
 
 /// Lists the old revisions that have replicas, in drain order.
@@ -89,7 +90,7 @@ fn is_ready(rollout: &Rollout) -> bool {
 
 /// Resizes the target once no old replicas remain. No old group is left to protect or to share the
 /// ceiling with, so growth needs no pacing.
-fn converge(rollout: &Rollout) -> Option<Step> {
+fn finish_target(rollout: &Rollout) -> Option<Step> {
     match rollout.policy {
         ScaleDownPolicy::Deferred => Some(Step {
             kind: StepKind::GrowOnly,

@@ -32,10 +32,11 @@ pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
     resize_target(&bounds, StepKind::Ordinary, active, target)
 }
 
-/// Drains one group ahead of the other roles to make room for a role that would bootstrap.
+/// Drains one group ahead of the other roles to make room for a role that would otherwise need a
+/// [`bootstrap`] step.
 ///
-/// `maxSurge` is the user's limit and the window is not, so the window is relaxed first. The floors
-/// still apply.
+/// The user sets `maxSurge`, whereas the window is internal, so the window is exceeded first. The
+/// floors still apply.
 pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
     let grown = bootstrap(rollout, active)?.target;
     let bounds = Bounds::new(rollout, Some(active));
@@ -68,7 +69,7 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
         .old
         .iter()
         .flatten()
-        .any(|old_role| old_role.groups.is_settling())
+        .any(|old_role| old_role.groups.has_unobserved_write())
     {
         return None;
     }
@@ -90,9 +91,9 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
 
 /// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
 ///
-/// On a full cluster, only an old group can free the capacity for a bootstrap. The floors are
-/// recomputed from the spec for every step, so repeated fallbacks do not lower them further while
-/// the slice serves.
+/// On a full cluster, only an old group can free the capacity for the extra group of a
+/// [`bootstrap`] step. The floors are recomputed from the spec for every step, so repeated
+/// fallbacks do not lower them further while the slice serves.
 pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     let mut bounds = Bounds::new(rollout, Some(active));
     lower_floors(&mut bounds);

@@ -1,8 +1,8 @@
 //! Keeps the roles of a revision in proportion while it scales up or down (*drains*).
 //!
-//! Throughput is limited by the scarcest role. A role may therefore lead the slowest one only by
-//! the fraction that one group of the smallest role represents. A narrower window would never let
-//! the smallest role move.
+//! Throughput is limited by the role with the fewest groups relative to its size. A role may
+//! therefore lead the slowest one only by the fraction that one group of the smallest role
+//! represents. This range is the *window*. A narrower one would never let the smallest role move.
 
 /// The progress of a role, as a fraction of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,7 @@ impl Progress {
 pub(super) struct Window {
     /// The least advanced role.
     pub slowest: Progress,
+    /// The size of the smallest role.
     smallest: u64,
 }
 
@@ -66,6 +67,8 @@ mod tests {
 
     #[test]
     fn roles_lead_by_one_group_of_the_smallest_role() {
+        // Each row has the sizes of the roles, their progress, and the progress that they may
+        // reach.
         let rows: [(&[u64], &[u64], &[u64]); 8] = [
             (&[8, 4], &[6, 1], &[4, 2]),
             (&[8, 4], &[6, 2], &[6, 3]),

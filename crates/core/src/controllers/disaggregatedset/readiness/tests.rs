@@ -17,11 +17,18 @@ struct Fixture {
     child: Lws,
 }
 
+/// Builds the metadata of an object whose controller has the UID `<owner>-uid`. As an owner, the
+/// leader StatefulSet is called `leaders`, and the worker StatefulSet of `c-0` is called `c-0-set`.
 fn metadata(name: &str, owner: &str) -> Value {
     json!({"namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 3,
         "labels": {label::NAME: "c", label::WORKER_INDEX: "0"},
         "annotations": {annotation::SIZE: "1"},
         "ownerReferences": [{"apiVersion": "v", "kind": "k", "name": owner, "uid": format!("{owner}-uid"), "controller": true}]})
+}
+
+/// Returns the merge patch that gives an object another controller.
+fn other_owner() -> Value {
+    json!({"metadata": {"ownerReferences": metadata("x", "other")["ownerReferences"]}})
 }
 
 impl Fixture {
@@ -30,6 +37,7 @@ impl Fixture {
         Self::with(replicas, sts_replicas, json!({}), json!({}))
     }
 
+    /// Builds the same objects as `new`, with a merge patch for each.
     fn with(replicas: i32, sts_replicas: i32, child: Value, leader_sts: Value) -> Self {
         let mut lws = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
             "metadata": metadata("c", "ds"), "status": {"observedGeneration": 3},
@@ -42,11 +50,11 @@ impl Fixture {
             cache: Cache::default(),
             child,
         };
-        fixture.add_sts("c", "c", sts_replicas, sts_replicas, leader_sts);
+        fixture.add_sts("c", "c", sts_replicas, leader_sts);
         fixture
     }
 
-    fn add_sts(&mut self, name: &str, owner: &str, replicas: i32, available: i32, patch: Value) {
+    fn add_sts(&mut self, name: &str, owner: &str, replicas: i32, patch: Value) {
         let mut metadata = metadata(name, owner);
         if name == "c" {
             metadata["uid"] = json!("leaders-uid");
@@ -54,7 +62,7 @@ impl Fixture {
             metadata["uid"] = json!(format!("{name}-set-uid"));
         }
         let mut sts = json!({"metadata": metadata, "spec": {"replicas": replicas},
-            "status": {"observedGeneration": 3, "availableReplicas": available, "replicas": replicas}});
+            "status": {"observedGeneration": 3, "availableReplicas": replicas, "replicas": replicas}});
         json_patch::merge(&mut sts, &patch);
         let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
         self.cache.apply_stateful_sets(Change::Applied(sts.into()));
@@ -104,17 +112,17 @@ impl Fixture {
 fn groups_being_scaled_away_are_ready_but_not_committed() {
     for (desired, sts_replicas, leaders, counts) in [
         (4, 4, "ready ready ready ready", (4, 4)),
-        // Scaled up, not observed.
+        // Scaled up, but the StatefulSet still has the old replicas.
         (5, 4, "ready ready ready ready", (4, 0)),
         // Scaled down, with a surge group.
         (3, 4, "ready ready ready ready", (4, 3)),
-        // Scaled down, surge for a broken group.
+        // Scaled down, with an unready group and a surge group.
         (3, 4, "unready ready ready ready", (3, 2)),
-        // Scaled down, the last one terminates.
+        // Scaled down, and the removed group is terminating.
         (3, 3, "ready ready ready terminating", (4, 3)),
-        // Scaled down by two, one not Ready.
+        // Scaled down by two, and one of the removed groups is unready.
         (3, 3, "ready ready ready ready unready", (4, 3)),
-        // Scaled down, a lower one not Ready.
+        // Scaled down by two, and one of the remaining groups is unready.
         (3, 3, "ready unready ready ready ready", (4, 2)),
         (5, 5, "ready ready unready", (2, 2)),
         (0, 0, "terminating terminating", (2, 0)),
@@ -129,7 +137,7 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
 }
 
 #[test]
-fn unready_tail_follows_the_scale_down_order_of_the_identity() {
+fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
     for (leaders, ordinal, hash) in [
         ("ready ready ready", 0, 0),
         ("ready ready unready", 1, 1),
@@ -191,7 +199,7 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
 }
 
 #[test]
-fn terminating_or_unobserved_workload_commits_no_groups() {
+fn terminating_or_unobserved_workload_has_no_committed_groups() {
     let behind = json!({"status": {"observedGeneration": 2}});
     for (child, leader_sts) in [
         (terminating(), json!({})),
@@ -214,7 +222,7 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
         (3, 3, 3, "ready ready ready", false),
         (3, 3, 3, "", true),
         (3, 3, 3, "ready ready unready", true),
-        // Status lags.
+        // The status lags behind the pods.
         (3, 0, 0, "ready ready ready", false),
         // Scaled down since the status was written.
         (2, 3, 3, "ready ready", false),
@@ -222,7 +230,7 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
         (0, 3, 3, "", false),
         // Scaled up since the status was written.
         (5, 3, 2, "ready", true),
-        // One too many that may be a Ready one.
+        // The status has a surplus group, which may have been one of the ready ones.
         (3, 4, 3, "ready ready", false),
     ] {
         let status = json!({"status": {"replicas": replicas, "readyReplicas": ready}});
@@ -234,22 +242,21 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
 
 #[test]
 fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
-    let behind = |ready: i32| {
+    let is_stale = |ready: i32| {
         let mut child = Fixture::new(2, 2).child;
         child.status.replicas = 2;
         child.status.ready_replicas = ready;
         observe(&child, &Cache::default()).unwrap().is_stale
     };
-    assert_eq!((behind(0), behind(2)), (false, true));
+    assert_eq!((is_stale(0), is_stale(2)), (false, true));
 }
 
 #[test]
-fn foreign_objects_do_not_count() {
-    let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    let fixture = Fixture::with(2, 2, json!({}), foreign.clone()).leaders("ready ready");
+fn objects_with_another_owner_do_not_count() {
+    let fixture = Fixture::with(2, 2, json!({}), other_owner()).leaders("ready ready");
     assert_eq!(fixture.ready_and_committed(), (0, 0));
     let mut fixture = Fixture::new(2, 2).leaders("ready");
-    fixture.add_pod("c-1", "leaders", true, foreign);
+    fixture.add_pod("c-1", "leaders", true, other_owner());
     assert_eq!(fixture.ready_and_committed(), (1, 1));
 }
 
@@ -268,7 +275,7 @@ fn leader_without_a_valid_size_is_an_error() {
 fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
     let mut fixture = Fixture::new(1, 1);
     fixture.add_pod("c-0", "leaders", true, annotated(annotation::SIZE, "3"));
-    fixture.add_sts("c-0", "c-0", 2, 2, worker_sts);
+    fixture.add_sts("c-0", "c-0", 2, worker_sts);
     for (name, is_ready) in [("c-0-1", true), ("c-0-2", is_last_ready)] {
         let patch = json!({"metadata": {"labels": {label::WORKER_INDEX: "1"}}});
         fixture.add_pod(name, "c-0-set", is_ready, patch);
@@ -278,15 +285,10 @@ fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
 
 #[test]
 fn group_is_ready_only_with_all_workers() {
-    assert_eq!(
-        group_of_three(json!({}), true).ready_and_committed(),
-        (1, 1)
-    );
-    assert_eq!(
-        group_of_three(json!({}), false).ready_and_committed(),
-        (0, 0)
-    );
+    let with_unready_worker = group_of_three(json!({}), false);
+    assert_eq!(with_unready_worker.ready_and_committed(), (0, 0));
     for (patch, counts) in [
+        (json!({}), (1, 1)),
         (json!({"spec": {"replicas": 1}}), (0, 0)),
         // The status of the StatefulSet trails its pods.
         (json!({"status": {"availableReplicas": 1}}), (1, 1)),
@@ -395,7 +397,7 @@ fn hash_surplus_is_counted_per_replica_set() {
             vec![("c-a", 1, "ready ready"), ("c-b", 2, "ready unready")],
             (3, 2),
         ),
-        // Not observed.
+        // The ReplicaSet has not been scaled down yet.
         (2, vec![("c-a", 3, "ready ready ready")], (3, 0)),
     ] {
         let sizes: Vec<_> = replica_sets
@@ -411,7 +413,7 @@ fn hash_surplus_is_counted_per_replica_set() {
 }
 
 #[test]
-fn terminating_or_unobserved_deployment_commits_no_groups() {
+fn terminating_or_unobserved_deployment_has_no_committed_groups() {
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
     for deployment in [terminating(), behind.clone(), fewer] {
@@ -429,12 +431,11 @@ fn terminating_or_unobserved_deployment_commits_no_groups() {
 }
 
 #[test]
-fn foreign_hash_workloads_do_not_count() {
-    let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    let fixture = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "ready");
+fn hash_workloads_with_another_owner_do_not_count() {
+    let fixture = hash(1, other_owner(), &[("c-a", 1)]).leaders_of("c-a", "ready");
     assert_eq!(fixture.ready_and_committed(), (0, 0));
     let mut fixture = hash(1, json!({}), &[("c-a", 1)]);
-    fixture.add_replica_set("c-b", 1, foreign);
+    fixture.add_replica_set("c-b", 1, other_owner());
     let fixture = fixture
         .leaders_of("c-a", "ready")
         .leaders_of("c-b", "ready");
@@ -442,7 +443,7 @@ fn foreign_hash_workloads_do_not_count() {
 }
 
 #[test]
-fn huge_group_size_costs_only_the_existing_pods() {
+fn huge_group_size_does_not_cause_unbounded_work() {
     let mut fixture = Fixture::new(1, 1);
     let size = json!({"metadata": {"annotations": {annotation::SIZE: i32::MAX.to_string()}}});
     fixture.add_pod("c-0", "leaders", true, size);

@@ -10,7 +10,7 @@ use super::{Group, has_observed};
 use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
-/// The leader workload of a child.
+/// The StatefulSet or Deployment that creates the leader pods of a child.
 pub(super) enum Workload<'a> {
     /// Ordinal identity.
     Ordinal(&'a StatefulSet),
@@ -76,7 +76,7 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Marks the groups that a pending scale-down removes.
+    /// Clears `will_remain` on the groups that a pending scale-down removes.
     ///
     /// A StatefulSet removes its highest ordinals. A ReplicaSet's choice is not known in advance,
     /// so each of its surplus leaders is assumed to cost a ready group.

@@ -1,4 +1,6 @@
-//! Compares a child with a role by content, regardless of its revision label.
+//! Compares a child with a role by content, regardless of its revision label, so that matching
+//! children can be kept (*adopted*). *Upstream* is the Go controller, which names revisions
+//! differently.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
@@ -16,7 +18,7 @@ use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
 use crate::revision::normalize;
 
-/// Prefix of the keys that the controller of DisaggregatedSets writes.
+/// The prefix of the labels and annotations that the DisaggregatedSet controller writes.
 const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 
 /// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
@@ -34,7 +36,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
     let strip = |spec| {
-        canonical_json(stripped(
+        canonical_json(without_injected(
             canonical_spec(spec),
             ds,
             child.slice,
@@ -84,7 +86,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
 /// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
 pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
     let app = default_app(&ds.key().name, child.slice, child.role());
-    let users = |map: &CompactMap| {
+    let user_defined = |map: &CompactMap| {
         let map = string_map(
             map.iter()
                 .filter(|(key, value)| !is_managed(key, value, &app)),
@@ -92,11 +94,11 @@ pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
         (!map.is_empty()).then_some(map)
     };
     let metadata = EmbeddedMetadata {
-        labels: users(&child.lws.meta.labels),
-        annotations: users(&child.lws.meta.annotations),
+        labels: user_defined(&child.lws.meta.labels),
+        annotations: user_defined(&child.lws.meta.annotations),
         ..EmbeddedMetadata::default()
     };
-    let spec = stripped(to_json(&child.lws.spec), ds, child.slice, &app, false);
+    let spec = without_injected(to_json(&child.lws.spec), ds, child.slice, &app, false);
     let mut spec: LeaderWorkerSetSpec = serde_json::from_value(spec).ok()?;
     spec.replicas = Some(int32(child.full_size()));
     // The cached spec includes the placement that the annotations request.
@@ -129,7 +131,7 @@ fn is_added_by_kueue(key: &str) -> bool {
         .is_some_and(|name| !name.starts_with("podset"))
 }
 
-/// Lists the label and annotation keys of a child that come from neither its role nor a manager.
+/// Lists the label and annotation keys of a child that come from neither its role nor a controller.
 fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
     let role_metadata: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
@@ -145,7 +147,7 @@ fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
 }
 
 /// Removes the labels, environment variables and affinity that the controller injects.
-fn stripped(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
+fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
         affinity::remove_from(template, &ds.key().name, slice);
         if let Some(labels) = template
@@ -159,13 +161,16 @@ fn stripped(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) ->
         }
         for list in ["/spec/containers", "/spec/initContainers"] {
             let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-            containers.into_iter().flatten().for_each(drop_variables);
+            containers
+                .into_iter()
+                .flatten()
+                .for_each(remove_injected_env);
         }
     }
     spec
 }
 
-fn drop_variables(container: &mut Value) {
+fn remove_injected_env(container: &mut Value) {
     let Some(container) = container.as_object_mut() else {
         return;
     };
@@ -216,7 +221,8 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
-        // Going back to an annotation needs new children, because upstream would drop the field.
+        // Replacing `placementPolicy` with the annotation needs new children that have the
+        // annotation, because upstream would drop the field after a downgrade.
         && has_metadata(role, child, true)
 }
 

@@ -12,14 +12,14 @@ use super::{Child, Readiness, Slice};
 use crate::controllers::disaggregatedset::planner;
 use crate::controllers::disaggregatedset::planner::{Groups, OldRole};
 use crate::controllers::disaggregatedset::sub_roles::{Counts, SubRoleState};
-use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RolloutLimits};
+use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RoleLimits};
 
 /// A role or sub-role, which the planner treats alike.
 pub(super) struct PlanRole<'a> {
     pub key: LeafKey,
     /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
-    pub limits: RolloutLimits,
+    pub limits: RoleLimits,
     /// The child of the target revision.
     pub target: Option<&'a Child>,
 }
@@ -78,14 +78,18 @@ fn sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> BTreeSet<Arc<str>> {
 }
 
 fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
-    let has = |by_role: &ByRole<'_>| {
+    let replicas_in = |by_role: &ByRole<'_>| {
         let child = by_role.get(&leaf.key.role);
         child.map_or(0, |child| child.replicas_of(leaf.key.sub_role.as_ref()))
     };
     match slice.policy {
         ScaleDownPolicy::Deferred if leaf.is_external => {
-            let old = revisions.old.iter().map(|old| has(&old.by_role)).sum();
-            planner::deferred_replicas(leaf.replicas, has(&revisions.target), old)
+            let old = revisions
+                .old
+                .iter()
+                .map(|old| replicas_in(&old.by_role))
+                .sum();
+            planner::deferred_replicas(leaf.replicas, replicas_in(&revisions.target), old)
         }
         ScaleDownPolicy::Deferred | ScaleDownPolicy::Immediate => leaf.replicas,
     }
@@ -117,12 +121,12 @@ impl<'a> PlanRole<'a> {
             Some(child) => child.groups_of(self.key.sub_role.as_ref())?,
             None => Groups::default(),
         };
-        let waits = self.target.is_some_and(|child| child.has_unschedulable_pod);
+        let has_unschedulable_pod = self.target.is_some_and(|child| child.has_unschedulable_pod);
         Some(planner::Role {
             desired: self.desired,
             max_surge: self.limits.max_surge,
             max_unavailable: self.limits.max_unavailable,
-            is_unschedulable: waits && target.replicas > target.committed,
+            is_unschedulable: has_unschedulable_pod && target.replicas > target.committed,
             is_unscheduled: self
                 .target
                 .and_then(|child| child.readiness)
@@ -179,6 +183,7 @@ impl Child {
         }
     }
 
+    /// Returns the full size of a sub-role, or for `None` that of a child without sub-roles.
     fn initial_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
         let baseline = self
             .valid_sub_role_state()
@@ -196,9 +201,10 @@ impl Child {
         let replicas = self.replicas_of(sub_role);
         let (observed_ready, committed, unready) = match (sub_role, self.valid_sub_role_state()) {
             (Some(name), Some(state)) => {
-                let (observed_ready, committed) = state.ready(name);
-                let unready = replicas.saturating_sub(committed).min(ready.unready);
-                (observed_ready, state.available(name), unready)
+                let unready = replicas
+                    .saturating_sub(state.healthy(name))
+                    .min(ready.unready);
+                (state.ready(name), state.available(name), unready)
             }
             (None, None) => (ready.ready, ready.committed, ready.unready),
             (Some(_), None) | (None, Some(_)) => (0, 0, 0),
@@ -217,10 +223,9 @@ impl Child {
         let Some((name, state)) = sub_role.zip(self.valid_sub_role_state()) else {
             return ready.unready_tail;
         };
-        let unready = self
-            .replicas_of(sub_role)
-            .saturating_sub(state.ready(name).0);
-        // The unready groups outside the tail may all belong to this sub-role.
+        let unready = self.replicas_of(sub_role).saturating_sub(state.ready(name));
+        // The unready groups that a scale-down does not reach first may all belong to this
+        // sub-role.
         unready.saturating_sub(ready.unready.saturating_sub(ready.unready_tail))
     }
 }

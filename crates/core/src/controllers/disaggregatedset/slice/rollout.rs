@@ -10,21 +10,20 @@ use std::sync::Arc;
 use super::plan_roles::{PlanRole, plan_roles};
 use super::revisions::{ByRole, OldRevision, Revisions};
 use super::sub_roles::{SyncAction, sync_sub_roles};
-use super::{
-    Child, OnFailure, Scale, Slice, SliceAction, SliceError, SliceEvent, SlicePlan, sub_role_drain,
-};
+use super::{Child, Scale, Slice, SliceAction, SliceError, SliceEvent, SlicePlan, sub_role_drain};
 use crate::controllers::disaggregatedset::planner;
 use crate::controllers::disaggregatedset::planner::{Decision, Rollout, Step, StepKind};
 use crate::controllers::disaggregatedset::sub_roles::{Counts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+use crate::plan::OnError;
 
 /// The message for a rollout that is blocked because a child's readiness is unknown.
-const READINESS_UNKNOWN: &str = "waiting for observation";
+const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is known";
 
 /// Rejects a slice that would take too long to plan.
 ///
 /// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
-/// LeaderWorkerSets with the set's owner reference. A spec has at most 320 sub-roles.
+/// LeaderWorkerSets with the DisaggregatedSet's owner reference. A spec has at most 320 sub-roles.
 fn check_size(revisions: usize, roles: usize) -> Result<(), SliceError> {
     if revisions > 128 || roles > 1024 || revisions * roles > 16_384 {
         return Err(SliceError::TooLarge { revisions, roles });
@@ -38,7 +37,7 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
     let mut builder = PlanBuilder::default();
     slice_rollout.repair_baselines(&mut builder);
     if !slice_rollout.ensure_target_children(&mut builder) {
-        return builder.unfinished(OnFailure::Continue);
+        return builder.unfinished(OnError::Continue);
     }
     let roles = plan_roles(slice, &slice_rollout.revisions);
     if let Err(error) = check_size(slice_rollout.revisions.old.len(), roles.len()) {
@@ -47,22 +46,23 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
         return builder.finished();
     }
     if !slice_rollout.converge_sub_roles(&roles, &mut builder) {
-        return builder.unfinished(OnFailure::SkipRemaining);
+        return builder.unfinished(OnError::SkipBatch);
     }
     slice_rollout.update_target_baselines(&roles, &mut builder);
     let Some(rollout) = slice_rollout.rollout(&roles) else {
         builder.blocked(READINESS_UNKNOWN);
-        return builder.unfinished(OnFailure::SkipRemaining);
+        return builder.unfinished(OnError::SkipBatch);
     };
     let decision = planner::decide(&rollout);
     let is_complete = decision == Decision::Complete;
     match decision {
         Decision::Complete => builder.events.push(SliceEvent::Completed),
-        Decision::Settling => {}
+        Decision::AwaitingReadiness => {}
         Decision::Blocked => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
         Decision::Step(step) => match planner::check(&rollout, &step) {
             Ok(()) => {
-                match sub_role_drain::protect(step, &rollout, &roles, &slice_rollout.revisions) {
+                let revisions = &slice_rollout.revisions;
+                match sub_role_drain::protect_other_sub_roles(step, &rollout, &roles, revisions) {
                     Some(step) => slice_rollout.apply(&step, &roles, &mut builder),
                     None => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
                 }
@@ -74,7 +74,7 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
     if is_complete {
         builder.finished()
     } else {
-        builder.unfinished(OnFailure::SkipRemaining)
+        builder.unfinished(OnError::SkipBatch)
     }
 }
 
@@ -114,16 +114,16 @@ impl PlanBuilder {
         });
     }
 
-    fn unfinished(self, on_failure: OnFailure) -> SlicePlan {
-        self.build(on_failure, true)
+    fn unfinished(self, on_error: OnError) -> SlicePlan {
+        self.build(on_error, true)
     }
 
     fn finished(self) -> SlicePlan {
-        self.build(OnFailure::SkipRemaining, false)
+        self.build(OnError::SkipBatch, false)
     }
 
     /// Orders baselines first, so that a crash cannot leave replicas ahead of a stale baseline.
-    fn build(self, on_failure: OnFailure, needs_requeue: bool) -> SlicePlan {
+    fn build(self, on_error: OnError, needs_requeue: bool) -> SlicePlan {
         let baselines = self.baselines.into_iter();
         let baselines = baselines.map(|(child, replicas)| SliceAction::Update {
             child,
@@ -132,7 +132,7 @@ impl PlanBuilder {
         });
         SlicePlan {
             actions: baselines.chain(self.actions).collect(),
-            on_failure,
+            on_error,
             events: self.events,
             needs_requeue,
             errors: self.errors,
@@ -197,7 +197,7 @@ impl<'a> SliceRollout<'a> {
             let baseline = (!baseline.is_empty()).then_some(baseline);
             (child, self.spec_counts(role), baseline)
         });
-        let mut is_settled = true;
+        let mut is_converged = true;
         for (child, spec_counts, baseline) in old.chain(target) {
             let request = SyncRequest {
                 spec_counts,
@@ -213,9 +213,9 @@ impl<'a> SliceRollout<'a> {
                 )),
                 SyncAction::Invalid(error) => builder.errors.push(error),
             }
-            is_settled = false;
+            is_converged = false;
         }
-        is_settled
+        is_converged
     }
 
     /// Returns the desired sub-role counts, or `None` for a removed role.
@@ -333,11 +333,11 @@ impl<'a> SliceRollout<'a> {
 
     /// Deletes drained revisions.
     fn clean_up(&self, is_complete: bool, builder: &mut PlanBuilder) {
-        let (drained, alive): (Vec<&OldRevision<'_>>, Vec<&OldRevision<'_>>) =
+        let (drained, running): (Vec<&OldRevision<'_>>, Vec<&OldRevision<'_>>) =
             self.revisions.old.iter().partition(|old| old.is_drained());
         // Only an old child shows that a rollout is in progress, so one revision stays until the
         // target is ready.
-        let kept = usize::from(alive.is_empty() && !is_complete);
+        let kept = usize::from(running.is_empty() && !is_complete);
         let obsolete = drained.into_iter().skip(kept);
         let children = obsolete.flat_map(|old| &old.children);
         builder

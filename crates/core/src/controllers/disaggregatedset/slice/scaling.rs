@@ -5,16 +5,17 @@
 
 use super::revisions::Revisions;
 use super::sub_roles::{SyncAction, sync_sub_roles};
-use super::{Child, OnFailure, Scale, Slice, SliceAction, SlicePlan};
+use super::{Child, Scale, Slice, SliceAction, SlicePlan};
 use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::plan::OnError;
 
 /// Creates or scales the child of each role, in spec order.
 pub(super) fn plan(slice: &Slice) -> SlicePlan {
     let revisions = Revisions::new(slice);
     let mut slice_plan = SlicePlan {
         actions: Vec::new(),
-        on_failure: OnFailure::Continue,
+        on_error: OnError::Continue,
         events: Vec::new(),
         needs_requeue: false,
         errors: Vec::new(),
@@ -26,7 +27,7 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
                 replicas: target.replicas,
                 initial_replicas: target.replicas,
             }),
-            // The replacement needs the same name.
+            // The new child needs the same name, so it can be created only after the deletion.
             Some(child) if child.is_terminating => slice_plan.needs_requeue = true,
             Some(child) => scale_child(child, target, &mut slice_plan),
         }

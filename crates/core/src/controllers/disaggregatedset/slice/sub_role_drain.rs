@@ -15,8 +15,9 @@ use crate::controllers::disaggregatedset::planner::{Rollout, Step, StepKind};
 /// Postpones the part of `step` that would exceed another sub-role's `maxUnavailable`. Returns
 /// `None` to wait.
 ///
-/// If nothing else can proceed, the target surges. If its pods do not fit, the drain proceeds.
-pub(super) fn protect(
+/// If the rest of the step changes nothing, the target gets an extra group instead. If such extra
+/// groups cannot be scheduled, the whole drain proceeds.
+pub(super) fn protect_other_sub_roles(
     step: Step,
     rollout: &Rollout,
     roles: &[PlanRole<'_>],
@@ -33,7 +34,7 @@ pub(super) fn protect(
         };
         let current = child.replicas_of(role.key.sub_role.as_ref());
         if let (Some(name), Some(state)) = (&role.key.sub_role, child.valid_sub_role_state()) {
-            let unhealthy = current.saturating_sub(state.ready(name).1);
+            let unhealthy = current.saturating_sub(state.healthy(name));
             if *next < unhealthy && exceeds_max_unavailable(child, &step, rollout, roles) {
                 *next = unhealthy;
             }

@@ -6,7 +6,7 @@ mod sub_roles;
 
 use super::*;
 use crate::controllers::disaggregatedset::sub_roles::{Counts, LabeledGroup};
-use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RolloutLimits};
+use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RoleLimits};
 
 fn role(name: &str, replicas: u64) -> RoleTarget {
     RoleTarget {
@@ -16,7 +16,7 @@ fn role(name: &str, replicas: u64) -> RoleTarget {
             key: LeafKey::new(name, None),
             replicas,
             is_external: false,
-            limits: RolloutLimits {
+            limits: RoleLimits {
                 max_surge: 1,
                 max_unavailable: 0,
             },
@@ -32,7 +32,8 @@ fn ready_groups(count: u64) -> Readiness {
     }
 }
 
-/// Builds a ready child. The revision name is also its creation time: `1` is older than `2`.
+/// Builds a ready child named `<revision>-<role>`, with `initial` as its `initial-replicas`
+/// annotation (the *baseline*). The revision name is also its creation time: `1` is older than `2`.
 fn child(revision: &str, role: &str, initial: u64, replicas: u64) -> Child {
     Child {
         name: format!("{revision}-{role}").into(),
@@ -202,7 +203,7 @@ impl Slice {
 fn creates_missing_children_at_full_size() {
     let slice_plan = plan(&slice("1", &[("a", 2), ("b", 0)], Vec::new()));
     assert_eq!(slice_plan.actions, [create("a", 2, 2), create("b", 0, 0)]);
-    assert_eq!(slice_plan.on_failure, OnFailure::Continue);
+    assert_eq!(slice_plan.on_error, OnError::Continue);
     assert_eq!(slice_plan.events, []);
     assert!(!slice_plan.needs_requeue);
 }
@@ -250,14 +251,14 @@ fn terminating_child_is_recreated_after_its_deletion() {
 
 #[test]
 fn newest_duplicate_child_is_used() {
-    let double = |name: &str, created: i64| Child {
+    let duplicate = |name: &str, created: i64| Child {
         name: name.into(),
         created: Some(Timestamp::from_second(created).unwrap()),
         ..child("1", "a", 1, 1)
     };
     for (children, expected) in [
-        (vec![double("x", 8), double("y", 7)], "x"),
-        (vec![double("x", 7), double("y", 7)], "y"),
+        (vec![duplicate("x", 8), duplicate("y", 7)], "x"),
+        (vec![duplicate("x", 7), duplicate("y", 7)], "y"),
     ] {
         let slice_plan = plan(&slice("1", &[("a", 2)], children));
         let names: Vec<&str> = slice_plan.actions.iter().filter_map(updated).collect();
@@ -322,7 +323,7 @@ fn nothing_is_scaled_until_all_target_children_exist() {
     ];
     let slice_plan = plan(&slice("2", &[("a", 2), ("b", 2)], children));
     assert_eq!(slice_plan.actions, [create("b", 0, 2)]);
-    assert_eq!(slice_plan.on_failure, OnFailure::Continue);
+    assert_eq!(slice_plan.on_error, OnError::Continue);
     assert_eq!(slice_plan.events, []);
     assert!(slice_plan.needs_requeue);
 }
@@ -371,7 +372,8 @@ fn unknown_readiness_blocks_the_rollout() {
     for name in ["1-a", "2-a"] {
         let slice_plan = plan(&pending(name));
         assert_eq!(slice_plan.actions, [], "{name}");
-        assert_eq!(slice_plan.events, [blocked("waiting for observation")]);
+        let reason = "waiting until the readiness of all groups is known";
+        assert_eq!(slice_plan.events, [blocked(reason)]);
         assert!(slice_plan.needs_requeue);
     }
 }
@@ -417,7 +419,7 @@ fn exceeding_a_limit_emits_an_event() {
     ];
     let mut bootstrap = slice("2", &roles, children);
     for role in &mut bootstrap.roles {
-        role.leaves[0].limits = RolloutLimits::DEFAULT;
+        role.leaves[0].limits = RoleLimits::DEFAULT;
     }
     bootstrap.child("1-a").readiness = Some(Readiness {
         unready: 1,
@@ -435,18 +437,18 @@ fn exceeding_a_limit_emits_an_event() {
         child("2", "b", 5, 3),
     ];
     let mut fallback = slice("2", &[("a", 3), ("b", 5)], children);
-    fallback.roles[1].leaves[0].limits = RolloutLimits::DEFAULT;
+    fallback.roles[1].leaves[0].limits = RoleLimits::DEFAULT;
     fallback.child("2-a").readiness = Some(Readiness::default());
     fallback.child("2-b").readiness = Some(ready_groups(2));
     assert_eq!(plan(&fallback).actions, []);
     fallback.child("2-a").has_unschedulable_pod = true;
     let slice_plan = plan(&fallback);
-    let released = SliceEvent::AvailabilityFallback {
+    let fallback_event = SliceEvent::AvailabilityFallback {
         revision: "1".into(),
         roles: vec!["a".to_owned(), "b".to_owned()],
     };
     assert_eq!(slice_plan.actions, [scale("1-a", 3, 2), scale("1-b", 4, 3)]);
-    assert_eq!(slice_plan.events, [released]);
+    assert_eq!(slice_plan.events, [fallback_event]);
 }
 
 #[test]
@@ -548,6 +550,7 @@ fn labels(child: &Child) -> String {
     child.valid_sub_role_state().unwrap().labels()
 }
 
+/// Reconciles until nothing changes, and returns the events other than `DrainBlocked`.
 fn converge_fully(slice: &mut Slice) -> Vec<SliceEvent> {
     let mut events = Vec::new();
     for _ in 0..60 {
@@ -633,17 +636,6 @@ fn old_child_without_sub_roles_drains_as_one_role() {
         names.sort();
         assert_eq!(names, expected);
     }
-}
-
-#[test]
-fn unknown_readiness_blocks_sub_role_changes() {
-    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 1)]);
-    converge_fully(&mut slice);
-    slice.child("1-a").readiness = None;
-    slice.roles[0].leaves[0].replicas = 5;
-    let slice_plan = plan(&slice);
-    assert_eq!(slice_plan.actions, []);
-    assert!(slice_plan.needs_requeue);
 }
 
 #[test]

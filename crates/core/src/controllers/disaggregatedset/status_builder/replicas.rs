@@ -84,7 +84,8 @@ pub(super) fn existing(
     Some(sum(snapshot, &snapshot.children.list, role, sub_role, now)?.replicas)
 }
 
-/// Resolves the limits with unknown targets as 0, so that they do not hide the known minimums.
+/// Resolves the rollout limits, with 0 in place of unknown replica counts, so that the minimums of
+/// the other roles can still be reported.
 fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarget> {
     let mut desired = desired.to_vec();
     for role in &mut desired {
@@ -96,6 +97,7 @@ fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarg
     targets::targets(&snapshot.ds.spec, &desired).unwrap_or_default()
 }
 
+/// Returns the previous status of a role or sub-role, for use while its groups cannot be read.
 fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
     let mut roles = snapshot.ds.status.role_statuses.iter();
     let role = roles.find(|entry| entry.total.name == role)?;
@@ -171,7 +173,8 @@ fn count(
     sub_role: Option<&str>,
     now: Timestamp,
 ) -> Option<Counts> {
-    // Groups of an old revision lose their label before they stop, but still count for the role.
+    // Groups of an old revision lose their sub-role label before they stop, but still count for the
+    // role.
     let is_old = !snapshot.is_target(child);
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;

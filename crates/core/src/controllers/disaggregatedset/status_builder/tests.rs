@@ -97,7 +97,7 @@ fn available_only_when_all_counts_match_the_spec() {
     for (case, replicas, children, entry, condition) in [
         ("steady state", 2, vec![new(2)], [2, 2, 2, 2], available),
         ("scaling up", 2, vec![new(1)], [2, 1, 1, 1], progressing),
-        ("paused", 0, vec![new(0)], [0, 0, 0, 0], available),
+        ("zero replicas", 0, vec![new(0)], [0, 0, 0, 0], available),
         ("rolling", 2, rolling, [2, 2, 2, 1], progressing),
         ("removed role", 2, draining, [2, 2, 2, 2], available),
     ] {
@@ -143,12 +143,12 @@ fn condition(kind: &str, status: &str, reason: &str, generation: i64) -> Value {
 
 /// Returns the resulting conditions as `type status reason generation changed|kept`.
 fn conditions_after(before: Value, is_available: bool) -> Vec<String> {
-    let ready = if is_available { 2 } else { 1 };
+    let count = if is_available { 2 } else { 1 };
     let spec = json!({"roles": [role("a", json!({}))]});
     let status = status(
         spec,
         json!({"conditions": before}),
-        vec![sized(0, "new", "a", (ready, ready, ready))],
+        vec![ready("new", "a", count)],
     );
     let value = |condition: &Condition| {
         let has_changed = condition.last_transition_time == Time(NOW);
@@ -203,7 +203,7 @@ fn transition_time_changes_only_with_the_condition_status() {
 }
 
 #[test]
-fn assignment_condition_is_removed_with_the_sub_roles() {
+fn sub_roles_assigned_condition_is_removed_with_the_sub_roles() {
     let before = json!([condition("SubRolesAssigned", "True", "Assigned", 6)]);
     assert_eq!(
         conditions_after(before, true),
@@ -234,7 +234,7 @@ fn scaler_status_counts_all_revisions_and_selects_leaders() {
 }
 
 #[test]
-fn writes_zero_targets_and_omits_zero_counts() {
+fn writes_zero_desired_replicas_and_omits_other_zero_counts() {
     let status = status(
         json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]}),
         json!({}),
@@ -326,7 +326,7 @@ fn nests_sub_roles_in_spec_order() {
 }
 
 #[test]
-fn kstatus_conditions_follow_the_children_of_the_target_revision() {
+fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
     let kinds = ["Available", RECONCILING, STALLED, REPLICA_FAILURE];
     for (revision, ready, on_child, expected) in [
         ("new", 2, "Available", vec!["Available"]),
@@ -340,8 +340,7 @@ fn kstatus_conditions_follow_the_children_of_the_target_revision() {
         ),
         ("old", 1, STALLED, vec![RECONCILING]),
     ] {
-        let reported =
-            json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "Why", 1)]});
+        let reported = json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "ChildReason", 1)]});
         let child = patched(
             &sized(0, revision, "a", (2, ready, 2)),
             json!({"status": reported}),

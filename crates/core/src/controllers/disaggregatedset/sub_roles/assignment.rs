@@ -1,6 +1,6 @@
 //! Chooses the sub-role of each group.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *floor*, *sub-role* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *ready floor*, *sub-role* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use super::{Counts, LabeledGroup, SubRoleState, assign_sticky};
 
 /// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
 ///
-/// Healthy groups are placed first, so an unhealthy group is the one that moves or is left over.
+/// Healthy groups (ready and not about to be removed) are assigned first, so that an unhealthy
+/// group is the one that changes its sub-role or is left without one.
 pub(super) fn assign(
     state: &SubRoleState,
     counts: &Counts,

@@ -1,6 +1,7 @@
 //! Parses, formats and distributes group counts per sub-role.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *floor* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role plan*, *ready floor* and related
+//! terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,7 +68,8 @@ impl Counts {
         Ok(counts)
     }
 
-    /// Parses a plan annotation into its counts and, in the object form, its ready floor.
+    /// Parses a `subrole-plan` annotation into its counts and its optional ready floor. The value
+    /// is either the counts alone or `{"counts":…,"readyFloor":…}`.
     pub fn parse_plan(value: &str) -> Result<(Self, Option<Self>), CountsError> {
         let plan: serde_json::Value =
             serde_json::from_str(value).map_err(|_| CountsError::Malformed)?;
@@ -80,7 +82,7 @@ impl Counts {
         }
     }
 
-    /// Formats a plan annotation.
+    /// Formats a `subrole-plan` annotation.
     pub fn to_plan_json(&self, ready_floor: Option<&Self>) -> String {
         let counts = self.to_json();
         match ready_floor.map(Self::to_json) {
@@ -246,10 +248,15 @@ mod tests {
 
     #[test]
     fn long_list_is_pruned_if_at_most_64_sub_roles_have_groups() {
-        for (used, expected) in [(64, Ok(64)), (65, Err(CountsError::TooManyNames))] {
+        for (used, unused, expected) in [
+            (32, 96, Ok(128)),
+            (64, 65, Ok(64)),
+            (65, 64, Err(CountsError::TooManyNames)),
+            (0, 20_000, Err(CountsError::TooManyNames)),
+        ] {
             let entry =
                 |index: usize| (Arc::<str>::from(index.to_string()), u64::from(index < used));
-            let listed: Counts = (0..=MAX_NAMES).map(entry).collect();
+            let listed: Counts = (0..used + unused).map(entry).collect();
             let parsed = Counts::parse(&listed.to_json());
             assert_eq!(parsed.map(|counts| counts.iter().count()), expected);
         }

@@ -1,5 +1,7 @@
 //! Reads the sub-role state of a child from its annotations and pod labels.
 //!
+//! A group is *healthy* if it is ready and not about to be removed.
+//!
 //! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *child* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +36,7 @@ pub struct SubRoleState {
     pub marked: BTreeSet<u64>,
     /// Ready groups that a rollout cannot rely on yet, because of `minReadySeconds`.
     pub soaking: BTreeSet<u64>,
-    /// The child and its leader workload have observed `spec.replicas`.
+    /// The child and its leader StatefulSet or Deployment have observed `spec.replicas`.
     pub is_observed: bool,
     /// The groups, by the key of [`SubRoleState::keyed`].
     pub groups: BTreeMap<u64, LabeledGroup>,
@@ -141,18 +143,14 @@ impl SubRoleState {
             .max()
             .unwrap_or(0);
         counts.map(|name, count| {
-            let current_counts = self
-                .current_counts
-                .as_ref()
-                .map_or(0, |current_counts| current_counts.get(name));
-            let (ready, healthy) = self.ready(name);
+            let current = self.current_counts.as_ref().map_or(0, |all| all.get(name));
             let unready_above = if self.is_hash {
                 0
             } else {
-                current_counts.saturating_sub(ready + unready_below)
+                current.saturating_sub(self.ready(name) + unready_below)
             };
-            let lost = current_counts.saturating_sub(count + unready_above);
-            healthy.saturating_sub(lost).min(count)
+            let lost = current.saturating_sub(count + unready_above);
+            self.healthy(name).saturating_sub(lost).min(count)
         })
     }
 
@@ -167,14 +165,16 @@ impl SubRoleState {
             .sum()
     }
 
-    /// Counts the ready groups of a sub-role as `(all, those that will remain)`. A group with mixed
-    /// labels counts for no sub-role.
-    pub fn ready(&self, sub_role: &str) -> (u64, u64) {
+    /// Counts the ready groups of a sub-role. A group with mixed labels counts for no sub-role.
+    pub fn ready(&self, sub_role: &str) -> u64 {
         let groups = self.groups.values();
-        let matching = groups.filter(|group| group.serves(sub_role));
-        matching.fold((0, 0), |(ready, committed), group| {
-            (ready + 1, committed + u64::from(group.will_remain))
-        })
+        groups.map(|group| u64::from(group.serves(sub_role))).sum()
+    }
+
+    /// Counts the ready groups of a sub-role that will remain.
+    pub fn healthy(&self, sub_role: &str) -> u64 {
+        let groups = self.groups.values().filter(|group| group.will_remain);
+        groups.map(|group| u64::from(group.serves(sub_role))).sum()
     }
 }
 
@@ -296,15 +296,16 @@ mod tests {
         };
         let mut observation = current_observation(3, groups);
         let current = state(&observation);
-        assert_eq!(current.ready("x"), (2, 1));
-        assert_eq!(current.ready("y"), (0, 0), "the leader's label counts");
+        assert_eq!((current.ready("x"), current.healthy("x")), (2, 1));
+        assert_eq!(current.ready("y"), 0, "only a worker has this label");
         assert_eq!(current.groups[&4].sub_role, None);
         assert!(
             current.groups[&4].has_consistent_labels && !current.groups[&1].has_consistent_labels
         );
         observation.is_observed = false;
-        let lowered = state(&observation);
-        assert_eq!(lowered.ready("x"), (2, 0), "any group may be removed");
-        assert!(!lowered.is_observed);
+        let unobserved = state(&observation);
+        assert_eq!(unobserved.ready("x"), 2);
+        assert_eq!(unobserved.healthy("x"), 0, "any group may be removed");
+        assert!(!unobserved.is_observed);
     }
 }

@@ -1,10 +1,11 @@
 //! *Syncs* one child: moves it towards its desired sub-role counts, one step per reconcile.
 //!
-//! A scale-down cannot name the groups to remove. It is therefore recorded as a *plan* first. Then
-//! the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low deletion
-//! cost (Hash), and only then `spec.replicas` drops. The plan survives a controller restart.
+//! A StatefulSet or ReplicaSet cannot be told which groups to remove. A scale-down is therefore
+//! recorded as a *plan* in an annotation first. Then the groups that will remain are relabeled
+//! (Ordinal) or the surplus leaders are *marked* with a low deletion cost (Hash), and only then
+//! `spec.replicas` drops. The plan survives a controller restart.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *floor*, *child* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *ready floor*, *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub enum SyncResult {
     InProgress(SyncStep),
 }
 
-/// The writes of one reconcile. Empty while waiting for the leader workload.
+/// The writes of one reconcile. Empty while waiting for the leader StatefulSet or Deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncStep {
     /// New labels by group key; `None` removes the label.
@@ -82,7 +83,7 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, C
     let is_requested = request
         .spec_counts
         .as_ref()
-        .is_some_and(|source| !source.is_empty());
+        .is_some_and(|counts| !counts.is_empty());
     let has_sub_role_state =
         state.current_counts.is_some() || state.baseline.is_some() || state.plan.is_some();
     if !is_requested && !has_sub_role_state {
@@ -110,7 +111,7 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, C
     }
     let current_counts = defaulted.current_counts.clone().unwrap_or_default();
     match converge(state, &current_counts) {
-        SyncResult::Converged => Ok(retarget(state, &current_counts, request)),
+        SyncResult::Converged => Ok(start_resize(state, &current_counts, request)),
         in_progress => Ok(in_progress),
     }
 }
@@ -159,7 +160,11 @@ fn with_defaults(state: &SubRoleState, request: &SyncRequest) -> Result<ChildPat
 }
 
 /// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
-fn retarget(state: &SubRoleState, current_counts: &Counts, request: &SyncRequest) -> SyncResult {
+fn start_resize(
+    state: &SubRoleState,
+    current_counts: &Counts,
+    request: &SyncRequest,
+) -> SyncResult {
     let Some(target) = &request.target else {
         return SyncResult::Converged;
     };
@@ -179,7 +184,7 @@ fn retarget(state: &SubRoleState, current_counts: &Counts, request: &SyncRequest
     } else {
         Some(floor.map(|name, floor| {
             let keeps_one =
-                request.is_only_revision && target.get(name) > 0 && state.ready(name).1 > 0;
+                request.is_only_revision && target.get(name) > 0 && state.healthy(name) > 0;
             floor.max(keeps_one.into())
         }))
     };
@@ -226,7 +231,7 @@ fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
         None => None,
     };
 
-    // Readiness may depend on the label, so missing and mixed labels never wait.
+    // A pod's readiness may depend on its label, so missing and mixed labels are repaired first.
     let mut repairs = relabel(state, desired);
     repairs.retain(|key, _| {
         state
@@ -238,7 +243,8 @@ fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
         return relabel_step(repairs);
     }
 
-    // A child without groups may never get a leader workload, for example if it is invalid.
+    // A child without groups may never get a StatefulSet or Deployment, for example if it is
+    // invalid.
     let is_observed = state.is_observed || state.groups.is_empty();
     let is_pending = state.current_counts.as_ref() != Some(counts);
     let has_surplus = state.candidates(counts).count() > assigned.len();
@@ -249,7 +255,8 @@ fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
         return unchanged(state).without_plan().into();
     }
 
-    // Move one group at a time. Groups that leave keep their label until the last move.
+    // Relabel one group at a time. Groups that will be removed keep their label until the last
+    // relabeling.
     let mut changes = relabel(state, desired);
     let mut moves = changes.iter().filter(|(_, to)| to.is_some());
     if let (Some((&first, _)), Some(_)) = (moves.next(), moves.next()) {
@@ -272,7 +279,8 @@ fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
     } else if state.plan.is_none() {
         SyncResult::Converged
     } else if state.is_hash && is_pending {
-        // The ReplicaSet may remove unmarked leaders. Keep the plan, whose floor guides the repair.
+        // The ReplicaSet may remove unmarked leaders. Keep the plan, so that its ready floor still
+        // applies when the remaining groups are relabeled.
         scale_to(state, counts).into()
     } else {
         scale_to(state, counts).without_plan().into()

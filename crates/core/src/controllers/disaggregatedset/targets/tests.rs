@@ -1,6 +1,6 @@
 //! Desired replicas and rollout limits. A pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *scaler* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *leaf*, *scaler* and related terms.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ fn spec(roles: Value) -> DisaggregatedSetSpec {
     serde_json::from_value(json!({ "roles": roles })).unwrap()
 }
 
-fn pair(limits: RolloutLimits) -> (u64, u64) {
+fn pair(limits: RoleLimits) -> (u64, u64) {
     (limits.max_surge, limits.max_unavailable)
 }
 
@@ -81,9 +81,9 @@ fn one_unresolved_role_blocks_all_targets() {
         {"name": "a", "spec": {"replicas": 2}},
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},
     ]));
-    let open = desired_roles(&spec, |_| None);
-    assert_eq!(unresolved(&open), ["b".into()]);
-    assert_eq!(targets(&spec, &open), None);
+    let without_scaler = desired_roles(&spec, |_| None);
+    assert_eq!(unresolved(&without_scaler), ["b".into()]);
+    assert_eq!(targets(&spec, &without_scaler), None);
     let known = desired_roles(&spec, |_| Some(3));
     assert_eq!(unresolved(&known), []);
     let targets = targets(&spec, &known).unwrap();
@@ -121,10 +121,10 @@ fn limits_are_rounded_and_never_both_zero() {
     ] {
         let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}});
         let spec: LeaderWorkerSetSpec = serde_json::from_value(spec).unwrap();
-        let actual = RolloutLimits::resolve(Some(&spec), desired);
+        let actual = RoleLimits::resolve(Some(&spec), desired);
         assert_eq!(pair(actual), expected, "{limits} of {desired}");
     }
-    let actual = RolloutLimits::resolve(None, 4);
+    let actual = RoleLimits::resolve(None, 4);
     assert_eq!(pair(actual), (0, 1));
 }
 

@@ -72,7 +72,7 @@ pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
     json_patch::merge(&mut object, &patch);
     Arc::new(
         serde_json::from_value::<LeaderWorkerSet>(object)
-            .expect("a set")
+            .expect("a LeaderWorkerSet")
             .into(),
     )
 }
@@ -118,7 +118,7 @@ pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Ch
     }
 }
 
-/// Builds a child as upstream creates it, without the content hash.
+/// Builds a child as upstream (the Go controller) creates it, without the content hash.
 pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Child {
     let child = built_child(ds, slice, revision, role);
     patched(
@@ -182,7 +182,7 @@ fn owner(ds: &str) -> Value {
         "uid": format!("{ds}-uid"), "controller": true})
 }
 
-/// Adds the annotation that the first reconcile writes.
+/// Adds the annotation with each role's `maxUnavailable`, as the first reconcile would.
 fn with_recorded_max_unavailable(mut ds: Ds, children: &Children) -> Ds {
     let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| Some(1))).unwrap_or_default();
     if let Some(value) = MaxUnavailable::update(&ds, &roles, children) {
@@ -236,7 +236,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
     }
 }
 
-/// Builds the observation of a child whose workload has observed `replicas`.
+/// Builds the groups of a child whose leader StatefulSet has observed `replicas`.
 pub(crate) fn current_observation(replicas: u32, groups: Vec<Group>) -> Observation {
     Observation {
         groups,
@@ -247,8 +247,8 @@ pub(crate) fn current_observation(replicas: u32, groups: Vec<Group>) -> Observat
 }
 
 /// Builds a ready group with one pod per sub-role label, leader first. `""` omits the label.
-pub(crate) fn labeled_group(ds: &str, ordinal: u32, labels: &[&str]) -> Group {
-    let leader = format!("{ds}-{ordinal}");
+pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Group {
+    let leader = format!("{child}-{ordinal}");
     let pods = labels.iter().enumerate().map(|(index, label)| {
         let name = if index == 0 {
             leader.clone()
@@ -274,7 +274,7 @@ pub(crate) fn labeled_group(ds: &str, ordinal: u32, labels: &[&str]) -> Group {
     }
 }
 
-/// Builds a set of 10 roles, each with a sub-role of a million replicas.
+/// Builds a DisaggregatedSet of 10 roles, each with a sub-role of a million replicas.
 pub(crate) fn huge(slices: i32, image: &str) -> Ds {
     let pod = json!({"spec": {"containers": [{"name": "main", "image": image}]}});
     let role = |index| {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::fixture::{
     built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
 };
-use super::reconcile::{body, planned, verbs};
+use super::reconcile::{body, format_steps, planned};
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::history::{Entry, list, undo_patch};
@@ -56,6 +56,7 @@ fn writes(observed: &Snapshot) -> Vec<Step> {
     steps
 }
 
+/// Formats the expected write to the ControllerRevision of `version(size)`.
 fn write(verb: &str, size: i32) -> String {
     format!(
         "{verb} ControllerRevision nginx-disagg-{}",
@@ -79,7 +80,7 @@ fn new_and_restored_revisions_get_the_next_number() {
             children(&version(2)),
             &[1, 2].map(version),
         ));
-        assert_eq!(verbs(&steps), [write(verb, size)]);
+        assert_eq!(format_steps(&steps), [write(verb, size)]);
         assert_eq!(body(&steps[0])["revision"], 3);
     }
 }
@@ -121,7 +122,7 @@ fn prunes_the_oldest_unused_revisions() {
         let observed = recorded(ds, children(&version(1)), &[1, 2, 3, 4].map(version));
         let expected: Vec<_> = pruned.iter().map(|size| write("delete", *size)).collect();
         assert_eq!(
-            verbs(&writes(&observed)),
+            format_steps(&writes(&observed)),
             expected,
             "{limit:?} {role_limit:?}"
         );
@@ -129,7 +130,7 @@ fn prunes_the_oldest_unused_revisions() {
 }
 
 #[test]
-fn adopts_orphans_and_ignores_foreign_revisions() {
+fn adopts_orphans_and_ignores_revisions_with_another_owner() {
     for (has_owners, expected) in [(false, vec![Reason::OrphanAdopted; 2]), (true, vec![])] {
         let mut observed = recorded(version(2), vec![], &[1, 2].map(version));
         for revision in &mut observed.revisions {

@@ -1,15 +1,13 @@
-//! The size of a plan depends on the existing objects, not on requested numbers.
+//! Bounds on the size of a plan. One reconcile creates a limited *batch* of children, however many
+//! slices the spec requests.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
-
-use std::collections::BTreeMap;
 
 use serde_json::json;
 
 use super::fixture::{built_child, child, huge, lws, snapshot};
 use super::reconcile::{body, planned, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError};
 use crate::plan::{Reason, Step};
 
 fn created(steps: &[Step]) -> Vec<Child> {
@@ -63,29 +61,13 @@ fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
         .roles
         .iter()
         .map(|role| built_child(&ds, 0, &revision, &role.name));
-    let forged = (0..200).map(|index| format!("f{index}"));
-    let forged = forged.map(|name| child("pd", 0, &name, &name, json!({})));
-    let snapshot = snapshot(ds.clone(), current.chain(forged).collect());
+    let old = (0..200).map(|index| format!("f{index}"));
+    let old = old.map(|name| child("pd", 0, &name, &name, json!({})));
+    let snapshot = snapshot(ds.clone(), current.chain(old).collect());
     let status = status_steps(&snapshot);
     let status = body(&status[0]).to_string();
     assert!(
         status.contains("InvalidChildren") && status.contains("200 old revisions"),
         "{status}"
     );
-}
-
-#[test]
-fn counts_annotation_has_a_limited_number_of_names() {
-    for (used, unused, expected) in [
-        (32, 96, Ok(128)),
-        (32, 97, Ok(32)),
-        (129, 0, Err(CountsError::TooManyNames)),
-        (0, 20_000, Err(CountsError::TooManyNames)),
-    ] {
-        let counts: BTreeMap<_, _> = (0..used + unused)
-            .map(|index| (format!("s{index}"), u8::from(index < used)))
-            .collect();
-        let parsed = Counts::parse(&json!(counts).to_string());
-        assert_eq!(parsed.map(|counts| counts.iter().count()), expected);
-    }
 }

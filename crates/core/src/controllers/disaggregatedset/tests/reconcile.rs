@@ -22,7 +22,8 @@ use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
-/// The revision of the unmodified `nginx` fixture. `69150551` stands for its name under upstream.
+/// The revision of the unmodified `nginx` fixture. Upstream (the Go controller) names it
+/// `69150551`.
 pub(super) const HASH: &str = "907fa611";
 
 pub(super) fn planned(observed: &Snapshot) -> DsPlan {
@@ -35,7 +36,7 @@ pub(super) fn status_steps(observed: &Snapshot) -> Vec<Step> {
 }
 
 /// Formats each step as `verb kind name`.
-pub(super) fn verbs(steps: &[Step]) -> Vec<String> {
+pub(super) fn format_steps(steps: &[Step]) -> Vec<String> {
     steps.iter().map(format_step).collect()
 }
 
@@ -65,7 +66,7 @@ fn creates_children_in_spec_order() {
     let plan = planned(&snapshot(nginx(json!({}), json!({})), vec![]));
     let steps = &plan.plan.steps;
     assert_eq!(
-        verbs(steps),
+        format_steps(steps),
         [
             "create LeaderWorkerSet nginx-disagg-0-907fa611-prefill",
             "create LeaderWorkerSet nginx-disagg-0-907fa611-decode",
@@ -93,7 +94,7 @@ fn hash_version_is_recorded_before_the_first_child() {
     let observed = snapshot(ds, vec![]);
     let plan = planned(&observed);
     assert_eq!(
-        verbs(&plan.plan.steps)[0],
+        format_steps(&plan.plan.steps)[0],
         "patch DisaggregatedSet nginx-disagg"
     );
     assert_eq!(plan.plan.steps[0].on_error, OnError::Stop);
@@ -106,7 +107,7 @@ fn hash_version_is_recorded_before_the_first_child() {
         resource_version, ..
     } = &status[0].intent
     else {
-        panic!("a status")
+        panic!("expected a status patch")
     };
     assert_eq!(
         resource_version.as_deref(),
@@ -130,7 +131,7 @@ fn replicas_and_baseline_share_one_patch() {
     let children = children_at(&nginx(json!({}), json!({})), HASH);
     let plan = planned(&snapshot(ds, children));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         ["patch LeaderWorkerSet nginx-disagg-0-907fa611-prefill"]
     );
     let expected = json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: "5"}}, "spec": {"replicas": 5}});
@@ -156,12 +157,12 @@ fn steady_state_causes_no_requests() {
     assert!(first.plan.steps.is_empty() && first.plan.requeue_after.is_none());
     let written = status_steps(&observed);
     let status = body(&written[0])["status"].clone();
-    let settled = ds_with(
+    let reported = ds_with(
         "nginx-disagg",
         json!(observed.ds.spec),
         json!({"status": status}),
     );
-    let observed = snapshot(settled, children);
+    let observed = snapshot(reported, children);
     assert!(status_steps(&observed).is_empty());
 }
 
@@ -174,7 +175,7 @@ fn adoption_precedes_all_other_writes() {
         .to_vec();
     let plan = planned(&snapshot(ds, children));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         [
             "patch LeaderWorkerSet nginx-disagg-0-69150551-prefill",
             "patch LeaderWorkerSet nginx-disagg-0-69150551-decode",
@@ -191,15 +192,18 @@ fn adoption_precedes_all_other_writes() {
 fn interrupted_adoption_resumes() {
     let ds = nginx(json!({}), json!({}));
     let children = ["prefill", "decode"].map(|role| upstream_child(&ds, 0, "69150551", role));
-    let marked = annotated(ds_annotation::CONTENT_HASH, HASH);
-    let half = vec![patched(&children[0], marked.clone()), children[1].clone()];
+    let with_hash = annotated(ds_annotation::CONTENT_HASH, HASH);
+    let half = vec![
+        patched(&children[0], with_hash.clone()),
+        children[1].clone(),
+    ];
     let plan = planned(&snapshot(ds.clone(), half));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         ["patch LeaderWorkerSet nginx-disagg-0-69150551-decode"]
     );
-    assert_eq!(*body(&plan.plan.steps[0]), marked);
-    let whole = children.map(|child| patched(&child, marked.clone()));
+    assert_eq!(*body(&plan.plan.steps[0]), with_hash);
+    let whole = children.map(|child| patched(&child, with_hash.clone()));
     let observed = snapshot(ds, whole.to_vec());
     assert!(!observed.target.needs_adoption && observed.target.revision == "69150551");
 }
@@ -213,7 +217,7 @@ fn removed_slices_are_deleted_in_all_revisions() {
     children.push(child("nginx-disagg", 3, "old", "y", terminating()));
     let plan = planned(&snapshot(ds, children));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         [
             "delete LeaderWorkerSet nginx-disagg-1-907fa611-decode",
             "delete LeaderWorkerSet nginx-disagg-2-old-x"
@@ -266,7 +270,7 @@ fn name_conflict_is_reported_and_other_roles_continue() {
         .insert(name.into(), lws(name, json!({})));
     let plan = planned(&observed);
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         ["create LeaderWorkerSet nginx-disagg-0-907fa611-decode"]
     );
     assert_eq!(reasons(&plan), ["LWSConflict"]);
@@ -380,7 +384,7 @@ fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     let ds = nginx(json!({}), json!({"replicas": 2}));
     let plan = planned(&rolling(&ds, [(1, 0), (2, 0)]));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         [
             "patch DisaggregatedSet nginx-disagg",
             "patch LeaderWorkerSet nginx-disagg-0-old-prefill",
@@ -416,7 +420,7 @@ fn completion_deletes_all_old_children_if_unchanged() {
     let plan = planned(&rolling(&ds, [(0, 1), (0, 2)]));
     assert_eq!(reasons(&plan), ["RollingUpdateCompleted"]);
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         [
             "delete LeaderWorkerSet nginx-disagg-0-old-prefill",
             "delete LeaderWorkerSet nginx-disagg-0-old-decode"
@@ -484,7 +488,7 @@ fn external() -> Ds {
 fn scaler_is_created_before_children_and_status() {
     let plan = planned(&snapshot(external(), vec![]));
     assert_eq!(
-        verbs(&plan.plan.steps),
+        format_steps(&plan.plan.steps),
         ["create DisaggregatedSetRoleScaler pd-a"]
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
@@ -495,7 +499,7 @@ fn scaler_is_created_before_children_and_status() {
 }
 
 #[test]
-fn foreign_scaler_blocks_all_children() {
+fn scaler_with_another_owner_blocks_all_children() {
     let mut observed = snapshot(external(), vec![]);
     let no_owner = json!({"metadata": {"ownerReferences": null}});
     let foreign = patched_scaler("pd", "a", "", no_owner);
@@ -516,7 +520,7 @@ fn scaler_sets_the_replicas_and_receives_a_status() {
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 4);
     let written = status_steps(&observed);
     assert_eq!(
-        verbs(&written),
+        format_steps(&written),
         [
             "patch DisaggregatedSetRoleScaler pd-a",
             "patch DisaggregatedSet pd"
@@ -526,15 +530,15 @@ fn scaler_sets_the_replicas_and_receives_a_status() {
 
 #[test]
 fn scaler_of_a_static_role_is_deleted() {
-    let set = ds(
+    let ds = ds(
         "pd",
         json!({"roles": [{"name": "a", "spec": {"replicas": 2, "leaderWorkerTemplate": {"workerTemplate": {}}}}]}),
     );
-    let mut observed = snapshot(set, vec![]);
+    let mut observed = snapshot(ds, vec![]);
     observed.scalers = vec![scaler("pd", "a", "", 4)];
     let plan = planned(&observed);
     assert_eq!(
-        verbs(&plan.plan.steps)[0],
+        format_steps(&plan.plan.steps)[0],
         "delete DisaggregatedSetRoleScaler pd-a"
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerDeleted");
@@ -543,13 +547,11 @@ fn scaler_of_a_static_role_is_deleted() {
 
 #[test]
 fn failed_write_skips_only_the_rest_of_its_slice() {
-    let set = nginx(json!({"replicas": 2}), json!({"replicas": 2}));
-    let mut spec = json!(set.spec);
-    spec["slices"] = json!(2);
-    let two = ds("nginx-disagg", spec);
-    let plan = planned(&snapshot(two, vec![]));
-    let parts: Vec<_> = plan.plan.steps.iter().map(|step| step.batch).collect();
-    assert_eq!(parts, [1, 1, 2, 2]);
+    let mut ds = nginx(json!({}), json!({}));
+    ds.spec.slices = Some(2);
+    let plan = planned(&snapshot(ds, vec![]));
+    let batches: Vec<_> = plan.plan.steps.iter().map(|step| step.batch).collect();
+    assert_eq!(batches, [1, 1, 2, 2]);
     let mut steps = plan.plan.steps;
     for step in &mut steps {
         step.on_error = OnError::SkipBatch;
@@ -597,7 +599,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
         "pd", "a", "", 1,
     ))));
     assert!(triggers.ds.contains(&key));
-    let observed = observe(&key, &cache).expect("a set");
+    let observed = observe(&key, &cache).expect("a snapshot");
     assert_eq!(observed.children.list, [owned]);
     assert_eq!(observed.name_conflicts.len(), 1);
     assert_eq!(
@@ -608,7 +610,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     let unlabeled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
     let unlabeled = child("pd", 0, &hash, "a", unlabeled).lws;
     cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(unlabeled)));
-    let observed = observe(&key, &cache).expect("a set");
+    let observed = observe(&key, &cache).expect("a snapshot");
     assert_eq!(observed.name_conflicts.len(), 1);
     let plan = planned(&observed);
     assert!(
@@ -623,7 +625,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
         let label = json!({"metadata": {"labels": {ds_label::SLICE: slice}}});
         let relabeled = patched(&built_child(&observed.ds, 0, &hash, "a"), label).lws;
         cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(relabeled)));
-        let observed = observe(&key, &cache).expect("a set");
+        let observed = observe(&key, &cache).expect("a snapshot");
         assert_eq!(observed.name_conflicts.len(), conflicts, "slice {slice}");
     }
 }

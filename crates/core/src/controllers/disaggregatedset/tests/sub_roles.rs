@@ -9,7 +9,7 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{child, current_observation, ds, labeled_group, patched, snapshot};
-use super::reconcile::{body, planned, reasons, status_steps, verbs};
+use super::reconcile::{body, format_steps, planned, reasons, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
 use crate::model::Ds;
@@ -32,10 +32,10 @@ fn sub_role_specs(x: u32, y: u32) -> Value {
 /// Builds the child of the target revision.
 fn current(ds: &Ds, replicas: u32, annotations: Value) -> Child {
     let revision = snapshot(ds.clone(), vec![]).target.hash;
-    let marked = json!({"metadata": {"annotations": {
+    let patch = json!({"metadata": {"annotations": {
             ds_annotation::CONTENT_HASH: revision, ds_annotation::INITIAL_REPLICAS: replicas.to_string()}},
         "spec": {"replicas": replicas}});
-    let created = child("pd", 0, &revision, "a", marked);
+    let created = child("pd", 0, &revision, "a", patch);
     patched(&created, json!({"metadata": {"annotations": annotations}}))
 }
 
@@ -59,7 +59,7 @@ fn with_groups(ds: Ds, child: Child, groups: &[&str]) -> Snapshot {
 
 fn written(plan: &DsPlan) -> &Value {
     let [step] = plan.plan.steps.as_slice() else {
-        panic!("{:?}", verbs(&plan.plan.steps));
+        panic!("{:?}", format_steps(&plan.plan.steps));
     };
     body(step)
 }
@@ -83,7 +83,7 @@ fn labels_workers_first_and_skips_matching_pods() {
     let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":1}"#));
     let plan = planned(&with_groups(ds, child, &["x x x", "- - y"]));
     let steps = &plan.plan.steps;
-    assert_eq!(verbs(steps), ["patch Pod c-1-1", "patch Pod c-1"]);
+    assert_eq!(format_steps(steps), ["patch Pod c-1-1", "patch Pod c-1"]);
     let label = json!({"metadata": {"labels": {ds_label::SUBROLE: "y"}}});
     assert!(steps.iter().all(|step| *body(step) == label));
     assert!(
@@ -128,7 +128,7 @@ fn terminating_group_is_neither_labeled_nor_awaited() {
             .into_iter()
             .find(|found| found["type"] == "SubRolesAssigned");
         (
-            verbs(&plan.plan.steps),
+            format_steps(&plan.plan.steps),
             assigned.expect("a condition")["status"].clone(),
         )
     };
@@ -190,7 +190,7 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
     );
     let next = reconcile(Some(plan), &["x", "x", "y"]);
     assert_eq!(
-        verbs(&next.plan.steps),
+        format_steps(&next.plan.steps),
         ["patch Pod c-1", "patch Pod c-2"],
         "the highest ordinal passes its label to a remaining group"
     );
@@ -226,7 +226,10 @@ fn removing_sub_roles_clears_labels_then_annotations() {
     let mut annotations = count_annotations(counts);
     json_patch::merge(&mut annotations, &removal);
     let plan = reconcile(annotations.clone(), &["x", "y"]);
-    assert_eq!(verbs(&plan.plan.steps), ["patch Pod c-0", "patch Pod c-1"]);
+    assert_eq!(
+        format_steps(&plan.plan.steps),
+        ["patch Pod c-0", "patch Pod c-1"]
+    );
     let plan = reconcile(annotations, &["-", "-"]);
     let gone = json!({ds_annotation::SUBROLE_REPLICAS: null,
         ds_annotation::INITIAL_SUBROLE_REPLICAS: null, ds_annotation::SUBROLE_PLAN: null});
@@ -267,7 +270,7 @@ fn sub_role_rollout_emits_scaling_events() {
 }
 
 #[test]
-fn reports_a_plan_that_waits_for_the_leader_workload() {
+fn reports_a_plan_that_waits_for_the_leader_stateful_set() {
     let mut annotations = count_annotations(r#"{"x":1,"y":1}"#);
     annotations[ds_annotation::SUBROLE_PLAN] = json!(r#"{"x":1,"y":0}"#);
     let mut observed = rolling(annotations);
@@ -308,7 +311,7 @@ fn invalid_counts_cause_an_error_and_no_writes() {
 }
 
 #[test]
-fn only_the_current_child_follows_the_rollout_budget() {
+fn only_the_target_child_gets_the_new_rollout_limits() {
     let observed = rolling(count_annotations(r#"{"x":1,"y":1}"#));
     assert_eq!(
         written(&planned(&observed))["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"],

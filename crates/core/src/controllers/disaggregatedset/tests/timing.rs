@@ -50,19 +50,19 @@ fn reconcile(ds: &mut Ds, counts: [(i32, i32); 2], second: i64) -> Vec<&'static 
     events
 }
 
-fn is(ds: &Ds, condition: &str) -> bool {
+fn has_condition(ds: &Ds, condition: &str) -> bool {
     find_true(&ds.status.conditions, condition).is_some()
 }
 
 #[test]
 fn drain_waits_for_min_ready_seconds() {
-    for (shared, own, wait) in [
+    for (ds_seconds, role_value, wait) in [
         (Some(30), None, 30),
         (None, Some(20), 20),
         (Some(30), Some(5), 5),
     ] {
-        let mut ds = nginx(json!({}), json!({"minReadySeconds": own}));
-        ds.spec.min_ready_seconds = shared;
+        let mut ds = nginx(json!({}), json!({"minReadySeconds": role_value}));
+        ds.spec.min_ready_seconds = ds_seconds;
         let mut observed = rolling(&ds, [(0, 1), (1, 1)]);
         for observation in observed.observations.values_mut().flatten() {
             for group in &mut observation.groups {
@@ -77,7 +77,10 @@ fn drain_waits_for_min_ready_seconds() {
                 .steps
                 .iter()
                 .any(|step| step.reason == Reason::ChildRolled);
-            assert_eq!(rolls, expected, "{shared:?} {own:?} after {second}s");
+            assert_eq!(
+                rolls, expected,
+                "{ds_seconds:?} {role_value:?} after {second}s"
+            );
             assert!(planned.blocked.is_empty());
         }
     }
@@ -106,9 +109,9 @@ fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
 #[test]
 fn children_get_only_min_ready_seconds_and_no_rollout() {
     let before = reporting(&nginx(json!({}), json!({})), [(1, 1), (2, 2)]);
-    let own =
+    let role_value =
         json!({"minReadySeconds": 0, "progressDeadlineSeconds": 9, "revisionHistoryLimit": 1});
-    let mut ds = nginx(json!({}), own);
+    let mut ds = nginx(json!({}), role_value);
     ds.spec.min_ready_seconds = Some(30);
     let steps = planned(&snapshot(ds, before.children.list)).plan.steps;
     let patches: Vec<Value> = steps
@@ -127,7 +130,7 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
     (ds.spec.min_ready_seconds, ds.spec.progress_deadline_seconds) = (Some(30), Some(60));
     for (second, ready) in [(0, 2), (20, 0), (59, 2)] {
         assert!(reconcile(&mut ds, [(1, 1), (ready, 0)], second).is_empty());
-        assert!(is(&ds, "Progressing") && !is(&ds, "Available"));
+        assert!(has_condition(&ds, "Progressing") && !has_condition(&ds, "Available"));
     }
     let soaking = [(1, 1), (2, 0)];
     let requeue = plan(&reporting(&ds, soaking), at(45)).plan.requeue_after;
@@ -137,14 +140,18 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
         ["ProgressDeadlineExceeded"]
     );
     assert!(reconcile(&mut ds, [(1, 1), (0, 0)], 79).is_empty());
-    assert!(is(&ds, "Stalled") && !is(&ds, "Progressing") && !is(&ds, "Reconciling"));
+    assert!(
+        has_condition(&ds, "Stalled")
+            && !has_condition(&ds, "Progressing")
+            && !has_condition(&ds, "Reconciling")
+    );
 
     reconcile(&mut ds, [(1, 1), (2, 2)], 200);
-    assert!(is(&ds, "Available") && !is(&ds, "Stalled"));
+    assert!(has_condition(&ds, "Available") && !has_condition(&ds, "Stalled"));
     for second in [300, 900] {
         reconcile(&mut ds, [(0, 0), (0, 0)], second);
         assert!(
-            !is(&ds, "Stalled"),
+            !has_condition(&ds, "Stalled"),
             "a failure after the rollout has no deadline"
         );
     }
@@ -152,7 +159,7 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
 
 #[test]
 fn deadline_is_that_of_the_awaited_roles() {
-    for (shared, [prefill, decode], expected) in [
+    for (ds_seconds, [prefill, decode], expected) in [
         (Some(60), [0, 2], Some(60)),
         (Some(60), [1, 0], Some(600)),
         (Some(60), [0, 0], Some(600)),
@@ -160,11 +167,11 @@ fn deadline_is_that_of_the_awaited_roles() {
         (None, [0, 2], None),
     ] {
         let mut ds = nginx(json!({}), json!({"progressDeadlineSeconds": 600}));
-        ds.spec.progress_deadline_seconds = shared;
+        ds.spec.progress_deadline_seconds = ds_seconds;
         let stalls_at = [0, 59, 60, 599, 600].into_iter().find(|second| {
             reconcile(&mut ds, [(prefill, prefill), (decode, decode)], *second);
-            is(&ds, "Stalled")
+            has_condition(&ds, "Stalled")
         });
-        assert_eq!(stalls_at, expected, "{shared:?} {prefill} {decode}");
+        assert_eq!(stalls_at, expected, "{ds_seconds:?} {prefill} {decode}");
     }
 }

@@ -547,18 +547,18 @@ fn repeatedly_deleted_sts_is_recreated_with_backoff() {
 
 /// Creation timestamps come from the API server's clock, which can differ from the manager's.
 #[test]
-fn sts_backoff_survives_clock_skew() {
+fn sts_backoff_tolerates_clock_skew() {
     for skew_seconds in [-3600, 3600] {
         let mut fixture = with_leader(json!({}));
-        let create_and_lose = |fixture: &mut Fixture| {
+        let create_and_delete = |fixture: &mut Fixture| {
             assert_created(&fixture.reconcile("x-0"));
             let created =
                 json!({"creationTimestamp": time(fixture.now_seconds + skew_seconds).to_string()});
             fixture.edit(Kind::StatefulSet, "x-0", json!({"metadata": created}));
             fixture.remove(Kind::StatefulSet, "x-0");
         };
-        create_and_lose(&mut fixture);
-        create_and_lose(&mut fixture);
+        create_and_delete(&mut fixture);
+        create_and_delete(&mut fixture);
         assert_waits(&fixture.reconcile("x-0"), 4);
     }
 }

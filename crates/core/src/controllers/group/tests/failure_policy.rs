@@ -86,7 +86,7 @@ fn deletions(result: &Reconciled) -> Vec<(&str, Option<u32>)> {
 }
 
 #[test]
-fn first_rule_applies_to_a_container_and_the_most_severe_to_the_group() {
+fn first_matching_rule_applies_per_container_and_the_most_severe_action_wins() {
     for (leader, worker, expected) in [
         (vec![], vec![("log", 42)], None),
         (vec![("proxy", 2)], vec![], None),
@@ -151,7 +151,7 @@ fn crash_counts_if_a_disruption_target_was_never_evicted() {
 }
 
 #[test]
-fn eviction_stays_uncounted_and_graceful_across_a_backoff() {
+fn crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period() {
     let mut fixture = with_rules();
     let limits = json!({"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 30}});
     fixture.edit_spec(json!({"leaderWorkerTemplate": limits}));
@@ -198,7 +198,7 @@ fn decision_of_another_leader_has_no_effect() {
     assert_no_op(&fixture.reconcile("x-1"));
 }
 
-/// Asserts that the group fails exactly at `second`, within its restart budget.
+/// Asserts that the group fails exactly at `second`, and is recreated with a counted restart.
 #[track_caller]
 fn assert_deadline(mut fixture: Fixture, second: i64, reason: &str) {
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
@@ -216,7 +216,7 @@ fn with_deadlines() -> Fixture {
 }
 
 #[test]
-fn startup_deadline_runs_from_the_last_binding() {
+fn startup_deadline_starts_when_the_last_pod_is_scheduled() {
     let mut fixture = with_deadlines();
     fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": null}}));
     fixture.now_seconds = 5000;
@@ -280,7 +280,7 @@ fn status_names_the_first_crash_without_a_policy() {
 }
 
 #[test]
-fn deleted_leader_is_listed_only_if_it_was_disrupted() {
+fn deleted_leader_is_a_recent_failure_only_if_it_was_disrupted() {
     let mut fixture = running(Value::Null);
     fixture.terminate(Kind::Pod, "x-0");
     assert_eq!(fixture.reconcile("x-0").plan.failure, None);

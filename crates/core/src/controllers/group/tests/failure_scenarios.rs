@@ -257,7 +257,7 @@ fn pending_recreation_follows_the_backoff_settings_and_policy() {
 }
 
 #[test]
-fn pending_worker_does_not_postpone_a_marked_group() {
+fn pending_worker_does_not_postpone_recreation_after_the_backoff() {
     let mut fixture =
         with_template(json!({"restartPolicy": "RecreateGroupAfterStart", "restartBackoff": {}}));
     fixture.add_group(0);
@@ -301,13 +301,13 @@ fn exhausted_group_is_released_when_the_partition_reaches_it() {
 }
 
 #[test]
-fn backoff_marker_holds_the_time_and_any_value_counts() {
-    let marker = annotation::GROUP_RECREATE_PENDING;
+fn recreate_pending_annotation_holds_the_time_but_any_nonempty_value_counts() {
+    let key = annotation::GROUP_RECREATE_PENDING;
     let mut fixture = with_template(json!({"restartBackoff": {}}));
     fixture.add_group(0);
     for (value, recreated) in [("2026-10-16T08:00:00Z", true), ("true", true), ("", false)] {
         let mut fixture = fixture.clone();
-        fixture.annotate("x-0", marker, value);
+        fixture.annotate("x-0", key, value);
         fixture.now_seconds = 10;
         fixture.reconcile("x-0");
         assert_eq!(
@@ -319,7 +319,7 @@ fn backoff_marker_holds_the_time_and_any_value_counts() {
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     assert_eq!(
-        fixture.pod("x-0")["metadata"]["annotations"][marker],
+        fixture.pod("x-0")["metadata"]["annotations"][key],
         "2027-01-15T08:00:00Z"
     );
 }

@@ -2,7 +2,8 @@
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. A
-//! *tombstone* is the last observed state of a deleted worker pod.
+//! *tombstone* is the last observed state of a deleted worker pod. In test names, `after_start` is
+//! the restart policy `RecreateGroupAfterStart`.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
@@ -271,7 +272,7 @@ fn only_restarts_and_worker_deletions_are_failures() {
 }
 
 #[test]
-fn worker_counts_only_if_its_owners_lead_to_the_leader() {
+fn worker_counts_only_if_its_owner_chain_ends_at_the_leader() {
     for (owners, recreated) in [
         (owner("Pod", "x-0", "x-0#1"), true),
         (owner("Pod", "x-0", "x-0#0"), false),

@@ -1,7 +1,8 @@
 //! Builds cached objects and plans a group from them.
 //!
 //! Planned writes are copied back into the objects, so that a test can inspect them and plan again.
-//! They never fail: conflicts, stale caches and Kubernetes controllers belong to the simulator.
+//! The writes never fail. Conflicts, stale caches and the Kubernetes controllers are tested in the
+//! simulator (`crates/sim`).
 
 use std::collections::BTreeMap;
 
@@ -66,7 +67,7 @@ impl Reconciled {
         let on_success = self.steps().iter().flat_map(|step| &step.on_success);
         let events = self.plan.plan.events.iter().chain(on_success);
         events
-            .map(|n| format!("{}: {}", n.reason, n.note))
+            .map(|event| format!("{}: {}", event.reason, event.note))
             .collect()
     }
 
@@ -79,7 +80,9 @@ impl Reconciled {
             .collect()
     }
 
-    /// Returns the writes as `<verb> <kind> <name>`, except for the record of the worker UIDs.
+    /// Returns the writes as `<verb> <kind> <name>`, except for the patch that annotates the leader
+    /// with its worker UIDs. The verb `condition` sets a pod condition, and `verify` reads an
+    /// object.
     pub fn writes(&self) -> Vec<String> {
         let steps = self.steps().iter();
         steps

@@ -1,4 +1,5 @@
-//! Creation, readiness and failures of groups with Hash identity.
+//! Creation, readiness and failures of groups with `groupIdentity: Hash`, which are identified by a
+//! generated key and whose leaders belong to a Deployment.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r` and groups of 3 pods.
 //! Workers are named `<leader hostname>-<ordinal>`. An *exhausted* group is stopped because it
@@ -233,7 +234,7 @@ fn group_that_loses_its_workers_becomes_unready() {
     assert_eq!(
         result.writes(),
         [format!("condition Pod {LEADER}")],
-        "a worker name is still held"
+        "the terminating worker still has a name that a new StatefulSet needs"
     );
     assert_eq!(group_ready(&fixture), NOT_READY);
 }
@@ -297,8 +298,8 @@ fn workers_use_the_revision_of_their_leader() {
 
 #[test]
 fn leader_with_a_broken_owner_chain_is_ignored() {
-    type Break = fn(&mut Fixture);
-    let breaks: [(&str, Break); 3] = [
+    type Edit = fn(&mut Fixture);
+    let cases: [(&str, Edit); 3] = [
         ("another ReplicaSet", |fixture| {
             fixture.set_owners(Kind::Pod, LEADER, &owner("ReplicaSet", "x-rs", "another"));
         }),
@@ -309,9 +310,9 @@ fn leader_with_a_broken_owner_chain_is_ignored() {
             fixture.remove(Kind::Deployment, "x")
         }),
     ];
-    for (case, breaks) in breaks {
+    for (case, break_chain) in cases {
         let mut fixture = with_leader(json!({}));
-        breaks(&mut fixture);
+        break_chain(&mut fixture);
         let result = fixture.reconcile(LEADER);
         assert!(result.writes().is_empty(), "{case}");
     }
@@ -347,7 +348,7 @@ fn deleted_worker_is_matched_by_its_leader_annotation() {
 }
 
 #[test]
-fn after_start_waits_for_a_pending_worker() {
+fn recreate_after_start_policy_waits_for_a_pending_worker() {
     let policy = json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart"}});
     let mut fixture = hash_lws(policy);
     add_group(&mut fixture, LEADER, KEY, 1);
@@ -498,7 +499,7 @@ fn release_clears_the_restart_count() {
             format!("{{\"{REVISION}/{KEY}\":1,\"r0/a\":2}}"),
             r#"{"r0/a":2}"#,
         ),
-        ("no JSON".to_owned(), "no JSON"),
+        ("malformed".to_owned(), "malformed"),
     ] {
         let mut fixture = exhausted(2);
         fixture.set_restart_counts(&stored);

@@ -1,4 +1,5 @@
-//! Pods that copy the labels and the owner reference of a member.
+//! Pods that copy the labels and the owner reference of a leader or worker, and must not count as
+//! members of its group.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
@@ -13,6 +14,7 @@ use crate::model::Kind;
 use crate::model::membership::retain_members;
 use crate::model::unsupported::Unsupported;
 
+/// Adds a copy of the pod `original` under another name, with a merge patch applied.
 fn copy(fixture: &mut Fixture, original: &str, name: &str, patch: Value) {
     let mut pod = fixture.pod(original).clone();
     json_patch::merge(
@@ -89,7 +91,7 @@ fn hash_leader_counts_only_if_a_replica_set_owns_or_will_adopt_it() {
 }
 
 #[test]
-fn leader_cannot_choose_the_names_of_its_children() {
+fn leader_cannot_choose_the_name_of_its_service_or_worker_sts() {
     for (policy, field) in [("Shared", "hostname"), ("UniquePerReplica", "subdomain")] {
         let spec = json!({"networkConfig": {"subdomainPolicy": policy}});
         let (mut ordinal, mut hashed) = (Fixture::new(spec.clone()), hash::hash_lws(spec));

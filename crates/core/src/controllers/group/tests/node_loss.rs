@@ -1,4 +1,5 @@
-//! The deadlines and safety limits of `failurePolicy.nodeLost`.
+//! The deadlines and safety limits of `failurePolicy.nodeLost`. A node is *lost* if it is not Ready
+//! or was deleted. The *restart budget* is `maxGroupRestarts`.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
@@ -40,8 +41,8 @@ fn bind_pods(fixture: &mut Fixture) {
     }
 }
 
-/// Starts the group of leader `x-0` and loses a worker's node. Asserts that only the leader is
-/// deleted, and then removes the group as the garbage collector would.
+/// Starts the group of leader `x-0` and makes a worker's node unreachable. Asserts that only the
+/// leader is deleted, and then removes the group as the garbage collector would.
 pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
     fixture.edit_spec(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 30}}}));
     fixture.reconcile("x-0");
@@ -63,7 +64,8 @@ fn with_policy() -> Fixture {
     }))
 }
 
-/// Asserts that nothing happens before `second`, and returns the checks and deletions then.
+/// Asserts that nothing happens before `second`, and returns the steps that are planned at
+/// `second`.
 #[track_caller]
 fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
     fixture.now_seconds = second - 1;
@@ -72,6 +74,7 @@ fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
     fixture.reconcile("x-0").writes()
 }
 
+/// Returns the steps that recreate group 0 after the loss of `node`.
 fn recreation(node: &str) -> Vec<String> {
     vec![format!("verify Node {node}"), "delete Pod x-0".to_owned()]
 }
@@ -202,11 +205,11 @@ fn force_deleted_leader_still_waits_for_its_workers() {
 }
 
 #[test]
-fn force_deletion_has_safety_limits() {
+fn pod_is_not_force_deleted_unless_it_is_safe_and_enabled() {
     for limit in [
         "ready",
         "reachable",
-        "most lost",
+        "most nodes lost",
         "not enabled",
         "finalizer",
     ] {
@@ -214,7 +217,7 @@ fn force_deletion_has_safety_limits() {
         match limit {
             "ready" => drop(set_node(&mut fixture, "x-0-1", "True", 1)),
             "reachable" => drop(set_node(&mut fixture, "x-0-1", "False", 1)),
-            "most lost" => drop(set_node(&mut fixture, "x-0-2", "Unknown", 1)),
+            "most nodes lost" => drop(set_node(&mut fixture, "x-0-2", "Unknown", 1)),
             "not enabled" => fixture.edit_spec(
                 json!({"failurePolicy": {"nodeLost": {"forceDeleteAfterSeconds": null}}}),
             ),

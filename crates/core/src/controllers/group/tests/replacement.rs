@@ -1,4 +1,5 @@
-//! Parallel termination and the replacement scheduling gate.
+//! `podTerminationPolicy: Parallel`, and the scheduling gate that holds a new leader back until the
+//! previous group with its index is gone.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. An
@@ -159,7 +160,7 @@ fn gated_leader_gets_only_its_service() {
 }
 
 #[test]
-fn retained_group_does_not_gate_other_indexes() {
+fn exhausted_group_does_not_keep_other_leaders_gated() {
     let mut fixture = gated();
     fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.terminate(Kind::Pod, "x-0");

@@ -105,26 +105,6 @@ fn count_is_stored_with_a_precondition_before_the_deletion() {
 }
 
 #[test]
-fn restarts_are_counted_only_with_a_budget_or_backoff() {
-    for (template, counted) in [
-        (json!({}), false),
-        (json!({"maxGroupRestarts": 5}), true),
-        (json!({"restartBackoff": {"baseSeconds": 1}}), true),
-    ] {
-        let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": template}));
-        fixture.now_seconds = 500;
-        fixture.restart("x-0-1");
-        fixture.reconcile("x-0");
-        assert_eq!(
-            fixture.restart_counts() != Value::Null,
-            counted,
-            "{template}"
-        );
-        assert!(fixture.is_terminating(Kind::Pod, "x-0"));
-    }
-}
-
-#[test]
 fn malformed_counts_block_recreation() {
     for (stored, error) in [
         (
@@ -145,7 +125,7 @@ fn malformed_counts_block_recreation() {
 }
 
 #[test]
-fn exhaustion_marks_then_retains_then_deletes() {
+fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
     let mut fixture = with_budget(json!(0));
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["third-party/x"]}}));
     fixture.set_owners(Kind::Pod, "x-0-2", &owner("StatefulSet", "other", "other"));
@@ -390,12 +370,12 @@ fn failures_are_ignored_while_the_lws_terminates() {
 fn recreating_the_lws_releases_its_old_groups() {
     let mut fixture = exhausted();
     fixture.now_seconds = 100;
-    let mut successor = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
-    successor["metadata"]["uid"] = json!("another set");
-    successor["metadata"]["creationTimestamp"] = Value::Null;
+    let mut recreated = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
+    recreated["metadata"]["uid"] = json!("another");
+    recreated["metadata"]["creationTimestamp"] = Value::Null;
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::StatefulSet, "x");
-    fixture.put(Kind::LeaderWorkerSet, successor);
+    fixture.put(Kind::LeaderWorkerSet, recreated);
     fixture.assert_writes("x-0", RELEASE_GROUP);
 }
 

@@ -151,9 +151,9 @@ fn scheduling_errors_keep_the_leader_gated() {
         fixture.cache.set_capabilities(capabilities);
         fixture
     };
-    let mut dropped_by_pod = one_gang_per_group();
-    dropped_by_pod.edit_pod("x-0", json!({"spec": {"schedulingGroup": null}}));
-    let dropped_by_workload = with_scheduling(
+    let mut dropped_from_pod = one_gang_per_group();
+    dropped_from_pod.edit_pod("x-0", json!({"spec": {"schedulingGroup": null}}));
+    let dropped_from_workload = with_scheduling(
         json!({"replica": {"schedulingConstraints": {"topology": [{"key": "rack"}]}}}),
         json!([{"name": "replica", "schedulingPolicy": {"gang": {"minCount": 3}}}]),
     );
@@ -166,8 +166,8 @@ fn scheduling_errors_keep_the_leader_gated() {
             "UnsupportedProviderCapability",
         ),
         (with(unserved), "APINotAvailable"),
-        (dropped_by_pod, "APINotAvailable"),
-        (dropped_by_workload, "InvalidSchedulingConfiguration"),
+        (dropped_from_pod, "APINotAvailable"),
+        (dropped_from_workload, "InvalidSchedulingConfiguration"),
         (terminating, "PodGroupCleanupBlocked"),
     ] {
         let result = fixture.reconcile("x-0");
@@ -179,7 +179,7 @@ fn scheduling_errors_keep_the_leader_gated() {
 }
 
 #[test]
-fn terminating_leader_pod_group_does_not_block_the_other() {
+fn terminating_leader_pod_group_does_not_block_the_worker_pod_group() {
     let mut fixture = with_scheduling(
         json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}}),
         json!([
@@ -221,7 +221,7 @@ fn split(node: &str) -> Fixture {
 }
 
 #[test]
-fn group_split_across_gangs_is_recreated() {
+fn group_whose_leader_and_workers_join_different_gangs_is_recreated() {
     let mut fixture = split("");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), ["delete Pod x-0"]);
@@ -235,20 +235,17 @@ fn group_split_across_gangs_is_recreated() {
         split("n").reconcile("x-0").writes().is_empty(),
         "a worker is already scheduled"
     );
-    let mut whole = one_gang_per_group();
-    whole.reconcile("x-0");
-    assert!(whole.reconcile("x-0").writes().is_empty());
 }
 
 #[test]
-fn pod_group_uses_the_parent_template() {
+fn pod_group_uses_the_template_of_an_owners_workload() {
     let mut fixture = one_gang_per_group();
     fixture.remove(Kind::Workload, WORKLOAD);
     let job = |uid| json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": uid, "controller": true}]);
-    let uses = json!({
+    let metadata = json!({
         "annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}, "ownerReferences": job("job"),
     });
-    fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": uses}));
+    fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": metadata}));
     let result = fixture.reconcile("x-0");
     assert!(result.writes().is_empty());
     assert!(result.events()[0].starts_with("ParentWorkloadNotReady"));

@@ -59,15 +59,21 @@ fn pod_group_precedes_the_workers_and_is_never_updated() {
 }
 
 #[test]
-fn leader_ready_policy_sets_min_member_to_one() {
-    for (spec, members) in [
-        (json!({"startupPolicy": "LeaderReady"}), 1),
-        (json!({"startupPolicy": "LeaderCreated"}), 3),
+fn min_member_is_the_group_size_unless_the_leader_must_be_scheduled_first() {
+    let leader_ready = with_volcano(json!({"startupPolicy": "LeaderReady"}));
+    let mut resized = with_volcano(json!({"startupPolicy": "LeaderCreated"}));
+    resized.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
+    let mut exclusive = with_volcano(json!({}));
+    exclusive.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    exclusive.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    for (case, mut fixture, expected) in [
+        ("LeaderReady", leader_ready, 1),
+        ("exclusive placement", exclusive, 1),
+        ("size at the leader's revision", resized, 3),
     ] {
-        let mut fixture = with_volcano(spec);
         fixture.reconcile("x-0");
         let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
-        assert_eq!(group["spec"]["minMember"], members);
+        assert_eq!(group["spec"]["minMember"], expected, "{case}");
     }
 }
 
@@ -141,15 +147,6 @@ fn uncached_pod_group_is_checked_when_the_create_conflicts() {
 }
 
 #[test]
-fn pod_group_uses_the_size_of_its_revision() {
-    let mut fixture = with_volcano(json!({}));
-    fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
-    fixture.reconcile("x-0");
-    let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
-    assert_eq!(group["spec"]["minMember"], 3);
-}
-
-#[test]
 fn missing_crd_blocks_the_workers() {
     let mut fixture = with_volcano(json!({}));
     fixture.cache.set_capabilities(Capabilities {
@@ -160,16 +157,6 @@ fn missing_crd_blocks_the_workers() {
     let message = "the API server does not serve PodGroup of scheduling.volcano.sh/v1beta1";
     assert_blocked(&result, message);
     assert_eq!(result.events(), [format!("APINotAvailable: {message}")]);
-}
-
-#[test]
-fn exclusive_placement_sets_min_member_to_one() {
-    let mut fixture = with_volcano(json!({}));
-    fixture.annotate_lws(annotation::EXCLUSIVE_TOPOLOGY, "rack");
-    fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
-    fixture.reconcile("x-0");
-    let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
-    assert_eq!(group["spec"]["minMember"], 1);
 }
 
 /// Volcano generates a PodGroup for a pod that references none. New workers of such a leader still

@@ -1,4 +1,5 @@
-//! Recording the workers of a group, and detecting their loss after a manager restart.
+//! The *record* of a group's worker UIDs in an annotation of its leader, which reveals workers that
+//! were deleted while the manager was down.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.

@@ -1,9 +1,9 @@
-//! Keeps a scale-up from blocking a rollout with Hash identity.
+//! Keeps a scale-up from blocking a rollout with `groupIdentity: Hash`.
 //!
 //! A Deployment subtracts `maxUnavailable` from its new replica count. On a full cluster the added
 //! groups stay pending, so it would never delete the old groups whose resources they need. The
 //! controller therefore records the *baseline*, the number of groups before the rollout, and raises
-//! `maxUnavailable` so that the minimum of ready groups refers to the baseline.
+//! `maxUnavailable` by the number of groups that were added since.
 
 use lws_api::names::label;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Classifies and counts the leader pods of a LeaderWorkerSet with Hash identity.
+//! Classifies and counts the leader pods of a LeaderWorkerSet with `groupIdentity: Hash`.
 //!
 //! A *slot* is one of the `spec.replicas` places for a group.
 
@@ -11,13 +11,14 @@ use crate::model::Pod;
 /// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaderState {
-    /// Out of restart budget. The pod is retained, usually while terminating, and keeps its slot.
+    /// Its group exceeded `maxGroupRestarts`. A finalizer keeps the pod, which is usually
+    /// terminating, and it keeps its slot.
     Exhausted,
     /// Being deleted.
     Terminating,
-    /// Waiting behind the replacement scheduling gate.
+    /// Has the scheduling gate with which every new leader starts.
     Gated,
-    /// Past the gate: schedulable or running.
+    /// Its scheduling gate has been removed, so it is schedulable or running.
     Admitted,
 }
 
@@ -39,7 +40,7 @@ impl LeaderState {
         matches!(self, Self::Gated | Self::Admitted)
     }
 
-    /// Returns whether the group's restart count is still unavailable to a replacement.
+    /// Returns whether the group still uses its restart count, so that no replacement inherits it.
     pub(crate) fn owns_restart_count(self) -> bool {
         self != Self::Terminating
     }

@@ -1,23 +1,26 @@
 //! Passes `minReadySeconds` on to the leader Deployment.
 //!
-//! The Deployment sees only leaders, and a leader learns of a failed worker through its readiness
-//! gate. While no manager runs, the Deployment would count a broken group as available and delete
-//! another old one. So it gets a longer period until the controller has confirmed each new group.
+//! The Deployment sees only leader pods. When a worker fails, the group controller makes the leader
+//! unready through a readiness gate. If that controller is down, the Deployment would count a
+//! broken group as available and delete another old one. So the Deployment gets a higher
+//! `minReadySeconds` while a new group is *unconfirmed*: its leader is ready, but not all of its
+//! pods have been ready for `minReadySeconds`.
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use k8s_openapi::api::apps::v1::DeploymentSpec;
+use serde_json::Value;
 
 use super::leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
 use crate::model::Pod;
 use crate::model::availability::available_at;
-use crate::resources::group_size;
+use crate::resources::{group_size, spec_patch};
 
-/// The manager outage that the longer period covers. It is finite, so that a leader that keeps
-/// becoming unready cannot prevent the others from being counted.
-const CONFIRMATION_SECONDS: i32 = 120;
+/// The seconds added to `minReadySeconds`, and thus the longest controller outage that is covered.
+/// The limit keeps one flapping leader from blocking the rollout indefinitely.
+const OUTAGE_MARGIN_SECONDS: i32 = 120;
 /// The default `progressDeadlineSeconds` of a Deployment.
 const DEFAULT_DEADLINE_SECONDS: i32 = 600;
 
@@ -37,8 +40,8 @@ pub(super) fn unconfirmed<'a>(
 
 /// Returns the seconds by which a group became ready later than its leader, up to `now`.
 ///
-/// A worker can fail and recover before the readiness gate closes. That restarts the period of the
-/// group, but not the period that the Deployment measures.
+/// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
+/// again for the group, but not for the Deployment.
 fn worker_delay(snapshot: &Snapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
     let period = snapshot.lws.spec.min_ready_seconds;
     let delay = match snapshot.availability.available_at(leader) {
@@ -48,7 +51,7 @@ fn worker_delay(snapshot: &Snapshot, leader: &Pod, now: Timestamp) -> Option<i32
     delay.as_secs().max(0).try_into().ok()
 }
 
-/// Sets `minReadySeconds` of the desired Deployment, so that it counts no `unconfirmed` leader.
+/// Sets `minReadySeconds` of the desired Deployment, so that no `unconfirmed` leader is available.
 pub(super) fn apply(
     deployment: &mut Value,
     snapshot: &Snapshot,
@@ -65,13 +68,14 @@ pub(super) fn apply(
             .iter()
             .filter_map(|leader| worker_delay(snapshot, leader, now));
         seconds = seconds
-            .saturating_add(CONFIRMATION_SECONDS)
+            .saturating_add(OUTAGE_MARGIN_SECONDS)
             .saturating_add(delays.max().unwrap_or(0));
     }
-    // The Deployment's own deadline is not used, but the API server requires it to be greater.
-    let fields = json!({
-        "minReadySeconds": seconds.min(i32::MAX - 1),
-        "progressDeadlineSeconds": seconds.saturating_add(DEFAULT_DEADLINE_SECONDS),
+    // The Deployment's own deadline is not used, but it must exceed `minReadySeconds`.
+    let patch = spec_patch(&DeploymentSpec {
+        min_ready_seconds: Some(seconds.min(i32::MAX - 1)),
+        progress_deadline_seconds: Some(seconds.saturating_add(DEFAULT_DEADLINE_SECONDS)),
+        ..Default::default()
     });
-    json_patch::merge(deployment, &json!({"spec": fields}));
+    json_patch::merge(deployment, &patch);
 }

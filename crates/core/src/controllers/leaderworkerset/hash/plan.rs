@@ -1,4 +1,4 @@
-//! Plans the writes for a LeaderWorkerSet with Hash identity.
+//! Plans the writes for a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
 //!
 //! Leader scheduling gates are removed here because groups are reconciled concurrently and could
 //! each take the same free slot. Reconciles of one LWS are serialized, and each waits until the
@@ -21,7 +21,7 @@ use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, Workl
 use crate::controllers::leaderworkerset::plan::{
     self, Blocked, LwsPlan, StatusInput, WorkloadWrite,
 };
-use crate::controllers::leaderworkerset::plan_builder::{PlanBuilder, write_counts};
+use crate::controllers::leaderworkerset::plan_builder::{PlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::scheduling::GangReadiness;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
@@ -43,8 +43,8 @@ pub(in crate::controllers::leaderworkerset) struct HashStatusInput {
     pub owns_deployment: bool,
 }
 
-/// Plans restart counts, scheduling gates, the revision, the Workload and PodGroups, the Deployment
-/// and the Service.
+/// Plans restart counts, scheduling gates, the revision, the gang scheduling objects, the
+/// Deployment and the Service.
 pub(in crate::controllers::leaderworkerset) fn plan(
     snapshot: &Snapshot,
     now: Timestamp,
@@ -75,7 +75,7 @@ impl<'a> HashPlanner<'a> {
     fn plan(mut self, now: Timestamp) -> LwsPlan {
         self.builder.reconcile_ownership();
         let admitted = self.admitted();
-        let lws_patch_step = self.write_counts(&admitted);
+        let lws_patch_step = self.write_restart_counts(&admitted);
         for leader in &admitted {
             let step = scheduling_gate::remove_gate(self.builder.lws, leader);
             self.builder.push(step.on_error(OnError::Continue));
@@ -107,7 +107,7 @@ impl<'a> HashPlanner<'a> {
         let leaders = self.builder.leader_template(pod_group);
         let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
         apply_baseline(&mut desired, self.limits, self.baseline);
-        // Only a rollout has a baseline.
+        // A higher `minReadySeconds` is needed only during a rollout.
         let unconfirmed: &[&Pod] = match self.baseline {
             Some(_) => &self.unconfirmed,
             None => &[],
@@ -130,7 +130,7 @@ impl<'a> HashPlanner<'a> {
             replicas: groups(self.limits.desired_replicas),
             max_groups: groups(self.limits.max_replicas()),
             // The Deployment does not count new groups that are ready but not yet available, so it
-            // keeps that many old groups more.
+            // keeps one more old group for each.
             min_ready: groups(self.limits.floor(self.baseline))
                 .saturating_add(self.unconfirmed.len()),
             policy: lws.spec.group_replacement_policy(),
@@ -157,8 +157,8 @@ impl<'a> HashPlanner<'a> {
 
     /// Prunes restart counts and transfers them to `admitted`. Returns the index of the step.
     ///
-    /// This must succeed before a gate is removed, or the group would start with a fresh budget.
-    fn write_counts(&mut self, admitted: &[&Arc<Pod>]) -> Option<usize> {
+    /// This must succeed before a gate is removed, or the group would start with a count of 0.
+    fn write_restart_counts(&mut self, admitted: &[&Arc<Pod>]) -> Option<usize> {
         let (lws, leaders) = (self.builder.lws, &self.builder.snapshot.leaders);
         let mut counts = self.builder.restart_counts()?;
         let invalid_keys = counts.keys_without_revision();
@@ -184,14 +184,15 @@ impl<'a> HashPlanner<'a> {
         let reason = match (inherited, pruned) {
             (true, _) => Reason::CountInherited,
             (false, true) => Reason::CountsObsolete,
-            // The cached LWS may lack the count that the group controller has just stored.
+            // The cached LWS may lack a count that the group controller has just stored, so check
+            // that it is current.
             (false, false) if is_counting && !admitted.is_empty() => {
                 let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
                 return Some(self.builder.push(check.on_error(OnError::SkipToStatus)));
             }
             (false, false) => return None,
         };
-        let step = write_counts(lws, &counts, reason).on_error(OnError::SkipToStatus);
+        let step = write_restart_counts(lws, &counts, reason).on_error(OnError::SkipToStatus);
         Some(self.builder.push(step))
     }
 }

@@ -1,4 +1,4 @@
-//! Decides which gated Hash leaders may be scheduled.
+//! Decides which new leaders may be scheduled, for `groupIdentity: Hash`.
 //!
 //! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
 //! resources. New leaders therefore start with a scheduling gate. One is *admitted* (ungated) if:
@@ -9,7 +9,8 @@
 //!
 //! All gated leaders are decided from one snapshot, so two never take the same slot.
 //!
-//! [`LeaderState`] defines when a leader is live or exhausted.
+//! A leader is *exhausted* if its group is stopped because it exceeded `maxGroupRestarts`. It is
+//! *live* if it is neither exhausted nor terminating.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::model::Pod;
 pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
-    /// Revision of the Deployment; empty if the LWS controls none.
+    /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.
     pub revision: &'a str,
     /// Desired number of groups.
     pub replicas: usize,
@@ -150,7 +151,7 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            torn_down_groups(input.pods) + surplus_groups(input)
+            terminating_groups(input.pods) + surplus_groups(input)
         }
     }
 }
@@ -176,7 +177,7 @@ enum GroupId<'a> {
 }
 
 /// Counts the groups that still have a pod but no live leader.
-fn torn_down_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
+fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();

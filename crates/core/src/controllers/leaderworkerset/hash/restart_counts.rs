@@ -1,10 +1,10 @@
-//! Carries restart counts across the recreation of Hash groups.
+//! Carries restart counts across the recreation of groups, for `groupIdentity: Hash`.
 //!
 //! A recreated group gets a new index. It inherits the count of a deleted group, or it would never
 //! reach `maxGroupRestarts`.
 //!
-//! A *slot* is one of the `spec.replicas` places for a group. [`LeaderState`] defines when a leader
-//! is gated or exhausted.
+//! A *slot* is one of the `spec.replicas` places for a group. A *gated* leader still has its
+//! scheduling gate. An *exhausted* one is stopped because its group exceeded `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::model::Pod;
 use crate::model::restart_counts::RestartCounts;
 
 /// Returns the keys of the counts that belong to existing groups.
-pub(super) fn owned(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
+fn counts_in_use(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
     let owners = leaders
         .iter()
         .filter(|leader| LeaderState::from_pod(leader).owns_restart_count());
@@ -42,7 +42,7 @@ pub(super) fn prune(
         LeaderCounts::from_leaders(in_revision(leaders, revision)),
         limits,
     );
-    counts.keep_highest(revision, &owned(leaders), keep)
+    counts.keep_highest(revision, &counts_in_use(leaders), keep)
 }
 
 /// Counts the slots that a replacement can still fill.
@@ -52,18 +52,20 @@ fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
         number(limits.desired_replicas),
         number(limits.max_replicas()),
     );
-    // The ReplicaSet creates a gated leader for each exhausted one. Only the rest can be surge.
+    // The ReplicaSet creates a gated leader for each exhausted one. Only the other gated leaders
+    // can be surge groups.
     let pending = leader_counts.gated.saturating_sub(leader_counts.exhausted);
     let limit = desired.max(max_groups.min(leader_counts.occupied().saturating_add(pending)));
     limit.saturating_sub(leader_counts.occupied())
 }
 
-/// Gives `leader` the highest unowned count of its revision. Returns whether any count changed.
+/// Gives `leader` the highest count that a deleted group of its revision left behind. Returns
+/// whether any count changed.
 pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
     let revision = leader.meta.label(label::REVISION);
     counts.inherit(
         revision,
         leader.meta.label(label::GROUP_INDEX),
-        &owned(leaders),
+        &counts_in_use(leaders),
     )
 }

@@ -1,4 +1,4 @@
-//! Derives the status of a LeaderWorkerSet with Hash identity.
+//! Derives the status of a LeaderWorkerSet with `groupIdentity: Hash`.
 //!
 //! A readiness gate keeps each leader unready until its workers are ready, so the Deployment's
 //! replica counts describe whole groups.
@@ -38,19 +38,20 @@ pub(in crate::controllers::leaderworkerset) fn summarize(
     let counts = progress.counts;
     let available = available(snapshot, counts.ready, now);
     progress.awaits_min_ready = available < counts.ready;
-    // The Deployment counts against the template that it last observed, which may be an old one.
+    // The Deployment's `updatedReplicas` refers to the template that it last observed, which may be
+    // an old one.
     let old = snapshot
         .leaders
         .iter()
         .filter(|leader| is_older(leader, revision_key));
-    let others = counts
+    let not_old = counts
         .replicas
         .saturating_sub(i32::try_from(old.count()).unwrap_or(i32::MAX));
     StatusSummary {
         replicas: counts.replicas,
         ready: counts.ready,
         available,
-        updated: counts.updated.min(others.max(0)),
+        updated: counts.updated.min(not_old.max(0)),
         desired: group_input.replicas,
         is_degraded: progress.is_degraded(),
         conditions: progress.conditions(),
@@ -77,7 +78,7 @@ struct Progress {
     /// Desired number of groups.
     desired: i64,
     counts: DeploymentStatus,
-    /// Leaders that have exhausted their restart budget.
+    /// Leaders of *exhausted* groups, which are stopped because they exceeded `maxGroupRestarts`.
     exhausted: i64,
     /// Exhausted leaders that the Deployment still counts as ready.
     exhausted_ready: i64,

@@ -1,4 +1,5 @@
-//! Pod fixtures for the Hash identity tests.
+//! Pod fixtures for the tests of `groupIdentity: Hash`. A *gated* leader has a scheduling gate, and
+//! an *admitted* one has none.
 
 mod reconcile;
 mod replacement;
@@ -23,7 +24,7 @@ fn time(second: i64) -> String {
         .to_string()
 }
 
-/// Returns an ungated leader with a merge patch applied.
+/// Returns an admitted leader with a merge patch applied.
 fn leader_with(group: &str, patch: &Value) -> Arc<Pod> {
     let mut object = object(group, "0", group, 0);
     json_patch::merge(&mut object, patch);
@@ -50,7 +51,7 @@ fn object(name: &str, worker_index: &str, group: &str, second: i64) -> Value {
     })
 }
 
-/// Returns an ungated leader created at second 0.
+/// Returns an admitted leader created at second 0.
 fn admitted(group: &str) -> Arc<Pod> {
     parsed(object(group, "0", group, 0))
 }
@@ -67,7 +68,7 @@ fn terminating(group: &str) -> Arc<Pod> {
     leader_with(group, &json!({"metadata": {"deletionTimestamp": time(9)}}))
 }
 
-/// Returns a terminating leader that has exhausted its restart budget.
+/// Returns a terminating leader whose group has exceeded `maxGroupRestarts`.
 fn exhausted(group: &str, second: i64) -> Arc<Pod> {
     leader_with(
         group,
@@ -94,7 +95,7 @@ fn labeled(mut pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
     pod
 }
 
-/// Returns an ungated, ready leader.
+/// Returns an admitted, ready leader.
 fn ready(group: &str) -> Arc<Pod> {
     let mut leader = admitted(group);
     Arc::make_mut(&mut leader).ready = true;

@@ -1,4 +1,5 @@
-//! The first steps of a reconcile: making sure that children are deleted only by their owner.
+//! Corrects the ownership of the children of a LeaderWorkerSet (LWS). This runs first in a
+//! reconcile, so that replacing a group deletes no PersistentVolumeClaim (claim) by accident.
 
 use serde_json::{Map, Value, json};
 
@@ -48,9 +49,10 @@ impl PlanBuilder<'_> {
     }
 }
 
-/// Removes what upstream or an earlier release copied from the LWS: the claim retention policy, and
-/// the labels and annotations by which deployment tools such as Argo CD track their objects. The
-/// pod template is unchanged, so no pod restarts.
+/// Removes what the upstream controller (kubernetes-sigs/lws) or an earlier version of this one
+/// copied from the LWS: the claim retention policy, and the labels and annotations by which
+/// deployment tools such as Argo CD track their objects. The pod template is unchanged, so no pod
+/// restarts.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
         let copied = sts
@@ -75,7 +77,7 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
         "spec": {"persistentVolumeClaimRetentionPolicy": retain_always()},
     });
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
-    // No group may be replaced while that would delete its claims.
+    // Until this patch succeeds, replacing the group would delete its claims.
     let on_error = if sts.deletes_claims {
         OnError::SkipToStatus
     } else {

@@ -1,6 +1,7 @@
 //! Reconciles the headless Service that all groups share.
 //!
-//! [`Ownership`] defines when an existing Service is owned, leftover or foreign.
+//! An existing Service is a *leftover* if it is terminating or belongs to a deleted LeaderWorkerSet
+//! of the same name. It is *foreign* if it has another owner, or none.
 
 use std::sync::Arc;
 

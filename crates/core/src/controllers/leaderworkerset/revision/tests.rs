@@ -1,14 +1,15 @@
-//! Lookup and comparison of revisions. A *revision key* is the value of the
-//! `template-revision-hash` label.
+//! Lookup and comparison of the ControllerRevisions of a LeaderWorkerSet (LWS). A *revision key* is
+//! the value of the `template-revision-hash` label.
 
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::{default_lws, key_of};
-use crate::resources::tests::{demo, demo_with, lws};
+use crate::controllers::leaderworkerset::tests::fixture::{controlled_by, default_lws, key_of};
+use crate::resources::tests::{demo_with, lws};
 
 fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revision> {
-    let owners = owner.map(|uid| json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": uid, "controller": true}]));
+    let owners =
+        owner.map(|uid| controlled_by("LeaderWorkerSet", "demo", uid)["ownerReferences"].take());
     let object = json!({
         "metadata": {"name": format!("demo-{key}-{number}"), "namespace": "ns", "uid": format!("uid-{key}-{number}"), "ownerReferences": owners,
             "labels": {"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/template-revision-hash": key}},
@@ -49,17 +50,17 @@ fn is_changed(stored_data: &Value, live: &Lws) -> bool {
 
 #[test]
 fn orphaned_stateful_set_revisions_are_ignored() {
-    let live = lws(demo());
+    let live = default_lws();
     let owned_revision = owned("key", 1, &live.spec);
-    let left = stored("key", 2, None, &json!({"spec": {"template": {"spec": {}}}}));
-    let found = current(&live, &[owned_revision.clone(), left], Some("key"));
+    let of_sts = stored("key", 2, None, &json!({"spec": {"template": {"spec": {}}}}));
+    let found = current(&live, &[owned_revision.clone(), of_sts], Some("key"));
     assert!(!found.template_changed);
     assert_eq!(found.object, RevisionObject::Existing(owned_revision));
 }
 
 #[test]
 fn only_semantic_differences_change_the_template() {
-    let live = lws(demo());
+    let live = default_lws();
     let data = revision_data(&live.spec);
     let other = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}}));
     assert!(!current(&live, &[owned("other", 1, &other.spec)], None).template_changed);
@@ -93,6 +94,7 @@ fn only_semantic_differences_change_the_template() {
     assert!(!is_changed(&with_backoff, &live));
 }
 
+/// `golden.json` holds specs and the revisions that kubernetes-sigs/lws stores for them.
 #[test]
 fn upstream_revisions_match_their_spec() {
     let golden: Vec<Value> = serde_json::from_str(include_str!("golden.json")).unwrap();
@@ -111,7 +113,7 @@ fn upstream_revisions_match_their_spec() {
 
 #[test]
 fn undecodable_revision_counts_as_changed() {
-    let live = lws(demo());
+    let live = default_lws();
     for data in [
         json!(null),
         json!("x"),
@@ -124,7 +126,7 @@ fn undecodable_revision_counts_as_changed() {
 }
 
 #[test]
-fn restore_keeps_unrevisioned_fields_live() {
+fn restore_keeps_the_live_values_of_fields_outside_the_revision() {
     let old = demo_with(json!({"spec": {
         "replicas": 7,
         "networkConfig": {"subdomainPolicy": "UniquePerReplica"},
@@ -163,7 +165,7 @@ fn restore_requires_only_the_template() {
 
 #[test]
 fn first_revision_has_number_one() {
-    let live = lws(demo());
+    let live = default_lws();
     for workload_key in [None, Some("")] {
         let current = current(&live, &[], workload_key);
         let created = current.created().unwrap();
@@ -179,7 +181,7 @@ fn first_revision_has_number_one() {
 
 #[test]
 fn missing_revision_is_recreated_under_the_same_key() {
-    let live = lws(demo());
+    let live = default_lws();
     let current = current(&live, &[owned("other", 4, &live.spec)], Some("gone"));
     let created = current.created().unwrap().clone();
     assert_eq!(current.key, "gone");
@@ -191,9 +193,9 @@ fn missing_revision_is_recreated_under_the_same_key() {
 
 #[test]
 fn missing_revision_with_a_different_template_starts_a_rollout() {
-    let live = lws(demo());
+    let live = default_lws();
     let with_key = |key| super::current(&live, &[], Some(key), None, || false);
-    let changed = with_key("unseen");
+    let changed = with_key("unknown");
     assert_eq!(
         (changed.key.clone(), changed.template_changed),
         (key_of(&live), true)
@@ -209,7 +211,7 @@ fn missing_revision_with_a_different_template_starts_a_rollout() {
 
 #[test]
 fn lookup_returns_the_newest_eligible_revision() {
-    let spec = lws(demo()).spec;
+    let spec = default_lws().spec;
     let data = revision_data(&spec);
     let list = [
         owned("a", 1, &spec),
@@ -233,7 +235,7 @@ fn lookup_returns_the_newest_eligible_revision() {
 #[test]
 fn changed_template_gets_the_next_number() {
     let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
-    let live = lws(demo());
+    let live = default_lws();
     let current = current(&live, &[owned("old", 7, &old.spec)], Some("old"));
     let created = current.created().unwrap().clone();
     assert!(current.template_changed);
@@ -246,21 +248,21 @@ fn changed_template_gets_the_next_number() {
 
 #[test]
 fn rollback_reuses_the_earlier_revision() {
-    let first = lws(demo());
+    let first = default_lws();
     let second = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
     let list = [
         owned(&key_of(&first), 1, &first.spec),
         owned("second", 2, &second.spec),
     ];
-    let back = current(&first, &list, Some("second"));
-    assert_eq!(back.key, key_of(&first));
-    assert!(back.template_changed);
-    assert_eq!(back.object, RevisionObject::Existing(list[0].clone()));
+    let rollback = current(&first, &list, Some("second"));
+    assert_eq!(rollback.key, key_of(&first));
+    assert!(rollback.template_changed);
+    assert_eq!(rollback.object, RevisionObject::Existing(list[0].clone()));
 }
 
 #[test]
 fn only_owned_identical_revisions_are_reused() {
-    let live = lws(demo());
+    let live = default_lws();
     let key = key_of(&live);
     let other =
         revision_data(&demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}})).spec);
@@ -275,7 +277,7 @@ fn only_owned_identical_revisions_are_reused() {
 
 #[test]
 fn revision_numbers_do_not_overflow() {
-    let live = lws(demo());
+    let live = default_lws();
     let current = current(&live, &[owned("x", i64::MAX, &live.spec)], None);
     assert_eq!(current.created().map(|new| new.number), Some(i64::MAX));
 }
@@ -284,7 +286,7 @@ fn revision_numbers_do_not_overflow() {
 fn revision_without_recorded_placement_is_compared_by_its_leaders() {
     let key = annotation::EXCLUSIVE_TOPOLOGY;
     // The annotation in the user's pod template, on the running leaders, and on the LWS.
-    for (own, running, desired, rolls) in [
+    for (in_template, running, desired, is_changed) in [
         ("", "rack", "rack", false),
         ("", "", "", false),
         ("rack", "rack", "", false),
@@ -293,27 +295,28 @@ fn revision_without_recorded_placement_is_compared_by_its_leaders() {
         ("", "rack", "", true),
         ("", "", "rack", true),
     ] {
-        let spec = json!({"leaderWorkerTemplate": {"leaderTemplate": {"metadata": {"annotations": {key: own}}}}});
+        let spec = json!({"leaderWorkerTemplate": {"leaderTemplate": {"metadata": {"annotations": {key: in_template}}}}});
         let old = [owned("old", 1, &demo_with(json!({"spec": spec})).spec)];
         let live = demo_with(json!({"metadata": {"annotations": {key: desired}}, "spec": spec}));
         let leader = CompactMap::all(Some(&[(key.to_owned(), running.to_owned())].into()));
         let found = super::current(&live, &old, Some("old"), Some(&leader), || true);
-        assert_eq!(found.template_changed, rolls, "{own}/{running}/{desired}");
+        let case = (in_template, running, desired);
+        assert_eq!(found.template_changed, is_changed, "{case:?}");
     }
 }
 
 #[test]
 fn placement_field_and_annotation_give_the_same_revision() {
     let field = |policy: Value| demo_with(json!({"spec": {"placementPolicy": policy}}));
-    let on = |key: &str| field(json!({"type": "ExclusiveTopology", "topology": key}));
+    let exclusive = |key: &str| field(json!({"type": "ExclusiveTopology", "topology": key}));
     let annotated =
         demo_with(json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}));
-    assert_eq!(key_of(&on("rack")), key_of(&annotated));
-    assert_ne!(key_of(&on("zone")), key_of(&annotated));
+    assert_eq!(key_of(&exclusive("rack")), key_of(&annotated));
+    assert_ne!(key_of(&exclusive("zone")), key_of(&annotated));
     assert_eq!(
         key_of(&field(json!({"type": "None"}))),
         key_of(&default_lws())
     );
-    let old = restore(&on("zone"), &owned("old", 1, &annotated.spec)).unwrap();
+    let old = restore(&exclusive("zone"), &owned("old", 1, &annotated.spec)).unwrap();
     assert_eq!(old.group_topology(), Some("rack"));
 }

@@ -4,15 +4,18 @@
 //! `N` new and ready, `n` new and unready, `-` missing. Each step lists the StatefulSet's
 //! `(replicas, partition)`, the groups, and the expected next `(replicas, partition)`.
 //!
-//! `config(4, 1, 0)` is `replicas: 4`, `maxUnavailable: 1` and `maxSurge: 0`. The [parent
-//! module](super) defines *baseline*, *floor* and *released*.
+//! `config(4, 1, 0)` is `replicas: 4`, `maxUnavailable: 1` and `maxSurge: 0`.
+//!
+//! The *baseline* is the number of groups before the rollout, and the *floor* is the baseline minus
+//! `maxUnavailable`. An old group is *released* for its update once it is at or above the
+//! partition.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
 
-/// The replicas and rolling update configuration of an LWS.
+/// The replicas and rolling update configuration of a LeaderWorkerSet.
 struct Config {
     replicas: i32,
     unavailable: Value,
@@ -113,18 +116,12 @@ impl Config {
 }
 
 fn states(groups: &str) -> GroupStates {
-    let states = groups.chars().zip(0..).filter(|(code, _)| *code != '-');
-    states
-        .map(|(code, index)| {
-            (
-                index,
-                GroupState {
-                    is_ready: code.is_uppercase(),
-                    is_updated: code.eq_ignore_ascii_case(&'n'),
-                },
-            )
-        })
-        .collect()
+    let state = |code: char| GroupState {
+        is_ready: code.is_uppercase(),
+        is_updated: code.eq_ignore_ascii_case(&'n'),
+    };
+    let existing = groups.chars().zip(0..).filter(|(code, _)| *code != '-');
+    existing.map(|(code, index)| (index, state(code))).collect()
 }
 
 #[test]
@@ -235,7 +232,7 @@ fn unready_groups_are_replaced_gradually() {
 }
 
 #[test]
-fn partition_passes_no_ready_group_at_the_floor() {
+fn no_ready_group_is_released_at_the_floor() {
     config(4, 1, 0)
         .step((4, 4), "OOOo", (4, 3))
         .step((4, 4), "OOoo", (4, 3))
@@ -384,13 +381,8 @@ fn surge_shrinks_with_the_remaining_groups() {
         (4, 2, 2, 2, 4),
         (4, 2, 1, 3, 6),
     ] {
-        assert_eq!(
-            config(replicas, unavailable, surge)
-                .limits()
-                .replicas_for(unready),
-            expected,
-            "replicas={replicas} surge={surge} unavailable={unavailable} unready={unready}"
-        );
+        let limits = config(replicas, unavailable, surge).limits();
+        assert_eq!(limits.replicas_for(unready), expected, "{limits:?}");
     }
 }
 
@@ -424,11 +416,7 @@ fn missing_and_old_groups_count_as_unready() {
         (2, "NNoo", 0),
         (0, "oo", 0),
     ] {
-        assert_eq!(
-            unready(desired, &states(groups)),
-            expected,
-            "{desired} {groups}"
-        );
+        assert_eq!(unready(desired, &states(groups)), expected, "{groups}");
     }
 }
 
@@ -440,22 +428,12 @@ fn stateful_set_max_unavailable_includes_the_surge() {
         (config(4, 0, 2), 2),
         (config(0, 0, 0), 1),
         (config(4, 0, 0), 1),
-        (
-            Config {
-                surge: json!("50%"),
-                ..config(2, 1, 0)
-            },
-            2,
-        ),
+        (Config::percent(2, "50%", "50%"), 2),
         (config(2, 1, 4), 3),
         (config(4, i32::MAX, 4), 2_147_483_647),
     ] {
-        assert_eq!(
-            case.limits().sts_max_unavailable(),
-            expected,
-            "{:?}",
-            case.limits()
-        );
+        let limits = case.limits();
+        assert_eq!(limits.sts_max_unavailable(), expected, "{limits:?}");
     }
 }
 
@@ -473,13 +451,13 @@ fn invalid_percentage_is_an_error() {
 
 #[test]
 fn extreme_values_are_clamped() {
-    let absurd = Config {
+    let limits = Config {
         partition: i32::MIN,
         ..config(-5, -1, i32::MAX)
     }
     .limits();
     assert_eq!(
-        absurd,
+        limits,
         RolloutLimits {
             desired_replicas: 0,
             user_partition: 0,
@@ -491,12 +469,6 @@ fn extreme_values_are_clamped() {
     let huge = config(i32::MAX, 0, i32::MAX);
     huge.template_changed((5, 0), "OOOOO", (2_147_483_647, 5));
     huge.check((2_147_483_647, 7), "", 1, false, (2_147_483_647, 7));
-}
-
-fn below(replicas: u32, groups: &str) -> GroupStates {
-    let mut states = states(groups);
-    states.retain(|index, _| *index < replicas);
-    states
 }
 
 /// Returns the next step for `groups`, and the groups that may be deleted after it.
@@ -514,7 +486,7 @@ fn next(config: &Config, partition: u32, baseline: u32, groups: &str) -> (Rollou
 }
 
 #[test]
-fn added_groups_use_no_budget() {
+fn added_groups_do_not_count_against_max_unavailable() {
     for (case, baseline, floor, groups, released) in [
         (config(2, 1, 0), 1, 0, "On", vec![0]),
         (config(8, 1, 0), 4, 3, "OOOOnnnn", vec![3]),
@@ -526,11 +498,8 @@ fn added_groups_use_no_budget() {
         (config(8, 0, 1), 4, 4, "OOOOnnnnN", vec![3]),
     ] {
         assert_eq!(case.limits().floor(Some(baseline)), floor, "{groups}");
-        assert_eq!(
-            next(&case, baseline, baseline, groups).1,
-            released,
-            "{groups}"
-        );
+        let (_, replaceable) = next(&case, baseline, baseline, groups);
+        assert_eq!(replaceable, released, "{groups}");
     }
 }
 
@@ -544,13 +513,8 @@ fn baseline_is_recorded_raised_and_removed() {
             baseline,
             ..StsState::default()
         };
-        next_step(
-            config(4, 1, 1).limits(),
-            Some(current),
-            true,
-            &states(groups),
-        )
-        .baseline
+        let limits = config(4, 1, 1).limits();
+        next_step(limits, Some(current), true, &states(groups)).baseline
     };
     assert_eq!(changed(None, 2, "Oo"), Some(2));
     assert_eq!(changed(Some(2), 4, "Oooo"), Some(2));
@@ -678,7 +642,7 @@ proptest! {
     ) {
         let case = config(5, unavailable, surge);
         let (next, _) = next(&case, 7, baseline, &groups);
-        let ready: Vec<_> = states(&groups).into_iter().filter(|(_, it)| it.is_ready).collect();
+        let ready: Vec<_> = states(&groups).into_iter().filter(|(_, group)| group.is_ready).collect();
         let left = ready.iter().filter(|(index, group)| {
             *index < next.replicas && (group.is_updated || *index < next.partition)
         });
@@ -692,7 +656,8 @@ proptest! {
     ) {
         let limits = config(desired, unavailable, surge).limits();
         let current = StsState { replicas: limits.max_replicas(), partition, desired_replicas: limits.desired_replicas, ..StsState::default() };
-        let groups = below(current.replicas, &groups);
+        let mut groups = states(&groups);
+        groups.retain(|index, _| *index < current.replicas);
         prop_assert!(next_step(limits, Some(current), false, &groups).partition <= partition);
     }
 

@@ -1,6 +1,7 @@
 //! A LeaderWorkerSet with Kubernetes-native gang scheduling (Workload and PodGroup).
 //!
-//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. The
+//! *level* is what one PodGroup covers: the whole LeaderWorkerSet (`lws`) or one group (`replica`).
 
 mod volcano;
 
@@ -227,7 +228,7 @@ fn up_to_date_objects_cause_no_writes() {
 }
 
 #[test]
-fn scheduling_errors_block_the_leader_workload() {
+fn scheduling_errors_block_the_leaders() {
     let served = |workload, pod_group| Capabilities {
         served: ServedKinds {
             workload,
@@ -282,7 +283,10 @@ fn scheduling_errors_block_the_leader_workload() {
 #[test]
 fn failed_write_blocks_the_leaders_and_is_reported() {
     let failed = reconcile_with(&new_lws("{}"), rejecting("Workload"));
-    assert_eq!(condition(&failed), ["False", "WorkloadCreateFailed", "no"]);
+    assert_eq!(
+        condition(&failed),
+        ["False", "WorkloadCreateFailed", "denied"]
+    );
     assert_eq!(
         failed.outcome.written.len(),
         1,
@@ -293,8 +297,8 @@ fn failed_write_blocks_the_leaders_and_is_reported() {
 #[test]
 fn errors_of_single_groups_are_reported_without_blocking() {
     let mut snapshot = two_groups();
-    let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    add_pod_group(&mut snapshot, "demo-0-group", gone);
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    add_pod_group(&mut snapshot, "demo-0-group", terminating);
     let foreign = json!({"metadata": {"ownerReferences": []}});
     add_pod_group(&mut snapshot, "demo-1-group", foreign);
     snapshot.applied = None;
@@ -410,20 +414,20 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
         "create+upgrade-managed-fields StatefulSet leader_workload_missing"
     );
     let annotations = replica.leader_annotations();
-    let own = workload_name(&with_parent_workload("{}").lws);
-    assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(own));
+    let name = workload_name(&with_parent_workload("{}").lws);
+    assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(name));
     assert_eq!(reason(&replica), "SchedulingPrerequisitesCreated");
 
-    let whole = reconcile(&with_parent_workload(LWS_GANG));
+    let lws_level = reconcile(&with_parent_workload(LWS_GANG));
     assert_eq!(
-        whole.writes()[1..3],
+        lws_level.writes()[1..3],
         [
             "create PodGroup pod_group_missing",
             "create+upgrade-managed-fields StatefulSet leader_workload_missing"
         ]
     );
-    let group = whole.body("PodGroup");
-    assert_eq!(group["metadata"]["name"], json!(format!("{own}-lws")));
+    let group = lws_level.body("PodGroup");
+    assert_eq!(group["metadata"]["name"], json!(format!("{name}-lws")));
     assert_eq!(
         group["spec"],
         json!({
@@ -446,10 +450,10 @@ fn unusable_parent_workload_blocks_the_leaders() {
         "no Workload",
     );
     unknown.gangs.parent = Some(Err(error));
-    let roles = with_parent_workload(r#"{"replica": {"leader": {}}}"#);
+    let per_role = with_parent_workload(r#"{"replica": {"leader": {}}}"#);
     for (snapshot, expected) in [
         (unknown, "ParentWorkloadNotReady"),
-        (roles, "InvalidSchedulingConfiguration"),
+        (per_role, "InvalidSchedulingConfiguration"),
     ] {
         let result = reconcile(&snapshot);
         assert_eq!(

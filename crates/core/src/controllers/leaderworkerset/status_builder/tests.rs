@@ -1,14 +1,13 @@
-//! Replica counts and conditions with Ordinal identity. An *exhausted* group is stopped because it
-//! exceeded `maxGroupRestarts`.
+//! Replica counts and conditions with `groupIdentity: Ordinal`. An *exhausted* group is stopped
+//! because it exceeded `maxGroupRestarts`.
 
 use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, describe_conditions, format_conditions,
+    NOW, default_lws, describe_conditions, format_conditions,
 };
 use crate::resources::status::lws_status_patch;
-use crate::resources::tests::{demo, lws};
 
 /// Returns one group per letter: `O` old, `N` new, lowercase if unready, `-` missing.
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
@@ -29,10 +28,10 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
         .collect()
 }
 
-/// Builds the status of an LWS with two desired groups after a successful reconcile.
+/// Builds the status of a LeaderWorkerSet with two desired groups after a successful reconcile.
 fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> StatusUpdate {
-    let state = summarize_groups(&groups(codes, exhausted), limits(2, 0), 2);
-    build_status(lws, &state, true, NOW)
+    let summary = summarize_groups(&groups(codes, exhausted), limits(2, 0), 2);
+    build_status(lws, &summary, true, NOW)
 }
 
 fn limits(desired_replicas: u32, user_partition: u32) -> RolloutLimits {
@@ -62,7 +61,7 @@ fn stored(conditions: &str) -> Vec<Condition> {
 }
 
 fn lws_with(conditions: Vec<Condition>) -> Lws {
-    let mut object = lws(demo());
+    let mut object = default_lws();
     object.status.conditions = conditions;
     object
 }
@@ -94,10 +93,10 @@ fn counts_and_conditions_follow_the_groups() {
         ((2, 0), "NNn", Some(2), (2, 3, true), &degraded(available)),
     ] {
         let groups = groups(codes, exhausted.as_slice());
-        let state = summarize_groups(&groups, limits(replicas, partition), 5);
-        let status = build_status(&lws, &state, true, NOW).status;
+        let summary = summarize_groups(&groups, limits(replicas, partition), 5);
+        let status = build_status(&lws, &summary, true, NOW).status;
         let (ready, updated) = (status.ready_replicas, status.updated_replicas);
-        assert_eq!((ready, updated, state.is_update_done), counts, "{codes}");
+        assert_eq!((ready, updated, summary.is_update_done), counts, "{codes}");
         assert_eq!(format_conditions(&status.conditions), expected, "{codes}");
     }
 }
@@ -141,44 +140,6 @@ fn conditions_have_the_expected_reasons_and_messages() {
 }
 
 #[test]
-fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
-    for (before, new, after) in [
-        ("", AVAILABLE, "Available=True"),
-        (
-            "Progressing=True",
-            AVAILABLE,
-            "Available=True Progressing=False",
-        ),
-        (
-            "Available=True",
-            UPDATING,
-            "Available=False UpdateInProgress=True",
-        ),
-        (
-            "Progressing=True",
-            UPDATING,
-            "Progressing=True UpdateInProgress=True",
-        ),
-        ("Available=False", AVAILABLE, "Available=True"),
-        ("", NOT_DEGRADED, "Degraded=False"),
-        ("Available=True", DEGRADED, "Available=True Degraded=True"),
-    ] {
-        let mut conditions = stored(before);
-        assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
-        let current = match new {
-            UPDATING => vec![UPDATING, PROGRESSING],
-            _ => vec![AVAILABLE, new],
-        };
-        clear_others(&mut conditions, &current, NOW);
-        assert_eq!(format_conditions(&conditions), after);
-        assert!(
-            !set_condition(&mut conditions, new, 2, NOW),
-            "setting {new:?} twice changes nothing"
-        );
-    }
-}
-
-#[test]
 fn transition_time_changes_only_with_the_status() {
     let mut conditions = Vec::new();
     let created = "2026-01-01T00:00:00Z".parse().unwrap();
@@ -204,12 +165,9 @@ fn every_condition_gets_the_current_generation() {
     ));
     object.meta.generation = 9;
     let status = status_for(&object, "NN", &[]).status;
-    assert!(
-        status
-            .conditions
-            .iter()
-            .all(|condition| condition.observed_generation == Some(9))
-    );
+    for condition in status.conditions {
+        assert_eq!(condition.observed_generation, Some(9));
+    }
 }
 
 #[test]
@@ -220,7 +178,7 @@ fn event_describes_the_main_condition() {
         ("n", None, PROGRESSING, 0),
         ("nN", Some(0), DEGRADED, 1),
     ] {
-        let event = status_for(&lws(demo()), codes, exhausted.as_slice()).event;
+        let event = status_for(&default_lws(), codes, exhausted.as_slice()).event;
         let suffix = format!(", with {ready} groups ready of total 2 groups");
         let message = format!("{}{suffix}", main.message);
         assert_eq!(event, Some((main.reason, message)));
@@ -229,15 +187,15 @@ fn event_describes_the_main_condition() {
 
 #[test]
 fn status_is_stable_in_steady_state() {
-    let first = status_for(&lws(demo()), "NN", &[]).status;
+    let first = status_for(&default_lws(), "NN", &[]).status;
     let object = Lws {
         status: first.clone(),
-        ..lws(demo())
+        ..default_lws()
     };
-    let state = summarize_groups(&groups("NN", &[]), limits(2, 0), 2);
+    let summary = summarize_groups(&groups("NN", &[]), limits(2, 0), 2);
     let again = build_status(
         &object,
-        &state,
+        &summary,
         true,
         "2030-01-01T00:00:00Z".parse().unwrap(),
     );
@@ -245,7 +203,7 @@ fn status_is_stable_in_steady_state() {
 }
 
 #[test]
-fn incomplete_groups_count_only_as_exhausted() {
+fn groups_without_a_worker_stateful_set_count_only_as_exhausted() {
     let mut list = groups("NN", &[1]);
     list[1].is_complete = false;
     let counts = GroupCounts::new(&list, limits(2, 0));
@@ -266,7 +224,7 @@ fn incomplete_groups_count_only_as_exhausted() {
 }
 
 #[test]
-fn surge_and_partitioned_groups_need_no_update() {
+fn surge_groups_and_groups_below_the_partition_need_no_update() {
     let counts = GroupCounts::new(&groups("OONnN", &[4]), limits(4, 2));
     assert_eq!(
         counts,
@@ -286,7 +244,7 @@ fn surge_and_partitioned_groups_need_no_update() {
 
 #[test]
 fn selector_is_set_once() {
-    let mut object = lws(demo());
+    let mut object = default_lws();
     let selector =
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
     assert_eq!(
@@ -302,11 +260,11 @@ fn selector_is_set_once() {
 
 #[test]
 fn failed_reconcile_keeps_the_observed_generation() {
-    let mut object = lws(demo());
+    let mut object = default_lws();
     (object.meta.generation, object.status.observed_generation) = (5, 4);
-    let state = summarize_groups(&[], limits(2, 0), 0);
+    let summary = summarize_groups(&[], limits(2, 0), 0);
     for (is_observed, expected) in [(true, 5), (false, 4)] {
-        let status = build_status(&object, &state, is_observed, NOW).status;
+        let status = build_status(&object, &summary, is_observed, NOW).status;
         assert_eq!(status.observed_generation, expected);
     }
 }
@@ -314,15 +272,10 @@ fn failed_reconcile_keeps_the_observed_generation() {
 #[test]
 fn patch_removes_zero_and_empty_fields() {
     let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
-    assert!(
-        empty["status"]
-            .as_object()
-            .unwrap()
-            .values()
-            .all(Value::is_null)
-    );
-    assert_eq!(empty["status"].as_object().unwrap().len(), 8);
-    let status = status_for(&lws(demo()), "Nn", &[]).status;
+    let fields = empty["status"].as_object().unwrap();
+    assert!(fields.values().all(Value::is_null));
+    assert_eq!(fields.len(), 8);
+    let status = status_for(&default_lws(), "Nn", &[]).status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));
     assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());

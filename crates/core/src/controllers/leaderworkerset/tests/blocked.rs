@@ -12,7 +12,8 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, as_stored, cached_map, demo_with, reconcile, running, stateful_set, without_children,
+    Replicas, as_stored, cached_map, controlled_by, demo_with, merged, reconcile, running,
+    stateful_set, with_rolling_update, without_children,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::ownership::leader_selector;
@@ -31,10 +32,6 @@ fn with_sts(metadata: Value, selector: Value) -> Snapshot {
     snapshot
 }
 
-fn controlled_by(kind: &str, name: &str, uid: &str) -> Value {
-    json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]})
-}
-
 fn matching_selector() -> Value {
     json!(leader_selector(&crate::model::ObjectKey::new("ns", "demo")))
 }
@@ -42,21 +39,16 @@ fn matching_selector() -> Value {
 #[test]
 fn waits_silently_for_a_leftover_stateful_set() {
     let deleted = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
-    let mut owned_terminating = controlled_by("LeaderWorkerSet", "demo", "demo-uid");
-    json_patch::merge(&mut owned_terminating, &deleted);
+    let owned = controlled_by("LeaderWorkerSet", "demo", "demo-uid");
     for metadata in [
-        deleted,
-        owned_terminating,
+        deleted.clone(),
+        merged(owned, deleted),
         controlled_by("LeaderWorkerSet", "demo", "predecessor"),
     ] {
         let result = reconcile(&with_sts(metadata, matching_selector()));
         assert_eq!(result.plan.plan.requeue_after, Some(Duration::from_secs(5)));
-        assert!(
-            result.writes().is_empty()
-                && result.status_writes().is_empty()
-                && result.events().is_empty()
-                && result.plan.plan.errors.is_empty()
-        );
+        assert!(result.writes().is_empty() && result.status_writes().is_empty());
+        assert!(result.events().is_empty() && result.plan.plan.errors.is_empty());
     }
 }
 
@@ -122,9 +114,7 @@ fn foreign_stateful_set_is_reported_and_left_unchanged() {
 
 #[test]
 fn invalid_percentage_blocks_all_writes() {
-    let object = demo_with(
-        json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "some"}}}}),
-    );
+    let object = with_rolling_update(2, json!({"maxUnavailable": "some"}));
     let result = reconcile(&without_children(object));
     assert!(result.writes().is_empty() && result.status_writes().is_empty());
     assert_eq!(
@@ -145,9 +135,10 @@ fn terminating_lws_deletes_workers_only_with_parallel_policy() {
         for object in snapshot.stateful_sets.values_mut() {
             Arc::make_mut(object).meta.labels = labels.clone();
         }
-        let mut sets = snapshot.stateful_sets.values_mut();
-        Arc::make_mut(sets.next().unwrap()).meta.deletion_timestamp = Some(super::fixture::NOW);
-        Arc::make_mut(sets.next().unwrap()).meta.controller_ref = None;
+        // Group 0 is already being deleted, and group 1 has no owner.
+        let mut workers = snapshot.stateful_sets.values_mut().map(Arc::make_mut);
+        workers.next().unwrap().meta.deletion_timestamp = Some(super::fixture::NOW);
+        workers.next().unwrap().meta.controller_ref = None;
         reconcile(&snapshot)
     };
     assert!(deleted("Default").writes().is_empty());

@@ -1,4 +1,4 @@
-//! Snapshot fixtures, and a reconcile against stubbed API responses.
+//! Snapshot fixtures for a LeaderWorkerSet (LWS), and a reconcile against stubbed API responses.
 
 use std::sync::Arc;
 
@@ -56,6 +56,23 @@ pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
 pub(crate) fn describe_conditions(conditions: &[Condition]) -> Vec<String> {
     let describe = |c: &Condition| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message);
     conditions.iter().map(describe).collect()
+}
+
+/// Returns `object` with a merge patch applied.
+pub(crate) fn merged(mut object: Value, patch: Value) -> Value {
+    json_patch::merge(&mut object, &patch);
+    object
+}
+
+/// Returns metadata that consists of a controller reference.
+pub(crate) fn controlled_by(kind: &str, name: &str, uid: &str) -> Value {
+    json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]})
+}
+
+/// Returns the default LWS with `replicas` groups and this `rollingUpdateConfiguration`.
+pub(crate) fn with_rolling_update(replicas: u32, configuration: Value) -> Lws {
+    let strategy = json!({"rollingUpdateConfiguration": configuration});
+    demo_with(json!({"spec": {"replicas": replicas, "rolloutStrategy": strategy}}))
 }
 
 /// Converts the labels or annotations of a child to their cached form.
@@ -225,18 +242,22 @@ pub(crate) struct Reconciled {
 }
 
 impl Reconciled {
-    /// Returns `verb Kind reason` for each planned write, except dry runs.
+    /// Returns `verb Kind reason` for each planned write, except dry runs. The verb
+    /// `upgrade-managed-fields` is the patch that prepares an object for server-side apply.
     pub fn writes(&self) -> Vec<String> {
-        self.real_steps().map(format_step).collect()
+        self.write_steps().map(format_step).collect()
     }
 
     /// Returns the writes to objects of `kind`.
     pub fn writes_to(&self, kind: &str) -> Vec<String> {
         let matches = |step: &&Step| step.intent.target().kind.name() == kind;
-        self.real_steps().filter(matches).map(format_step).collect()
+        self.write_steps()
+            .filter(matches)
+            .map(format_step)
+            .collect()
     }
 
-    fn real_steps(&self) -> impl Iterator<Item = &Step> {
+    fn write_steps(&self) -> impl Iterator<Item = &Step> {
         let steps = self.plan.plan.steps.iter();
         steps.filter(|step| step.reason != Reason::TemplateChanged)
     }
@@ -257,7 +278,7 @@ impl Reconciled {
     /// Returns the body of the first write to an object of `kind`.
     pub fn body(&self, kind: &str) -> Value {
         let step = self
-            .real_steps()
+            .write_steps()
             .find(|step| step.intent.target().kind.name() == kind);
         body(
             &step
@@ -399,9 +420,9 @@ pub(crate) fn failure(kind: ErrorKind, message: &str) -> Failure {
     }
 }
 
-/// Rejects every request for an object of `kind` with the message `no`.
+/// Rejects every request for an object of `kind` with the message `denied`.
 pub(crate) fn rejecting(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
     move |request| {
-        (request.target().kind.name() == kind).then(|| failure(ErrorKind::Rejected, "no"))
+        (request.target().kind.name() == kind).then(|| failure(ErrorKind::Rejected, "denied"))
     }
 }

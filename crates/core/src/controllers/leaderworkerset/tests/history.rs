@@ -10,7 +10,7 @@ use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, add_group, body, converged, demo_with, key_of, reconcile, revision, running,
+    Replicas, add_group, body, converged, demo_with, key_of, merged, reconcile, revision, running,
     two_ready_groups,
 };
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
@@ -18,7 +18,7 @@ use crate::model::Lws;
 use crate::plan::Reason;
 use crate::resources::tests::{demo, lws};
 
-fn sized(size: i64) -> Lws {
+fn with_size(size: i64) -> Lws {
     demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": size}}}))
 }
 
@@ -33,7 +33,9 @@ fn oldest_unused_revisions_are_pruned() {
         let lws = demo_with(json!({"spec": {"revisionHistoryLimit": limit}}));
         let mut snapshot = converged(two_ready_groups(lws));
         for (key, number) in [("a", 2), ("b", 3), ("c", 1)] {
-            snapshot.revisions.push(revision(&sized(9), key, number));
+            snapshot
+                .revisions
+                .push(revision(&with_size(9), key, number));
         }
         if let Some(key) = in_use {
             add_group(&mut snapshot, 2, key, true);
@@ -50,17 +52,17 @@ fn oldest_unused_revisions_are_pruned() {
 
 #[test]
 fn current_revision_gets_the_highest_number_and_the_change_cause() {
-    for (other, cause, expected) in [
+    for (old_number, cause, expected) in [
         (0, None, None),
         (4, None, Some(5)),
-        (0, Some("why"), Some(1)),
+        (0, Some("new image"), Some(1)),
     ] {
         let metadata = json!({"annotations": {CHANGE_CAUSE: cause}});
         let lws = demo_with(json!({"metadata": metadata, "spec": {"revisionHistoryLimit": 1}}));
         let mut snapshot = converged(two_ready_groups(lws.clone()));
         snapshot.revisions = vec![
-            revision(&sized(3), &key_of(&lws), 1),
-            revision(&sized(9), "old", other),
+            revision(&with_size(3), &key_of(&lws), 1),
+            revision(&with_size(9), "old", old_number),
         ];
         let steps = reconcile(&snapshot).status_plan.steps;
         assert_eq!(
@@ -70,12 +72,13 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
     }
 }
 
-/// Upstream serializes templates differently, so its keys are not the hash of the restored spec.
+/// The upstream controller (kubernetes-sigs/lws) serializes templates differently, so its keys are
+/// not the hash of the restored spec.
 #[test]
 fn rollback_keeps_the_key_of_an_equivalent_revision() {
-    let mut snapshot = running(sized(9), Replicas(2).partition(1), "On");
-    snapshot.revisions.push(revision(&sized(3), "old", 0));
-    snapshot.lws = Arc::new(sized(3));
+    let mut snapshot = running(with_size(9), Replicas(2).partition(1), "On");
+    snapshot.revisions.push(revision(&with_size(3), "old", 0));
+    snapshot.lws = Arc::new(with_size(3));
     let written = reconcile(&snapshot).body("StatefulSet");
     assert_eq!(
         written["metadata"]["labels"][lws_api::names::label::REVISION],
@@ -85,11 +88,7 @@ fn rollback_keeps_the_key_of_an_equivalent_revision() {
 
 #[test]
 fn undo_restores_the_revision_and_keeps_other_fields() {
-    let object = |patch: &Value| {
-        let mut object = demo();
-        json_patch::merge(&mut object, patch);
-        object
-    };
+    let object = |patch: &Value| merged(demo(), patch.clone());
     let variants = [
         json!({"metadata": {"annotations": null}}),
         json!({"metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: "rack", CHANGE_CAUSE: "racks"}}}),
@@ -111,8 +110,7 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
             );
             assert!(!history[0].is_current && history[1].is_current);
 
-            let patch: json_patch::Patch =
-                serde_json::from_value(undo_patch(&live, &history[0])).unwrap();
+            let patch = undo_patch(&live, &history[0]);
             json_patch::patch(&mut stored, &patch).unwrap();
             let undone = lws(stored.clone());
             assert_eq!(key_of(&undone), key_of(&old), "{from} to {to}");
@@ -136,7 +134,6 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
 #[test]
 fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
     let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"restartPolicy": "None"}}}));
-    let mut stored = demo();
     let settings = json!({"spec": {
         "failurePolicy": {"startupDeadlineSeconds": 60, "nodeLost": {"afterSeconds": 30}},
         "leaderWorkerTemplate": {
@@ -145,10 +142,10 @@ fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
             "restartBackoff": {"baseSeconds": 5},
         },
     }});
-    json_patch::merge(&mut stored, &settings);
+    let mut stored = merged(demo(), settings);
     let live = lws(stored.clone());
     let history = entries(&live, &[revision(&old, "a", 1)], &[]);
-    let patch: json_patch::Patch = serde_json::from_value(undo_patch(&live, &history[0])).unwrap();
+    let patch = undo_patch(&live, &history[0]);
     json_patch::patch(&mut stored, &patch).unwrap();
 
     let spec = &stored["spec"];

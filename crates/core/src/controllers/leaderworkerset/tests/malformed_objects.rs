@@ -32,7 +32,7 @@ proptest! {
         current in [number(), number(), number(), number()],
         groups in "[OoNn-]{0,6}",
     ) {
-        let [counts, topology, annotated, index, size] = texts;
+        let [counts, topology, replicas_annotation, index, size] = texts;
         let [replicas, group_size, partition, unavailable, surge] = desired;
         let object = demo_with(json!({
             "metadata": {"annotations": {
@@ -49,7 +49,7 @@ proptest! {
         let [replicas, partition, pods, available] = current;
         let leader_sts = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
         (leader_sts.replicas, leader_sts.partition, leader_sts.status.replicas) = (replicas, partition, pods);
-        leader_sts.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/replicas": annotated}));
+        leader_sts.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/replicas": replicas_annotation}));
         let labels = json!({"leaderworkerset.sigs.k8s.io/group-index": index, "leaderworkerset.sigs.k8s.io/worker-index": "0"});
         let mut stray = leader("stray", labels, true);
         stray.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/size": size}));

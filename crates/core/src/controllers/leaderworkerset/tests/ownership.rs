@@ -1,6 +1,7 @@
 //! Adoption and deletion of orphans and PersistentVolumeClaims.
 //!
-//! The worker claim `data-demo-2-1` has template `data`, LWS `demo`, group 2 and worker index 1.
+//! The worker claim `data-demo-2-1` has template `data`, LeaderWorkerSet (LWS) `demo`, group 2 and
+//! worker index 1.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
@@ -8,8 +9,8 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, body, default_lws, demo_with, leader, leader_sts, reconcile, running, service,
-    stateful_set,
+    NOW, Replicas, body, default_lws, demo_with, leader, leader_sts, merged, reconcile, running,
+    service, stateful_set,
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
@@ -55,11 +56,6 @@ fn workers(index: &str, revision: &str) -> Value {
     })
 }
 
-fn merged(mut object: Value, patch: Value) -> Value {
-    json_patch::merge(&mut object, &patch);
-    object
-}
-
 fn owned_by(object: Value, owners: Value) -> Value {
     merged(object, json!({"metadata": {"ownerReferences": owners}}))
 }
@@ -98,13 +94,14 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
     Some(step.clone())
 }
 
+/// Returns an object with the labels of group `index` and revision `r`.
 fn labeled(name: &str, index: &str) -> Value {
     let labels = json!({label::NAME: "demo", label::GROUP_INDEX: index, label::REVISION: "r"});
     json!({"metadata": {"name": name, "namespace": "ns", "labels": labels}})
 }
 
 #[test]
-fn resolves_only_orphans_of_this_lws() {
+fn adopts_or_deletes_only_orphans_of_this_lws() {
     let lws = lws_with_claim("1Gi");
     let (adopted, deleted) = (Some(Reason::OrphanAdopted), Some(Reason::OrphanObsolete));
     let service_of = |index| replica_service(&lws, &leader_of(index, "r"));
@@ -142,7 +139,7 @@ fn resolves_only_orphans_of_this_lws() {
 }
 
 #[test]
-fn leader_is_incomplete_only_without_its_worker_stateful_set() {
+fn leader_without_a_worker_stateful_set_is_reported_as_lacking_one() {
     let mut snapshot = running(default_lws(), Replicas(2).partition(0), "NN");
     snapshot.stateful_sets.remove("demo-1");
     let owners = incomplete_owners(&snapshot, &Cache::default());
@@ -151,7 +148,7 @@ fn leader_is_incomplete_only_without_its_worker_stateful_set() {
 }
 
 #[test]
-fn own_replica_set_is_observed_and_incomplete_only_while_it_lacks_pods() {
+fn replica_set_with_too_few_leaders_is_reported_as_lacking_pods() {
     for (replicas, expected) in [(0, None), (1, Some(Kind::Pod))] {
         let (lws, mut cache) = (default_lws(), Cache::default());
         cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
@@ -170,7 +167,7 @@ fn own_replica_set_is_observed_and_incomplete_only_while_it_lacks_pods() {
 }
 
 #[test]
-fn adopts_and_deletes_only_claims_that_this_set_used() {
+fn adopts_and_deletes_only_claims_that_this_lws_used() {
     let delete_when_scaled = |claim, uid| {
         merged(
             claim,
@@ -183,7 +180,7 @@ fn adopts_and_deletes_only_claims_that_this_set_used() {
             delete_when_scaled(scaled_down(), "demo-uid"),
             Some(Reason::ClaimScaledDown),
         ),
-        (delete_when_scaled(scaled_down(), "earlier-set"), None),
+        (delete_when_scaled(scaled_down(), "earlier-lws-uid"), None),
         (scaled_down(), None),
         (labeled("data-demo-1-1", "1"), Some(Reason::ClaimDiffers)),
         (
@@ -250,12 +247,7 @@ fn leaders_keep_their_claim_templates_with_a_warning() {
     let result = reconcile(&snapshot);
     let claim = &result.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "1Gi");
-    assert!(
-        result
-            .events()
-            .iter()
-            .any(|event| event.contains("--cascade=orphan"))
-    );
+    assert!(result.events().concat().contains("--cascade=orphan"));
 }
 
 #[test]

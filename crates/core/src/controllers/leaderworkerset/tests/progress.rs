@@ -1,4 +1,4 @@
-//! `minReadySeconds` and `progressDeadlineSeconds` with Ordinal identity.
+//! `minReadySeconds` and `progressDeadlineSeconds` with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
 //! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
@@ -23,7 +23,7 @@ fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot 
 }
 
 #[test]
-fn new_group_releases_an_old_one_only_once_it_is_available() {
+fn partition_is_lowered_only_once_the_new_group_is_available() {
     let lws = demo_with(json!({"spec": {"replicas": 3, "minReadySeconds": 30}}));
     for (group, seconds, partition, available) in [(2, 7, 2, 2), (2, 0, 1, 3), (0, 7, 1, 2)] {
         let snapshot = available_in(
@@ -92,8 +92,8 @@ fn missed_deadline_is_reported_once_and_cleared_by_progress() {
 }
 
 #[test]
-fn clock_stops_once_the_rollout_reaches_its_partition() {
-    for (partition, groups, runs) in [
+fn deadline_does_not_apply_once_the_rollout_reaches_its_partition() {
+    for (partition, groups, has_deadline) in [
         (2, "OO", false),
         (1, "ON", false),
         (1, "oN", false),
@@ -106,6 +106,6 @@ fn clock_stops_once_the_rollout_reaches_its_partition() {
         let snapshot = running(lws, Replicas(2).partition(partition), groups);
         let status = reconcile(&snapshot).status();
         let since = &status["rolloutProgress"]["lastProgressTime"];
-        assert_eq!(since.is_string(), runs, "{groups} at {partition}");
+        assert_eq!(since.is_string(), has_deadline, "{groups} at {partition}");
     }
 }

@@ -89,7 +89,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
 
 #[test]
 fn first_apply_after_a_restart_is_conditional() {
-    let version = |snapshot: &Snapshot| {
+    let is_conditional = |snapshot: &Snapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {
             Intent::Apply {
@@ -100,41 +100,41 @@ fn first_apply_after_a_restart_is_conditional() {
     };
     let mut snapshot = steady_state();
     change_leader_sts(&mut snapshot, |sts| sts.meta.generation += 1);
-    assert_eq!(version(&snapshot), Some(false), "later applies");
+    assert_eq!(is_conditional(&snapshot), Some(false), "later applies");
     snapshot.applied = None;
-    assert_eq!(version(&snapshot), Some(true), "first apply");
+    assert_eq!(is_conditional(&snapshot), Some(true), "first apply");
     change_leader_sts(&mut snapshot, |sts| sts.needs_managed_fields_upgrade = true);
-    assert_eq!(version(&snapshot), Some(true), "managed fields upgrade");
+    assert_eq!(is_conditional(&snapshot), Some(true), "managedFields");
 }
 
 /// The server-side apply may have succeeded, so the next step could be based on a stale partition.
 #[test]
-fn apply_without_a_response_clears_the_record() {
+fn apply_without_a_response_clears_the_last_applied_state() {
     let mut snapshot = steady_state();
     assert!(
         reconcile(&snapshot).status_plan.applied.is_some(),
         "no apply needed"
     );
     change_leader_sts(&mut snapshot, |sts| sts.meta.generation += 1);
-    let lost = |request: &Request| {
+    let timeout = |request: &Request| {
         matches!(request, Request::Apply { .. }).then(|| failure(ErrorKind::Unknown, "timed out"))
     };
-    assert_eq!(reconcile_with(&snapshot, lost).status_plan.applied, None);
+    assert_eq!(reconcile_with(&snapshot, timeout).status_plan.applied, None);
 }
 
 #[test]
-fn only_successful_writes_are_recorded() {
+fn only_successful_writes_set_the_last_applied_state() {
     let new = without_children(default_lws());
     for snapshot in [&new, &two_ready_groups(default_lws())] {
         let applied = reconcile(snapshot).status_plan.applied.unwrap();
         assert_eq!(applied.uid.as_str(), "demo-workload-uid");
         assert_eq!(applied.generation, 1);
     }
-    let taken = |request: &Request| {
+    let exists = |request: &Request| {
         matches!(request, Request::Create { target, .. } if target.kind.name() == "StatefulSet")
             .then(|| failure(ErrorKind::AlreadyExists, "exists"))
     };
-    assert_eq!(reconcile_with(&new, taken).status_plan.applied, None);
+    assert_eq!(reconcile_with(&new, exists).status_plan.applied, None);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     let leader_sts = reconcile_with(&without_children(object()), rejecting("StatefulSet"));
     assert_eq!(
         leader_sts.events()[1],
-        "Warning FailedCreate Failed to create leader statefulset demo: no"
+        "Warning FailedCreate Failed to create leader statefulset demo: denied"
     );
     assert!(
         leader_sts.outcome.responses[2].is_some(),
@@ -157,14 +157,14 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     let service = reconcile_with(&without_children(object()), rejecting("Service"));
     assert_eq!(
         service.events()[2],
-        "Warning FailedCreate Failed to create headless service for error: no"
+        "Warning FailedCreate Failed to create headless service for error: denied"
     );
     assert_eq!(generation(&service), 3);
 
     let update = reconcile_with(&two_ready_groups(object()), rejecting("StatefulSet"));
     assert_eq!(
         update.events(),
-        ["Warning FailedUpdate Failed to update leader statefulset demo: no"]
+        ["Warning FailedUpdate Failed to update leader statefulset demo: denied"]
     );
     assert_eq!(
         (generation(&update), &update.status()["readyReplicas"]),
@@ -183,17 +183,17 @@ fn termination_annotation(snapshot: &Snapshot) -> Value {
 fn termination_annotation_changes_only_with_a_new_revision() {
     let parallel = || demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
     let mut annotated = two_ready_groups(default_lws());
-    let mut rolled = annotated.clone();
+    let mut resized = annotated.clone();
     let annotations = cached_map(json!({POD_TERMINATION_POLICY: "Parallel"}));
     change_leader_sts(&mut annotated, |sts| sts.template_annotations = annotations);
     let spec = json!({"podTerminationPolicy": "Parallel", "leaderWorkerTemplate": {"size": 4}});
-    rolled.lws = Arc::new(demo_with(json!({"spec": spec})));
+    resized.lws = Arc::new(demo_with(json!({"spec": spec})));
     for (name, snapshot, expected) in [
         ("new LWS", without_children(parallel()), Some("Parallel")),
         ("default", without_children(default_lws()), None),
         ("stays absent", two_ready_groups(parallel()), None),
         ("stays present", annotated, Some("Parallel")),
-        ("new revision", rolled, Some("Parallel")),
+        ("new revision", resized, Some("Parallel")),
     ] {
         assert_eq!(termination_annotation(&snapshot), json!(expected), "{name}");
     }

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use lws_api::names::annotation::GROUP_RESTART_COUNTS;
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -17,7 +18,7 @@ use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
 
-/// After a failover, a stale LWS in the cache looks like a rollback.
+/// After a controller failover, a stale LeaderWorkerSet in the cache looks like a rollback.
 #[test]
 fn rollback_requires_an_up_to_date_lws() {
     let edited = demo_with(
@@ -37,12 +38,12 @@ fn rollback_requires_an_up_to_date_lws() {
             "apply StatefulSet leader_workload_differs"
         ]
     );
-    let outdated = |request: &Request| {
+    let conflicts = |request: &Request| {
         request
             .is_write()
             .then(|| failure(ErrorKind::Conflict, "the object has been modified"))
     };
-    let outcome = reconcile_with(&snapshot, outdated).outcome;
+    let outcome = reconcile_with(&snapshot, conflicts).outcome;
     assert!(outcome.stopped && outcome.responses.last() == Some(&None));
 }
 
@@ -80,23 +81,21 @@ fn duplicate_revision_keys_are_logged() {
     assert_eq!(reconcile(&snapshot).plan.plan.warnings, [expected]);
 }
 
-const COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
-
 #[test]
 fn restart_counts_are_pruned_before_scaling_down() {
     let key = key_of(&default_lws());
     let counts = format!(r#"{{"{key}/0":1,"{key}/4":2}}"#);
-    let object = demo_with(json!({"metadata": {"annotations": {COUNTS: counts}}}));
+    let object = demo_with(json!({"metadata": {"annotations": {GROUP_RESTART_COUNTS: counts}}}));
     let snapshot = running(object, Replicas(5).partition(0), "NNNNN");
-    let done = reconcile(&snapshot);
-    assert_eq!(done.writes()[0], "patch LeaderWorkerSet counts_obsolete");
+    let result = reconcile(&snapshot);
+    assert_eq!(result.writes()[0], "patch LeaderWorkerSet counts_obsolete");
     assert_eq!(
-        done.body("LeaderWorkerSet")["metadata"]["annotations"][COUNTS],
+        result.body("LeaderWorkerSet")["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         format!(r#"{{"{key}/0":1}}"#)
     );
     let crate::plan::Intent::Patch {
         resource_version, ..
-    } = &done.status_plan.steps[0].intent
+    } = &result.status_plan.steps[0].intent
     else {
         panic!("no status")
     };
@@ -119,7 +118,7 @@ fn restart_counts_are_pruned_before_scaling_down() {
 
 #[test]
 fn invalid_restart_counts_do_not_block_the_apply() {
-    let object = demo_with(json!({"metadata": {"annotations": {COUNTS: "broken"}}}));
+    let object = demo_with(json!({"metadata": {"annotations": {GROUP_RESTART_COUNTS: "broken"}}}));
     let result = reconcile(&running(object, Replicas(5).partition(0), "NNNNN"));
     assert_eq!(
         result.writes(),
@@ -133,7 +132,7 @@ fn invalid_restart_counts_do_not_block_the_apply() {
 
 /// Returns a converged LWS that still has an old revision and its restart counts.
 fn after_rollout(partition: u32) -> Snapshot {
-    let annotation = json!({"metadata": {"annotations": {COUNTS: r#"{"old/0":1}"#}},
+    let annotation = json!({"metadata": {"annotations": {GROUP_RESTART_COUNTS: r#"{"old/0":1}"#}},
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}});
     let lws = demo_with(annotation);
     let mut snapshot = converged(running(lws, Replicas(2).partition(partition), "NN"));
@@ -148,20 +147,20 @@ fn after_rollout(partition: u32) -> Snapshot {
 
 #[test]
 fn completed_rollout_removes_old_revisions_and_counts() {
-    let done = reconcile(&after_rollout(0));
+    let result = reconcile(&after_rollout(0));
     assert_eq!(
-        done.status_writes(),
+        result.status_writes(),
         [
             "delete ControllerRevision revision_obsolete",
             "patch LeaderWorkerSet counts_obsolete"
         ]
     );
     assert_eq!(
-        &*done.status_plan.steps[0].intent.target().key.name,
+        &*result.status_plan.steps[0].intent.target().key.name,
         "demo-old-0"
     );
     assert_eq!(
-        body(&done.status_plan.steps[1].intent)["metadata"]["annotations"][COUNTS],
+        body(&result.status_plan.steps[1].intent)["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         Value::Null
     );
 }

@@ -1,5 +1,4 @@
-//! The writes and events of Ordinal rollouts. An old group is *released* once the partition allows
-//! its update.
+//! The writes and events of rollouts with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
 //! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
@@ -12,7 +11,7 @@ use serde_json::json;
 
 use super::fixture::{
     NOW, Replicas, cached_map, change_leader_sts, default_lws, demo_with, key_of, reconcile,
-    running, two_ready_groups,
+    running, two_ready_groups, with_rolling_update,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 
@@ -53,9 +52,7 @@ fn template_change_starts_a_rollout() {
 #[test]
 fn event_names_the_updated_groups() {
     let events = |unavailable: i32, current, groups: &str| {
-        let object = demo_with(
-            json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": unavailable}}}}),
-        );
+        let object = with_rolling_update(4, json!({"maxUnavailable": unavailable}));
         reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
@@ -71,10 +68,8 @@ fn event_names_the_updated_groups() {
 
 #[test]
 fn event_names_the_removed_groups() {
-    let events = |current, groups: &str| {
-        let object = demo_with(json!({"spec": {"replicas": 2}}));
-        reconcile(&running(object, current, groups)).events()
-    };
+    let events =
+        |current, groups: &str| reconcile(&running(default_lws(), current, groups)).events();
     assert_eq!(
         events(Replicas(3).partition(0), "NNN"),
         ["Normal GroupsProgressing deleting surge replica demo-2"]
@@ -87,9 +82,7 @@ fn event_names_the_removed_groups() {
 
 #[test]
 fn raised_partition_emits_no_event() {
-    let object = demo_with(
-        json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 3}}}}),
-    );
+    let object = with_rolling_update(4, json!({"partition": 3}));
     let result = reconcile(&running(object, Replicas(4).partition(1), "ONNN"));
     assert_eq!(result.written_sts(), Replicas(4).partition(3));
     assert!(result.events().is_empty());
@@ -109,7 +102,8 @@ fn terminating_group_counts_as_unavailable() {
     );
 }
 
-/// Makes the leader StatefulSet own the leaders, and remembers it as applied.
+/// Makes the leader StatefulSet own the leaders, and records its last server-side apply so that the
+/// next reconcile skips it.
 fn applied(mut snapshot: Snapshot) -> Snapshot {
     let sts = snapshot.leader_sts.as_ref().unwrap();
     let mut owner = sts.meta.controller_ref.clone().unwrap();
@@ -123,6 +117,8 @@ fn applied(mut snapshot: Snapshot) -> Snapshot {
     snapshot
 }
 
+/// An empty patch that checks that the cached StatefulSet is current, then the deletion of a
+/// leader.
 const DELETION: [&str; 2] = [
     "patch StatefulSet group_blocks_rollout",
     "delete Pod group_blocks_rollout",
@@ -146,7 +142,7 @@ fn leader_below_the_partition_is_deleted_only_under_on_delete() {
 }
 
 #[test]
-fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
+fn old_leader_above_the_partition_is_deleted_only_while_a_leader_is_unready() {
     let writes = |groups| {
         let snapshot = running(default_lws(), Replicas(2).partition(1), groups);
         reconcile(&applied(snapshot)).writes()

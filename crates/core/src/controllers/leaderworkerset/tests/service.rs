@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, converged, demo_with, reconcile, service, steady_state, two_ready_groups,
+    Replicas, controlled_by, converged, demo_with, merged, reconcile, service, steady_state,
+    two_ready_groups,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
@@ -17,8 +18,7 @@ use crate::resources::service::shared_service;
 /// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> Snapshot {
     let mut snapshot = steady_state();
-    let mut object = shared_service(&snapshot.lws);
-    json_patch::merge(&mut object, &patch);
+    let object = merged(shared_service(&snapshot.lws), patch);
     snapshot.service = Some(Arc::new(service(object)));
     snapshot
 }
@@ -60,15 +60,14 @@ fn changed_service_is_repaired_with_preconditions() {
 
 #[test]
 fn ownerless_service_is_used_only_if_equivalent() {
-    let patch = json!({"metadata": {"ownerReferences": null}});
-    assert!(reconcile(&with_service(patch)).plan.plan.errors.is_empty());
+    let ownerless = json!({"metadata": {"ownerReferences": null}});
+    let equivalent = reconcile(&with_service(ownerless.clone()));
+    assert!(equivalent.plan.plan.errors.is_empty());
     for patch in [
         json!({"spec": {"clusterIP": "10.0.0.1"}}),
         json!({"spec": {"selector": {"app": "x"}}}),
     ] {
-        let mut patch = patch;
-        patch["metadata"] = json!({"ownerReferences": null});
-        let result = reconcile(&with_service(patch));
+        let result = reconcile(&with_service(merged(ownerless.clone(), patch)));
         let reason = "service ns/demo is not controlled by LeaderWorkerSet demo";
         assert!(result.writes().is_empty());
         assert_eq!(
@@ -85,10 +84,8 @@ fn ownerless_service_is_used_only_if_equivalent() {
 
 #[test]
 fn waits_for_a_leftover_service() {
-    let of_predecessor = json!({"metadata": {"ownerReferences":
-        [{"apiVersion": "v", "kind": "LeaderWorkerSet", "name": "demo", "uid": "predecessor", "controller": true}]}});
     for patch in [
-        of_predecessor,
+        json!({"metadata": controlled_by("LeaderWorkerSet", "demo", "predecessor")}),
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     ] {
         let result = reconcile(&with_service(patch));

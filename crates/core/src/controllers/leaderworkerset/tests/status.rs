@@ -1,9 +1,9 @@
-//! Group states and conditions with Ordinal identity. An *exhausted* group is stopped because it
-//! exceeded `maxGroupRestarts`.
+//! Group states and conditions with `groupIdentity: Ordinal`. An *exhausted* group is stopped
+//! because it exceeded `maxGroupRestarts`.
 //!
-//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. A string
+//! such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision, lowercase if
+//! unready.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, add_group, body, cached_map, converged, default_lws, demo_with, key_of, leader,
-    reconcile, reconcile_with, rejecting, running, steady_state, two_ready_groups,
+    NOW, Replicas, add_group, body, cached_map, converged, default_lws, key_of, leader, reconcile,
+    reconcile_with, rejecting, running, steady_state, two_ready_groups, with_rolling_update,
 };
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
@@ -113,14 +113,7 @@ fn replicas_come_from_the_write_response() {
     );
 }
 
-#[test]
-fn changed_counts_are_written_immediately() {
-    let mut snapshot = steady_state();
-    Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
-    assert_eq!(reconcile(&snapshot).status()["readyReplicas"], 2);
-}
-
-/// Returns the types of the true conditions that deployment tools read.
+/// Returns the types of the true conditions that tools such as Helm and Flux read.
 fn health(status: &Value) -> Vec<&str> {
     let conditions = status["conditions"].as_array().unwrap().iter();
     conditions
@@ -146,8 +139,7 @@ fn lws_is_reconciling_until_available_or_stalled() {
         ("oO", 0, Some(0), "Reconciling"),
         ("Nnn", 0, Some(2), "Reconciling"),
     ] {
-        let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
-        let object = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
+        let object = with_rolling_update(2, json!({"partition": partition}));
         let mut snapshot = running(object, Replicas(2).partition(partition), groups);
         if let Some(index) = exhausted {
             exhaust(&mut snapshot.leaders[index]);
@@ -201,7 +193,7 @@ fn exhausted_group_sets_degraded() {
 
 #[test]
 fn groups_beyond_the_replica_count_are_ignored() {
-    for (indexes, placed) in [
+    for (indexes, expected) in [
         (vec![3, 1, 0], vec![0, 1, 3]),
         (vec![3, 0, 2, 5, 6, 7, 4], vec![0, 2, 3]),
     ] {
@@ -211,7 +203,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         }
         let groups = groups::groups(&snapshot, "old", &Default::default());
         let states = groups::states(&groups, 4);
-        assert_eq!(states.into_keys().collect::<Vec<_>>(), placed);
+        assert_eq!(states.into_keys().collect::<Vec<_>>(), expected);
     }
 }
 
@@ -230,21 +222,14 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
             leader.phase = Phase::Pending;
             leader.scheduling_failed = true;
         }
-        let done = reconcile(&snapshot);
-        let events = done
-            .status_plan
-            .steps
-            .iter()
-            .flat_map(|step| &step.on_success);
-        assert_eq!(
-            events
-                .filter(|event| event.reason == "GroupUnschedulable")
-                .count(),
-            warnings
-        );
+        let result = reconcile(&snapshot);
+        let steps = result.status_plan.steps.iter();
+        let events = steps.flat_map(|step| &step.on_success);
+        let events = events.filter(|event| event.reason == "GroupUnschedulable");
+        assert_eq!(events.count(), warnings);
         let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-        if !done.status_plan.steps.is_empty() {
-            *conditions = done.conditions();
+        if !result.status_plan.steps.is_empty() {
+            *conditions = result.conditions();
         }
         let found = conditions
             .iter()

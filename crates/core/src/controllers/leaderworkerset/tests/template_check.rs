@@ -45,7 +45,7 @@ fn record(snapshot: &mut Snapshot, result: &Reconciled) -> bool {
 
 #[test]
 fn only_template_errors_stall_the_rollout() {
-    for (kind, message, rolls, stalls) in [
+    for (kind, message, rolls_out, stalls) in [
         (ErrorKind::Rejected, INVALID, false, true),
         (ErrorKind::Rejected, FORBIDDEN, false, true),
         (ErrorKind::Unknown, "timeout", false, false),
@@ -55,7 +55,7 @@ fn only_template_errors_stall_the_rollout() {
     ] {
         let mut snapshot = edited();
         let result = denied(&snapshot, kind, message);
-        assert_eq!(!result.outcome.written.is_empty(), rolls, "{message}");
+        assert_eq!(!result.outcome.written.is_empty(), rolls_out, "{message}");
         assert_eq!(record(&mut snapshot, &result), stalls, "{message}");
     }
 }
@@ -85,11 +85,8 @@ fn annotation_turns_the_dry_run_off() {
     let mut snapshot = edited();
     let metadata = json!({"annotations": {annotation::SKIP_DRY_RUN: "true"}});
     Arc::make_mut(&mut snapshot.lws).meta = demo_with(json!({"metadata": metadata})).meta;
-    assert!(
-        denied(&snapshot, ErrorKind::Rejected, INVALID)
-            .outcome
-            .is_complete()
-    );
+    let result = denied(&snapshot, ErrorKind::Rejected, INVALID);
+    assert!(result.outcome.is_complete());
 }
 
 #[test]

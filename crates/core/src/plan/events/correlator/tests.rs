@@ -16,7 +16,7 @@ fn new_event(name: &str, reason: &'static str, text: &str) -> Event {
     Event::normal(reference(name), reason, Action::Create, text)
 }
 
-/// Offers `count` different events and returns how many are posted.
+/// Records `count` different events and returns how many are posted.
 fn flood(correlator: &mut EventCorrelator, template: &Event, count: u32, now: Duration) -> usize {
     let events = (0..count).map(|index| template.clone().with_cause(&index.to_string()));
     events

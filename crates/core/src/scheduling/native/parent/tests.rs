@@ -59,10 +59,10 @@ fn ds(owner: Value) -> Ds {
         .into()
 }
 
-fn cache(workloads: Vec<Workload>, sets: Vec<Ds>) -> Cache {
+fn cache(workloads: Vec<Workload>, all_ds: Vec<Ds>) -> Cache {
     let mut cache = Cache::default();
     cache.apply_workloads(Change::relisted(workloads));
-    cache.apply_disaggregated_sets(Change::relisted(sets));
+    cache.apply_disaggregated_sets(Change::relisted(all_ds));
     cache
 }
 
@@ -82,7 +82,7 @@ fn nearest_ancestor_with_a_workload_is_used() {
     let job_workload = workload("j", &job, json!({}));
     let both = vec![ds_workload.clone(), job_workload.clone()];
     let owned_by_job = || vec![ds(job.clone())];
-    let lookup = |workloads, sets| name(&build_lws(ds_owner()), &cache(workloads, sets));
+    let lookup = |workloads, all_ds| name(&build_lws(ds_owner()), &cache(workloads, all_ds));
     assert_eq!(lookup(both, owned_by_job()), Ok("w".into()));
     assert_eq!(
         lookup(vec![job_workload.clone()], owned_by_job()),
@@ -99,7 +99,7 @@ fn nearest_ancestor_with_a_workload_is_used() {
     let no_workload = "no owner of the LeaderWorkerSet has a Workload";
     let no_owner = "DisaggregatedSet demo-ds does not exist";
     let uncached = "Job train has no Workload, and its owner cannot be looked up";
-    for (workloads, sets, error) in [
+    for (workloads, all_ds, error) in [
         (two, owned_by_job(), ambiguous),
         (vec![mismatched], vec![ds(json!([]))], no_workload),
         (vec![], vec![], no_owner),
@@ -107,7 +107,7 @@ fn nearest_ancestor_with_a_workload_is_used() {
         (vec![], owned_by_job(), uncached),
         (vec![], vec![owns_itself], no_workload),
     ] {
-        assert_eq!(lookup(workloads, sets), Err(error.to_owned()));
+        assert_eq!(lookup(workloads, all_ds), Err(error.to_owned()));
     }
     let ownerless = name(&build_lws(json!([])), &cache(vec![ds_workload], vec![]));
     assert_eq!(ownerless, Err(no_workload.to_owned()));

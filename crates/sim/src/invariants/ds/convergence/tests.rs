@@ -32,7 +32,8 @@ impl Fixture {
         self.store.get(&ds_user::key()).unwrap()
     }
 
-    /// Adds a child with an initial size of 2. The revision `new` is the target.
+    /// Adds a child LeaderWorkerSet with `initial-replicas: 2`. The revision `new` matches the
+    /// spec.
     fn child(&mut self, revision: &str, role: &str, groups: i64) -> Key {
         let key = user::key(Kind::LeaderWorkerSet, &format!("demo-0-{revision}-{role}"));
         let labels = json!({labels::ROLE: role, labels::SLICE: "0", labels::REVISION: revision});
@@ -42,10 +43,10 @@ impl Fixture {
         self.store.create("lws-a", key.clone(), body).unwrap();
         self.scale(&key, groups);
         let is_new = revision == "new";
-        let content = is_new.then(|| history::content(self.ds()));
+        let revision_data = is_new.then(|| history::revision_data(self.ds()));
         let created = uid(self.store.get(&key).unwrap()).to_owned();
-        let content = content.unwrap_or_else(|| revision.to_owned());
-        self.history.created_from.insert(created, content);
+        let revision_data = revision_data.unwrap_or_else(|| revision.to_owned());
+        self.history.created_from.insert(created, revision_data);
         key
     }
 

@@ -1,5 +1,8 @@
 //! A model of a slice that compares the planner's steps with a table.
 //!
+//! Each table row has the step number, the replicas of each old revision (oldest first, `-` once
+//! deleted), the replicas of the target, and the kind of step. `2/4` is the replicas of two roles.
+//!
 //! See `docs/design/disaggregatedset.md#terms` for *target*, *slice* and related terms.
 
 use super::super::*;
@@ -163,7 +166,7 @@ impl Slice {
             .collect();
         match decision {
             Decision::Complete => "complete".to_owned(),
-            Decision::Settling => "settling".to_owned(),
+            Decision::AwaitingReadiness => "awaiting readiness".to_owned(),
             Decision::Blocked => "blocked".to_owned(),
             Decision::Step(step) => {
                 assert_eq!(check(&rollout, &step), Ok(()));
@@ -176,7 +179,7 @@ impl Slice {
                 let kind = match (step.kind, active) {
                     (StepKind::GrowOnly, _) => "grow-only",
                     (StepKind::Ordinary, Some(_)) => "ordinary",
-                    (StepKind::Ordinary, None) => "target ordinary",
+                    (StepKind::Ordinary, None) => "ordinary, target only",
                     (StepKind::Release, _) => "release",
                     (StepKind::Bootstrap, _) => "bootstrap",
                     (StepKind::Fallback, _) => "fallback",

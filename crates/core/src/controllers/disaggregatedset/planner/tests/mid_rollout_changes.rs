@@ -1,13 +1,14 @@
 //! Scaling, further updates and rollbacks during a rollout.
 //!
-//! Columns: step, old revisions (oldest first), target, kind. `2/4` is the replicas of two roles,
-//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`. `docs/design/disaggregatedset.md`
-//! explains the kinds of step and the active revision.
+//! Columns: step, old revisions (oldest first, `-` once deleted), target revision, kind of step.
+//! `2/4` is the replicas of two roles, and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//! `active A` means that the step may scale down the old revision `A`, which is older than `B`.
+//! `docs/design/disaggregatedset.md` explains the kinds of step.
 
 use super::fixture::{Slice, template_change};
 
 #[test]
-fn scale_up_raises_the_floor_under_both_policies() {
+fn scale_up_keeps_more_groups_available_under_both_policies() {
     let steps = "
         0 | 2/4 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary, active A
@@ -48,76 +49,47 @@ fn scale_down_drains_old_groups_under_both_policies() {
         .assert_steps(steps);
 }
 
-#[test]
-fn deferred_policy_keeps_surplus_target_groups() {
-    template_change("4/4", (1, 0)).assert_steps(
-        "
+/// Returns a table that starts with the first steps of `template_change("4/4", (1, 0))`.
+fn after_five_steps(rest: &str) -> String {
+    let start = "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
         2 | 3/3 | 1/1 | ordinary, active A
         3 | 3/3 | 2/2 | ordinary, active A
         4 | 2/2 | 2/2 | ordinary, active A
-        5 | 2/2 | 3/3 | ordinary, active A
-        6 | 0/0 | 3/3 | desired becomes 1/1; ordinary, active A
-        7 | 0/0 | 3/3 | complete
-        ",
-    );
+        5 | 2/2 | 3/3 | ordinary, active A";
+    format!("{start}{rest}")
 }
 
 #[test]
-fn immediate_policy_removes_surplus_target_groups() {
-    template_change("4/4", (1, 0)).immediate().assert_steps(
-        "
-        0 | 4/4 | 0/0 | start
-        1 | 4/4 | 1/1 | ordinary, active A
-        2 | 3/3 | 1/1 | ordinary, active A
-        3 | 3/3 | 2/2 | ordinary, active A
-        4 | 2/2 | 2/2 | ordinary, active A
-        5 | 2/2 | 3/3 | ordinary, active A
+fn only_the_immediate_policy_removes_surplus_target_groups() {
+    let deferred = "
         6 | 0/0 | 3/3 | desired becomes 1/1; ordinary, active A
-        7 | 0/0 | 1/1 | target ordinary
-        8 | 0/0 | 1/1 | complete
-        ",
-    );
+        7 | 0/0 | 3/3 | complete";
+    let immediate = "
+        6 | 0/0 | 3/3 | desired becomes 1/1; ordinary, active A
+        7 | 0/0 | 1/1 | ordinary, target only
+        8 | 0/0 | 1/1 | complete";
+    let slice = template_change("4/4", (1, 0));
+    slice.clone().assert_steps(&after_five_steps(deferred));
+    slice.immediate().assert_steps(&after_five_steps(immediate));
 }
 
 #[test]
-fn deferred_policy_postpones_an_external_scale_down() {
-    template_change("4/4", (1, 0)).external(1).assert_steps(
-        "
-        0 | 4/4 | 0/0 | start
-        1 | 4/4 | 1/1 | ordinary, active A
-        2 | 3/3 | 1/1 | ordinary, active A
-        3 | 3/3 | 2/2 | ordinary, active A
-        4 | 2/2 | 2/2 | ordinary, active A
-        5 | 2/2 | 3/3 | ordinary, active A
+fn only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler() {
+    let deferred = "
         6 | 1/1 | 3/3 | desired becomes 4/1; ordinary, active A
         7 | 1/1 | 4/3 | ordinary, active A
         8 | 0/0 | 4/3 | ordinary, active A
-        9 | 0/0 | 4/3 | complete
-        ",
-    );
-}
-
-#[test]
-fn immediate_policy_applies_an_external_scale_down() {
-    template_change("4/4", (1, 0))
-        .external(1)
-        .immediate()
-        .assert_steps(
-            "
-        0 | 4/4 | 0/0 | start
-        1 | 4/4 | 1/1 | ordinary, active A
-        2 | 3/3 | 1/1 | ordinary, active A
-        3 | 3/3 | 2/2 | ordinary, active A
-        4 | 2/2 | 2/2 | ordinary, active A
-        5 | 2/2 | 3/3 | ordinary, active A
+        9 | 0/0 | 4/3 | complete";
+    let immediate = "
         6 | 1/1 | 3/3 | desired becomes 4/1; ordinary, active A
         7 | 1/1 | 4/1 | ordinary, active A
         8 | 0/0 | 4/1 | ordinary, active A
-        9 | 0/0 | 4/1 | complete
-        ",
-        );
+        9 | 0/0 | 4/1 | complete";
+    let slice = template_change("4/4", (1, 0)).external(1);
+    slice.clone().assert_steps(&after_five_steps(deferred));
+    slice.immediate().assert_steps(&after_five_steps(immediate));
 }
 
 #[test]
@@ -143,7 +115,7 @@ fn second_update_drains_the_newer_revision_first() {
 }
 
 #[test]
-fn second_update_bootstraps_a_small_role() {
+fn second_update_exceeds_max_surge_to_start_a_small_role() {
     Slice::new("2/4", (0, 1))
         .old("B", "2/4", "1/1")
         .old("A", "2/4", "1/2")
@@ -186,7 +158,7 @@ fn second_update_removes_a_broken_revision_first() {
 }
 
 #[test]
-fn second_change_with_other_sizes() {
+fn second_update_also_resizes_the_roles() {
     Slice::new("5/2", (1, 0))
         .old("B", "3/3", "2/2")
         .old("A", "3/3", "2/2")

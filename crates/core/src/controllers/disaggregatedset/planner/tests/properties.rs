@@ -82,9 +82,9 @@ impl Model {
     /// Generates a template change, possibly after interrupted rollouts.
     fn random(rng: &mut Rng) -> Self {
         let roles = rng.usize(1..=4);
-        let paused = one_in(20, rng);
+        let is_scaled_to_zero = one_in(20, rng);
         let size = |rng: &mut Rng| {
-            if paused || one_in(6, rng) {
+            if is_scaled_to_zero || one_in(6, rng) {
                 0
             } else {
                 rng.u64(1..=12)
@@ -171,7 +171,7 @@ impl Model {
     }
 
     /// Marks a random number of groups ready.
-    fn warm_up(&mut self, rng: &mut Rng) {
+    fn mark_some_ready(&mut self, rng: &mut Rng) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
             for (ready, replicas) in revision.ready.iter_mut().zip(&revision.replicas) {
                 *ready += rng.u64(..=*replicas - *ready);
@@ -304,9 +304,9 @@ fn assert_available(before: &Model, after: &Model, step: &Step, seed: u64) {
         serving.collect::<Vec<_>>()
     };
     let floors = Bounds::new(&before.rollout(), step.active).rows;
-    for ((was, is), row) in serving(before).iter().zip(serving(&after)).zip(floors) {
+    for ((was, now), row) in serving(before).iter().zip(serving(&after)).zip(floors) {
         assert!(
-            is >= row.floor.min(*was),
+            now >= row.floor.min(*was),
             "too few serving groups, seed {seed}: {before:?} {step:?}"
         );
     }
@@ -320,7 +320,7 @@ fn finish(model: &mut Model, seed: u64) {
         match model.advance(seed) {
             Decision::Complete => return,
             Decision::Step(_) => model.mark_all_ready(),
-            Decision::Settling | Decision::Blocked => break,
+            Decision::AwaitingReadiness | Decision::Blocked => break,
         }
     }
     panic!("seed {seed}: {start:?} stops at {model:?}");
@@ -369,7 +369,7 @@ fn rollouts_complete_despite_broken_old_groups() {
                     model.apply(&step);
                     model.target.ready.clone_from(&model.target.replicas);
                 }
-                Decision::Settling | Decision::Blocked => {
+                Decision::AwaitingReadiness | Decision::Blocked => {
                     panic!("seed {seed}: {start:?} broken {broken:?} stops at {model:?}")
                 }
             }
@@ -393,14 +393,14 @@ fn limits_hold_while_groups_start_slowly() {
             match model.advance(seed) {
                 Decision::Complete => break,
                 Decision::Step(_) => {}
-                Decision::Settling | Decision::Blocked => {
+                Decision::AwaitingReadiness | Decision::Blocked => {
                     assert!(
                         !model.is_ready(),
                         "seed {seed}: {start:?} stops at {model:?}"
                     );
                 }
             }
-            model.warm_up(&mut rng);
+            model.mark_some_ready(&mut rng);
             steps_left -= 1;
             assert!(
                 steps_left > 0,
@@ -428,9 +428,9 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
             steps_left -= 1;
             assert!(steps_left > 0, "seed {seed}: {model:?}");
         }
-        for ((was, is), row) in before.iter().zip(serving(&model)).zip(bounds.rows) {
+        for ((was, now), row) in before.iter().zip(serving(&model)).zip(bounds.rows) {
             assert!(
-                bounds.allows_outage || is >= row.floor.min(*was),
+                bounds.allows_outage || now >= row.floor.min(*was),
                 "seed {seed}: {model:?}"
             );
         }
@@ -447,7 +447,7 @@ fn rollouts_complete_after_interruptions() {
         for _ in 0..=rng.u64(..=4) {
             for _ in 0..=rng.u64(..=6) {
                 model.advance(seed);
-                model.warm_up(&mut rng);
+                model.mark_some_ready(&mut rng);
                 model.drop_drained();
             }
             match rng.u64(..=3) {
@@ -472,7 +472,8 @@ impl Model {
         }
     }
 
-    /// Runs the rollout with slow pods, and asserts that it never needs more than `capacity`.
+    /// Runs the rollout with slow pods. Asserts that it never has more than `capacity` groups, and
+    /// that `holds` is true after every decision.
     fn finish_within(mut self, capacity: u64, rng: &mut Rng, holds: impl Fn(&Self) -> bool) {
         loop {
             match decide(&self.rollout()) {
@@ -482,7 +483,9 @@ impl Model {
                     assert_ne!(step.kind, StepKind::Bootstrap, "{self:?}");
                     self.apply(&step);
                 }
-                Decision::Settling | Decision::Blocked => assert!(!self.is_ready(), "{self:?}"),
+                Decision::AwaitingReadiness | Decision::Blocked => {
+                    assert!(!self.is_ready(), "{self:?}")
+                }
             }
             let groups: u64 = self.old[0]
                 .replicas
@@ -490,7 +493,7 @@ impl Model {
                 .chain(&self.target.replicas)
                 .sum();
             assert!(groups <= capacity && holds(&self), "{self:?}");
-            self.warm_up(rng);
+            self.mark_some_ready(rng);
         }
     }
 }
@@ -517,7 +520,7 @@ fn template_change_and_scale_up_fit_into_replicas_plus_surge() {
 }
 
 #[test]
-fn any_resize_with_default_budgets_needs_no_spare_capacity() {
+fn any_resize_with_default_limits_needs_no_spare_capacity() {
     for (_, mut rng) in seeds() {
         let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| rng.u64(1..=8)));
         let capacity = u64::max(before.iter().sum(), desired.iter().sum());
@@ -527,7 +530,7 @@ fn any_resize_with_default_budgets_needs_no_spare_capacity() {
 }
 
 #[test]
-fn renamed_role_stays_within_both_budgets() {
+fn renamed_role_stays_within_both_limits() {
     for (_, mut rng) in seeds() {
         let (kept, renamed) = (rng.u64(1..=8), rng.u64(2..=8));
         let (other, (surge, unavailable)) = (random_limits(&mut rng), random_limits(&mut rng));

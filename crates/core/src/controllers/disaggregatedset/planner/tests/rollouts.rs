@@ -1,8 +1,9 @@
 //! Complete rollouts of a template change, alone or with changed sizes or roles.
 //!
-//! Columns: step, old revision, target, kind. `2/4` is the replicas of two roles, and a pair such
-//! as `(1, 0)` is `(maxSurge, maxUnavailable)`. `docs/design/disaggregatedset.md` explains the
-//! kinds of step and the active revision.
+//! Columns: step, old revision, target revision, kind of step. `2/4` is the replicas of two roles,
+//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`. `docs/design/disaggregatedset.md`
+//! defines the kinds of step, *drain*, *floor* and *successor*. A `grow-only` step scales the
+//! target to its full size once no old replicas remain.
 
 use super::fixture::{size_change, template_change};
 
@@ -29,7 +30,7 @@ fn surge_replaces_single_groups_without_an_outage() {
 }
 
 #[test]
-fn one_and_two_roll_without_spare_capacity() {
+fn roles_of_one_and_two_groups_need_no_spare_capacity() {
     template_change("1/2", (0, 1)).assert_steps(
         "
         0 | 1/2 | 0/0 | start
@@ -104,7 +105,7 @@ fn uneven_roles_drain_and_grow_with_both_limits() {
 }
 
 #[test]
-fn one_and_five_roll_without_spare_capacity() {
+fn roles_of_one_and_five_groups_need_no_spare_capacity() {
     template_change("1/5", (0, 1)).assert_steps(
         "
         0 | 1/5 | 0/0 | start

@@ -1,7 +1,8 @@
 //! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles,
 //! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *baseline* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *target*, *committed* and related terms. The
+//! same page explains the kinds of step.
 
 use super::super::StepKind::{Bootstrap, Fallback, Ordinary, Release};
 use super::super::*;
@@ -19,7 +20,9 @@ struct State {
     /// The replicas of the old revision before the rollout.
     baseline: &'static str,
     limits: Vec<(u64, u64)>,
+    /// Indexes of the roles whose new pods cannot be scheduled.
     unschedulable: &'static [usize],
+    /// No new pod is bound to a node.
     is_unscheduled: bool,
     old: GroupCounts,
     target: GroupCounts,
@@ -65,10 +68,10 @@ fn groups((replicas, ready, committed): (&str, &str, &str)) -> Vec<Groups> {
 impl State {
     fn rollout(&self) -> Rollout {
         let desired = counts(self.sizes);
-        let budgets = self.limits.iter();
+        let limits = self.limits.iter();
         let roles = desired
             .iter()
-            .zip(budgets)
+            .zip(limits)
             .zip(groups(self.target))
             .enumerate();
         let roles = roles.map(|(index, ((desired, limits), target))| Role {
@@ -138,13 +141,13 @@ fn starting_groups_may_use_both_limits() {
 #[test]
 fn slow_group_blocks_the_rollout() {
     let at = |old, target| state("2/4", (1, 0), ready(old), target);
-    for (old, target, was, next_old, next_target) in [
+    for (old, target, ready_before, next_old, next_target) in [
         ("2/4", "1/1", "0/0", "1/3", "1/1"),
         ("1/3", "2/2", "1/1", "1/2", "2/2"),
         ("1/2", "2/3", "2/2", "1/1", "2/3"),
         ("1/1", "2/4", "2/3", "0/0", "2/4"),
     ] {
-        at(old, some_ready(target, was)).assert_blocked();
+        at(old, some_ready(target, ready_before)).assert_blocked();
         at(old, ready(target)).assert_step(Ordinary, next_old, next_target);
     }
     at("2/4", ready("0/0")).assert_step(Ordinary, "2/4", "1/1");
@@ -361,9 +364,9 @@ fn bootstrap_waits_until_the_last_scale_down_is_observed() {
 #[test]
 fn interrupted_revision_gives_up_its_starting_groups_first() {
     let interrupted = |target| state("4/4", (1, 0), some_ready("3/3", "2/2"), ready(target));
-    let third_image = with_older_revision(&interrupted("0/0"), "4/4", ready("2/2"));
+    let second_update = with_older_revision(&interrupted("0/0"), "4/4", ready("2/2"));
     let rollback = interrupted("2/2").rollout();
-    for (mut rollout, target) in [(third_image, "0/0"), (rollback, "2/2")] {
+    for (mut rollout, target) in [(second_update, "0/0"), (rollback, "2/2")] {
         for old_role in &mut rollout.old[0] {
             old_role.groups.unready_tail = 1;
         }
@@ -373,7 +376,7 @@ fn interrupted_revision_gives_up_its_starting_groups_first() {
 
 #[test]
 fn successor_can_override_the_limits_of_a_removed_role() {
-    for (last, successor, old, target) in [
+    for (removed_max_unavailable, successor, old, target) in [
         (0, (1, 0), "0/6", "1/0"),
         (0, (1, 1), "0/6", "1/0"),
         (0, (0, 1), "0/5", "0/0"),
@@ -382,7 +385,7 @@ fn successor_can_override_the_limits_of_a_removed_role() {
     ] {
         State {
             baseline: "0/6",
-            limits: vec![successor, (0, last)],
+            limits: vec![successor, (0, removed_max_unavailable)],
             ..state("6/0", successor, ready("0/6"), ready("0/0"))
         }
         .assert_step(Ordinary, old, target);
@@ -399,7 +402,7 @@ fn successor_starts_once_any_removed_role_has_freed_capacity() {
 }
 
 #[test]
-fn rename_trims_only_unscheduled_successors() {
+fn rename_shrinks_successors_only_if_none_of_their_pods_is_scheduled() {
     let at = |is_unscheduled| State {
         baseline: "0/0/4/4",
         is_unscheduled,

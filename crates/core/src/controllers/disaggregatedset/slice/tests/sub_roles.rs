@@ -9,10 +9,11 @@ fn ready(slice: &Slice, name: &str) -> u64 {
         .children
         .iter()
         .filter_map(Child::valid_sub_role_state)
-        .map(|state| state.ready(name).0)
+        .map(|state| state.ready(name))
         .sum()
 }
 
+/// Derives the readiness of a child from the groups in its sub-role state.
 fn count_groups(child: &mut Child) {
     let Some(state) = child.valid_sub_role_state() else {
         return;
@@ -51,13 +52,13 @@ fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
 }
 
 #[test]
-fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
+fn rollout_respects_max_unavailable_whichever_old_groups_are_broken() {
     for (x, y) in [(1, 1), (2, 2), (1, 3), (3, 1), (3, 3), (2, 4)] {
         for (surge, unavailable) in [(0, 1), (1, 0), (1, 1), (2, 0), (0, 2)] {
             // Bit n of `broken` is set if the group with ordinal n is unready.
             for broken in 0..1_u64 << (x + y) {
                 let mut slice = slice("1", &[("a", x + y)], Vec::new());
-                slice.roles[0].leaves[0].limits = RolloutLimits {
+                slice.roles[0].leaves[0].limits = RoleLimits {
                     max_surge: surge,
                     max_unavailable: unavailable,
                 };

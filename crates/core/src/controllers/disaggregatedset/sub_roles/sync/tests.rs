@@ -1,7 +1,7 @@
 //! The steps that change the sub-role counts of one child LeaderWorkerSet. In a list of labels such
 //! as `a A -`, each word is one group: ready in sub-role `a`, unready in it, and unlabeled.
 //!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *baseline* and related terms.
+//! See `docs/design/disaggregatedset.md#terms` for *sub-role plan*, *baseline* and related terms.
 
 use super::*;
 
@@ -26,11 +26,8 @@ fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
 
 fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
     let group = |label: &str| LabeledGroup {
-        sub_role: (label != "-").then(|| label.to_lowercase().into()),
-        has_consistent_labels: true,
         is_ready: label == label.to_lowercase(),
-        will_remain: true,
-        is_terminating: false,
+        ..LabeledGroup::healthy((label != "-").then(|| label.to_lowercase().into()))
     };
     (0..).zip(labels.split_whitespace().map(group)).collect()
 }
@@ -118,7 +115,7 @@ impl SubRoleState {
                 }
             }
         }
-        panic!("does not settle: {self:?}");
+        panic!("does not converge: {self:?}");
     }
 }
 
@@ -345,7 +342,7 @@ fn unready_groups_do_not_block_a_change_of_counts() {
 }
 
 #[test]
-fn child_without_a_leader_workload_can_be_drained() {
+fn child_without_a_stateful_set_can_be_drained() {
     let mut state = with_sub_roles(r#"{"a":1}"#, "");
     state.is_observed = false;
     let plan = written(sync(&state, &sync_request(r#"{"a":0}"#)).unwrap()).plan;
@@ -357,7 +354,7 @@ fn child_without_a_leader_workload_can_be_drained() {
 }
 
 #[test]
-fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
+fn adds_counts_to_an_empty_child_that_has_only_a_baseline() {
     let desired = r#"{"a":2,"b":1}"#;
     for (request, labels) in [
         (sync_request(desired), "a a b"),
@@ -375,12 +372,12 @@ fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
 }
 
 #[test]
-fn hash_shrink_marks_a_leader_and_repairs_the_replica_sets_choice() {
+fn hash_scale_down_converges_whichever_leader_the_replica_set_removes() {
     let desired = r#"{"a":1,"b":1}"#;
     for removed in [1, 2] {
         let mut state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
         state.is_hash = true;
-        // Plan, mark, scale, and wait for the ReplicaSet.
+        // Record the plan, lower a leader's deletion cost, scale down, and wait for the ReplicaSet.
         for (replicas, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
             let Ok(SyncResult::InProgress(step)) = sync(&state, &sync_request(desired)) else {
                 panic!("{state:?}")

@@ -1,9 +1,10 @@
-//! Complete reconciles of a LeaderWorkerSet with Hash identity.
+//! Complete reconciles of a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
 //!
 //! The [parent module](super) builds the pods; `r0` is an outdated revision. An *admitted* leader
 //! has no scheduling gate. A *held* one keeps it because there are enough groups, a *deferred* one
 //! until other groups are gone. A *leftover* is terminating or belongs to a deleted owner of the
-//! same name.
+//! same name. A *foreign* object has an unrelated owner. The *baseline* is the number of groups
+//! before a rollout.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
@@ -15,8 +16,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting,
-    revision, service, without_children,
+    NOW, Reconciled, as_stored, body, controlled_by, demo_with, key_of, merged, reconcile,
+    reconcile_with, rejecting, revision, service, without_children,
 };
 use crate::model::{Deployment, Lws, Phase};
 use crate::plan::conditions::find_true;
@@ -25,9 +26,7 @@ use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
 
 fn hash_lws(patch: Value) -> Lws {
-    let mut object = json!({"spec": {"groupIdentity": "Hash"}});
-    json_patch::merge(&mut object, &patch);
-    demo_with(object)
+    demo_with(merged(json!({"spec": {"groupIdentity": "Hash"}}), patch))
 }
 
 fn is_available(result: &Reconciled) -> bool {
@@ -125,7 +124,7 @@ fn steady_state_causes_no_writes() {
 fn waits_for_a_leftover_deployment() {
     for change in [
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
-        json!({"ownerReferences": [{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "old", "controller": true}]}),
+        controlled_by("LeaderWorkerSet", "demo", "old"),
     ] {
         let snapshot = with_deployment_metadata(change);
         let result = reconcile(&snapshot);
@@ -136,9 +135,7 @@ fn waits_for_a_leftover_deployment() {
 
 #[test]
 fn foreign_deployment_is_reported_and_left_unchanged() {
-    let owner =
-        json!({"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true});
-    let snapshot = with_deployment_metadata(json!({"ownerReferences": [owner]}));
+    let snapshot = with_deployment_metadata(controlled_by("Other", "other", "other-uid"));
     let result = reconcile(&snapshot);
     assert!(result.writes().is_empty(), "no gate is removed");
     let message = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
@@ -160,11 +157,11 @@ fn orphaned_deployment_is_adopted() {
 
 #[test]
 fn failed_deployment_writes_are_reported() {
-    let settled = running(hash_lws(json!({})), Vec::new());
-    let updated = reconcile_with(&settled, rejecting("Deployment"));
+    let existing = running(hash_lws(json!({})), Vec::new());
+    let updated = reconcile_with(&existing, rejecting("Deployment"));
     assert_eq!(
         updated.events()[0],
-        "Warning FailedUpdate Failed to update leader deployment demo: no"
+        "Warning FailedUpdate Failed to update leader deployment demo: denied"
     );
     let mut changed = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
     assert!(is_available(&reconcile(&changed)), "steady state");
@@ -174,12 +171,12 @@ fn failed_deployment_writes_are_reported() {
         !is_available(&reconcile_with(&changed, rejecting("Deployment"))),
         "the Deployment still has the old template"
     );
-    let mut new = settled;
+    let mut new = existing;
     new.deployment = None;
     let created = reconcile_with(&new, rejecting("Deployment"));
     assert_eq!(
         created.events()[0],
-        "Warning FailedCreate Failed to create leader deployment demo: no"
+        "Warning FailedCreate Failed to create leader deployment demo: denied"
     );
 }
 
@@ -277,7 +274,7 @@ fn restart_count_is_stored_before_the_gate_is_removed() {
 }
 
 #[test]
-fn absence_of_a_restart_count_is_confirmed_before_the_gate_is_removed() {
+fn lws_without_restart_counts_is_checked_for_staleness_before_the_gate_is_removed() {
     let lws = hash_lws(json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}}}));
     let result = reconcile(&running(lws, vec![admitted("a"), gated("g", 10)]));
     assert_eq!(
@@ -290,7 +287,7 @@ fn absence_of_a_restart_count_is_confirmed_before_the_gate_is_removed() {
 }
 
 #[test]
-fn restart_counts_are_pruned_without_a_restart_budget() {
+fn restart_counts_are_pruned_without_max_group_restarts() {
     let key = key_of(&hash_lws(json!({})));
     let counts = json!({format!("{key}/gone"): 2}).to_string();
     let lws =
@@ -304,7 +301,7 @@ fn restart_counts_are_pruned_without_a_restart_budget() {
 }
 
 #[test]
-fn invalid_restart_counts_do_not_block_admission() {
+fn invalid_restart_counts_do_not_block_gate_removal() {
     let lws = hash_lws(json!({
         "metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: "x"}},
         "spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}},
@@ -319,9 +316,9 @@ fn old_revisions_are_deleted_once_available() {
     let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
     let old = revision(&snapshot.lws, "old", 0);
     snapshot.revisions.insert(0, old);
-    let follow_up = reconcile(&snapshot).status_writes();
+    let writes = reconcile(&snapshot).status_writes();
     assert_eq!(
-        follow_up,
+        writes,
         [
             "patch LeaderWorkerSet status_differs",
             "delete ControllerRevision revision_obsolete"
@@ -330,7 +327,7 @@ fn old_revisions_are_deleted_once_available() {
 }
 
 #[test]
-fn unrevisioned_fields_update_the_deployment_in_place() {
+fn fields_outside_the_revision_update_the_deployment_in_place() {
     let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
     let changed = hash_lws(json!({"spec": {
         "replicas": 5,
@@ -389,7 +386,7 @@ fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
 }
 
 #[test]
-fn rejected_spec_does_not_widen_the_budget() {
+fn rejected_spec_does_not_raise_max_unavailable() {
     let mut snapshot = running(hash_lws(json!({})), Vec::new());
     snapshot.lws = Arc::new(hash_lws(json!({"spec": {
         "replicas": 3,
@@ -400,7 +397,7 @@ fn rejected_spec_does_not_widen_the_budget() {
     Arc::make_mut(&mut snapshot.lws).status.conditions = conditions;
     for _ in 0..2 {
         let written = reconcile(&snapshot).body("Deployment");
-        // One group of the previous budget, and the added one.
+        // The previous `maxUnavailable` of 1, plus the added group.
         assert_eq!(
             written["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
             2
@@ -419,7 +416,7 @@ fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapsh
 }
 
 #[test]
-fn worker_failure_that_the_leader_missed_extends_the_period() {
+fn worker_that_became_ready_after_its_leader_raises_min_ready_seconds() {
     let old = labeled(admitted("other"), label::REVISION, "r0");
     let mut snapshot = with_new_group(30, 30, vec![old]);
     for leader in &mut snapshot.leaders {
@@ -437,7 +434,7 @@ fn worker_failure_that_the_leader_missed_extends_the_period() {
 }
 
 #[test]
-fn deployment_waits_until_the_controller_confirms_a_new_group() {
+fn min_ready_seconds_is_raised_until_all_pods_of_a_new_group_are_available() {
     for (min_ready, seconds, other_revision, expected) in [
         (30, 5, "r0", 150),
         (30, 0, "r0", 30),

@@ -1,7 +1,11 @@
 //! Removal of the scheduling gate from leaders.
 //!
-//! [`pods_from`] parses the pod lists, and [`LeaderState`] defines their states. A *slot* is one of
+//! [`pods_from`] parses the pod lists. A *gated* leader has the gate and an *admitted* one has not.
+//! An *exhausted* one is stopped because its group exceeded `maxGroupRestarts`. A *slot* is one of
 //! the `spec.replicas` places for a group.
+//!
+//! The decision `admit` removes the gate, `hold` keeps it because the leader has no slot, and
+//! `defer` keeps it until other groups are gone.
 
 use std::sync::Arc;
 
@@ -59,67 +63,29 @@ fn gated_leader() -> Arc<Pod> {
 
 #[test]
 fn leaders_wait_for_a_slot_and_for_terminating_groups() {
-    for (states, replicas, post_termination, immediate) in [
-        ("3 ready, 1 terminating, 1 gated", 4, "defer", "admit"),
-        (
-            "2 ready, 1 terminating, 2 gated",
-            4,
-            "admit defer",
-            "admit admit",
-        ),
-        (
-            "2 ready, 2 terminating, 2 gated",
-            4,
-            "defer defer",
-            "admit admit",
-        ),
-        ("3 ready, 1 leaderless-worker, 1 gated", 4, "defer", "admit"),
-        ("3 ready, 1 gated", 4, "admit", "admit"),
-        (
-            "1 leaderless-worker, 2 gated",
-            9,
-            "admit defer",
-            "admit admit",
-        ),
-        (
-            "2 leaderless-worker, 2 gated",
-            9,
-            "defer defer",
-            "admit admit",
-        ),
-        ("3 ready, 1 exhausted, 1 gated", 4, "hold", "hold"),
-        (
-            "3 ready, 1 exhausted, 2 gated",
-            5,
-            "admit hold",
-            "admit hold",
-        ),
-        ("4 ready, 1 gated", 4, "hold", "hold"),
-        ("2 ready, 1 gated-outdated", 4, "hold", "hold"),
-        (
-            "4 gated",
-            4,
-            "admit admit admit admit",
-            "admit admit admit admit",
-        ),
-        ("4 ready, 1 gated-in-other-replicaset", 4, "admit", "admit"),
-        (
-            "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset",
-            4,
-            "hold admit",
-            "hold admit",
-        ),
+    // Pods | replicas | decisions with `PostTermination` | decisions with `Immediate`
+    for row in [
+        "3 ready, 1 terminating, 1 gated          | 4 | defer       | admit",
+        "2 ready, 1 terminating, 2 gated          | 4 | admit defer | admit admit",
+        "2 ready, 2 terminating, 2 gated          | 4 | defer defer | admit admit",
+        "3 ready, 1 leaderless-worker, 1 gated    | 4 | defer       | admit",
+        "3 ready, 1 gated                         | 4 | admit       | admit",
+        "1 leaderless-worker, 2 gated             | 9 | admit defer | admit admit",
+        "2 leaderless-worker, 2 gated             | 9 | defer defer | admit admit",
+        "3 ready, 1 exhausted, 1 gated            | 4 | hold        | hold",
+        "3 ready, 1 exhausted, 2 gated            | 5 | admit hold  | admit hold",
+        "4 ready, 1 gated                         | 4 | hold        | hold",
+        "2 ready, 1 gated-outdated                | 4 | hold        | hold",
+        "4 gated                                  | 4 | admit admit admit admit | admit admit admit admit",
+        "4 ready, 1 gated-in-other-replicaset     | 4 | admit       | admit",
+        "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset | 4 | hold admit  | hold admit",
         // A new leader can appear before the one that it replaces starts terminating.
-        (
-            "4 ready, 2 gated-in-other-replicaset",
-            4,
-            "admit defer",
-            "admit admit",
-        ),
+        "4 ready, 2 gated-in-other-replicaset     | 4 | admit defer | admit admit",
     ] {
-        let pods = pods_from(states);
+        let columns: Vec<&str> = row.split('|').map(str::trim).collect();
+        let (pods, replicas) = (pods_from(columns[0]), columns[1].parse().unwrap());
         let actual = [PostTermination, Immediate].map(|policy| decisions(&pods, replicas, policy));
-        assert_eq!(actual, [post_termination, immediate], "{states}");
+        assert_eq!(actual, [columns[2], columns[3]], "{row}");
     }
 }
 
@@ -212,7 +178,7 @@ fn name_breaks_ties_in_age() {
 
 #[test]
 fn pod_without_an_index_is_grouped_by_leader_name() {
-    let nameless = |leader: &str| {
+    let without_index = |leader: &str| {
         let mut object = object("w", "1", "", 0);
         object["metadata"]["labels"]
             .as_object_mut()
@@ -221,7 +187,7 @@ fn pod_without_an_index_is_grouped_by_leader_name() {
         object["metadata"]["annotations"][annotation::LEADER_NAME] = json!(leader);
         parsed(object)
     };
-    let pods = |leader: &str| vec![admitted("a"), nameless(leader), gated_leader()];
+    let pods = |leader: &str| vec![admitted("a"), without_index(leader), gated_leader()];
     assert_eq!(decisions(&pods("a"), 4, PostTermination), "admit");
     assert_eq!(decisions(&pods("gone"), 4, PostTermination), "defer");
 }
@@ -231,7 +197,7 @@ fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
     let one = (0..6_u8, 0..3_u8, 0..4_i64);
     proptest::collection::vec(one, 0..14).prop_map(|list| {
         let pods = list.into_iter().enumerate();
-        pods.map(|(number, (state, replica_set_key, second))| {
+        pods.map(|(number, (state, replica_set, second))| {
             let name = format!("p{number}");
             let pod = match state {
                 0 | 1 => gated(&name, second),
@@ -240,7 +206,7 @@ fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
                 4 => return worker(&name, true),
                 _ => admitted(&name),
             };
-            match replica_set_key {
+            match replica_set {
                 0 if state != 2 => labeled(pod, label::POD_TEMPLATE_HASH, "rs2"),
                 1 if state != 2 => labeled(pod, label::REVISION, "r0"),
                 _ => pod,
@@ -264,10 +230,10 @@ proptest! {
             let ungated = siblings().filter(|pod| is_admitted(pod)).count();
             prop_assert!(ungated == 0 || occupied + ungated <= replicas, "{} has {} and gets {}", replica_set, occupied, ungated);
         }
-        let torn_down = pods.iter().filter(|pod| !pod.is_leader() || !LeaderState::from_pod(pod).is_live()).count();
+        let blocking = pods.iter().filter(|pod| !pod.is_leader() || !LeaderState::from_pod(pod).is_live()).count();
         let admitted = by_name.iter().filter(|(_, decision)| *decision == GateDecision::Admit).count();
         if policy == PostTermination {
-            prop_assert!(admitted + torn_down.min(by_name.len()) <= by_name.len(), "each blocking group holds back one leader");
+            prop_assert!(admitted + blocking.min(by_name.len()) <= by_name.len(), "each blocking group holds back one leader");
         }
     }
 }

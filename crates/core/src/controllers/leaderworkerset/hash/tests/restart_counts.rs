@@ -2,8 +2,8 @@
 //!
 //! [`pods_from`] names the groups `g0`, `g1` and so on; `x`, `y` and `z` are deleted groups. Counts
 //! are written as `<revision>/<group>=<count>`, and `r1` is the current revision. An *exhausted*
-//! group is stopped because it exceeded `maxGroupRestarts`. A *slot* is one of the `spec.replicas`
-//! places for a group.
+//! group is stopped because it exceeded `maxGroupRestarts`. A *gated* leader has a scheduling gate.
+//! A *slot* is one of the `spec.replicas` places for a group.
 
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ fn counts(text: &str) -> RestartCounts {
 }
 
 #[test]
-fn replacement_inherits_the_highest_unowned_count() {
+fn replacement_inherits_the_highest_count_of_a_deleted_group() {
     for (states, before, after) in [
         ("1 terminating, 1 gated", "r1/g0=2", "r1/g1=2"),
         (
@@ -82,15 +82,15 @@ fn pruning_keeps_one_count_per_open_slot() {
 
 #[test]
 fn pruning_ignores_other_revisions_and_invalid_keys() {
-    let mut actual = counts("r1/g0=1 r1/g1=3 r0/x=9 strange=1");
+    let mut actual = counts("r1/g0=1 r1/g1=3 r0/x=9 invalid=1");
     assert!(prune(
         &mut actual,
         &pods_from("1 ready, 1 terminating"),
         REVISION,
         limits(1, 0)
     ));
-    assert_eq!(actual, counts("r1/g0=1 r0/x=9 strange=1"));
-    assert_eq!(Vec::from_iter(actual.keys_without_revision()), ["strange"]);
+    assert_eq!(actual, counts("r1/g0=1 r0/x=9 invalid=1"));
+    assert_eq!(Vec::from_iter(actual.keys_without_revision()), ["invalid"]);
 }
 
 #[test]

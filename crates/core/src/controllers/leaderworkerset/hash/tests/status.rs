@@ -1,4 +1,4 @@
-//! Replica counts and conditions with Hash identity.
+//! Replica counts and conditions with `groupIdentity: Hash`.
 //!
 //! An *admitted* leader has no scheduling gate. An *exhausted* group is stopped because it exceeded
 //! `maxGroupRestarts`.
@@ -56,22 +56,23 @@ fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
         .map(|kind| json!({"type": kind, "status": "True", "reason": "Old", "message": "old", "lastTransitionTime": "2026-01-01T00:00:00Z"}))
         .collect();
     lws.status.conditions = serde_json::from_value(json!(stored)).unwrap();
-    let state = summarize(snapshot, &group_input, REVISION, None, NOW);
-    build_status(&lws, &state, true, NOW).status.conditions
+    let summary = summarize(snapshot, &group_input, REVISION, None, NOW);
+    build_status(&lws, &summary, true, NOW).status.conditions
 }
 
 fn old(group: &str) -> Arc<Pod> {
     labeled(admitted(group), label::REVISION, "r0")
 }
 
-fn live(number: usize) -> Vec<Arc<Pod>> {
+fn admitted_leaders(number: usize) -> Vec<Arc<Pod>> {
     (0..number).map(|n| admitted(&format!("a{n}"))).collect()
 }
 
 #[test]
 fn conditions_follow_the_deployment_and_its_leaders() {
-    let with_exhausted = |number: usize| [live(number), vec![exhausted("x", 0)]].concat();
-    let with_old = |number: usize| [vec![old("a"), old("b")], live(number)].concat();
+    let with_exhausted =
+        |number: usize| [admitted_leaders(number), vec![exhausted("x", 0)]].concat();
+    let with_old = |number: usize| [vec![old("a"), old("b")], admitted_leaders(number)].concat();
     let available = "Available=True Degraded=False";
     let starting = "Degraded=False Progressing=True";
     let rolling = "Degraded=False Progressing=True UpdateInProgress=True";
@@ -79,16 +80,16 @@ fn conditions_follow_the_deployment_and_its_leaders() {
     let degraded = "Available=False Degraded=True Progressing=True UpdateInProgress=False";
     // Desired replicas, `replicas/ready/updated`, generation observed, leaders, conditions.
     let rows = [
-        (2, "2/2/2", true, live(2), available),
+        (2, "2/2/2", true, admitted_leaders(2), available),
         (2, "3/2/1", true, with_old(1), rolling),
         (2, "2/2/2", false, with_old(0), rolling),
-        (3, "2/2/2", false, live(2), starting),
+        (3, "2/2/2", false, admitted_leaders(2), starting),
         (2, "0/0/0", false, vec![], starting),
-        (2, "2/1/2", true, live(2), starting),
+        (2, "2/1/2", true, admitted_leaders(2), starting),
         (2, "2/1/2", true, with_exhausted(2), stopped),
         (3, "3/1/3", true, with_exhausted(3), degraded),
         (0, "0/0/0", true, vec![], available),
-        (2, "4/4/4", true, live(4), starting),
+        (2, "4/4/4", true, admitted_leaders(4), starting),
     ];
     for (row, (desired, counts, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
         let snapshot = snapshot(desired, Some(deployment(counts, is_observed)), leaders);
@@ -104,7 +105,7 @@ fn conditions_that_no_longer_apply_become_false() {
         format_conditions(&conditions(&rolling, &["Available"])),
         "Available=False Degraded=False Progressing=True UpdateInProgress=True"
     );
-    let available = snapshot(2, Some(deployment("2/2/2", true)), live(2));
+    let available = snapshot(2, Some(deployment("2/2/2", true)), admitted_leaders(2));
     assert_eq!(
         format_conditions(&conditions(
             &available,
@@ -112,7 +113,7 @@ fn conditions_that_no_longer_apply_become_false() {
         )),
         "Available=True Degraded=False Progressing=False UpdateInProgress=False"
     );
-    let progressing = snapshot(2, Some(deployment("2/1/2", true)), live(2));
+    let progressing = snapshot(2, Some(deployment("2/1/2", true)), admitted_leaders(2));
     assert_eq!(
         format_conditions(&conditions(&progressing, &["UpdateInProgress"])),
         "Degraded=False Progressing=True UpdateInProgress=False",
@@ -159,7 +160,7 @@ fn exhausted_leader_does_not_count_as_ready() {
             "status": {"conditions": [{"type": "Ready", "status": "True"}]},
         }),
     );
-    let mut leaders = live(2);
+    let mut leaders = admitted_leaders(2);
     leaders.push(exhausted_but_ready);
     let snapshot = snapshot(3, Some(deployment("3/3/3", true)), leaders);
     assert_eq!(
@@ -177,15 +178,18 @@ fn counts_are_zero_without_an_owned_deployment() {
     let none = snapshot(2, None, Vec::new());
     let foreign = snapshot(2, Some(deployment("2/2/2", true)), Vec::new());
     for (snapshot, is_owned) in [(none, true), (foreign, false)] {
-        let state = summarize(&snapshot, &group_input(is_owned), REVISION, None, NOW);
-        assert_eq!((state.replicas, state.ready, state.updated), (0, 0, 0));
-        assert!(!state.is_update_done);
+        let summary = summarize(&snapshot, &group_input(is_owned), REVISION, None, NOW);
+        assert_eq!(
+            (summary.replicas, summary.ready, summary.updated),
+            (0, 0, 0)
+        );
+        assert!(!summary.is_update_done);
     }
 }
 
 #[test]
 fn write_response_overrides_the_cached_deployment() {
-    let snapshot = snapshot(2, Some(deployment("2/2/2", true)), live(2));
+    let snapshot = snapshot(2, Some(deployment("2/2/2", true)), admitted_leaders(2));
     let group_input = HashStatusInput {
         replicas: 2,
         owns_deployment: true,

@@ -1,4 +1,4 @@
-//! A LeaderWorkerSet with Volcano, whose PodGroups are named `<LWS>-<group index>-<revision>`.
+//! A LeaderWorkerSet with Volcano, whose PodGroups are named `<name>-<group index>-<revision>`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
 //! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
@@ -15,8 +15,8 @@ use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, Workl
 use crate::controllers::leaderworkerset::plan_builder::PlanBuilder;
 use crate::controllers::leaderworkerset::rollout::RolloutStep;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Replicas, default_lws, demo_with, key_of, leader_sts, reconcile, revision, running,
-    two_ready_groups, without_children,
+    NOW, Replicas, controlled_by, default_lws, demo_with, key_of, leader_sts, merged, reconcile,
+    revision, running, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::volcano;
@@ -32,11 +32,10 @@ fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
 }
 
 fn put_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
-    let owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo",
-        "uid": snapshot.lws.meta.uid.as_str(), "controller": true}]);
-    let mut metadata = json!({"name": name, "namespace": "ns", "uid": format!("{name}-uid"), "resourceVersion": "80",
-        "labels": {label::NAME: "demo"}, "ownerReferences": owner});
-    json_patch::merge(&mut metadata, &patch);
+    let owner = controlled_by("LeaderWorkerSet", "demo", snapshot.lws.meta.uid.as_str());
+    let metadata = json!({"name": name, "namespace": "ns", "uid": format!("{name}-uid"),
+        "resourceVersion": "80", "labels": {label::NAME: "demo"}});
+    let metadata = merged(merged(metadata, owner), patch);
     let group = VolcanoGroup::new(&serde_json::from_value(metadata).unwrap());
     snapshot
         .gangs
@@ -147,24 +146,23 @@ fn pod_group_uses_the_size_of_its_revision() {
 fn unusable_pod_group_blocks_the_leaders() {
     let key = key_of(&two_groups().lws);
     let name = format!("demo-1-{key}");
-    let owner = |kind: &str, name: &str, uid: &str| json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]});
-    let gone = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
+    let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
     let foreign = format!("PodGroup {name} exists and is not controlled by LeaderWorkerSet demo");
     for (patch, reason, message, events) in [
         (
-            owner("LeaderWorkerSet", "demo", "before"),
+            controlled_by("LeaderWorkerSet", "demo", "predecessor"),
             "PodGroupCreateFailed",
             format!("PodGroup {name} belongs to a previous LeaderWorkerSet demo"),
             0,
         ),
         (
-            gone,
+            terminating,
             "PodGroupCleanupBlocked",
             format!("PodGroup {name} is being deleted"),
             0,
         ),
         (
-            owner("Pod", "demo-1", "demo-1-pod"),
+            controlled_by("Pod", "demo-1", "demo-1-pod"),
             "PodGroupCreateFailed",
             foreign.clone(),
             1,
@@ -179,21 +177,14 @@ fn unusable_pod_group_blocks_the_leaders() {
         let mut snapshot = two_groups();
         put_pod_group(&mut snapshot, &name, patch);
         let result = reconcile(&snapshot);
-        assert!(
-            !result.writes().iter().any(|write| write.contains("Set ")),
-            "{message}: {:?}",
-            result.writes()
-        );
+        assert!(result.writes_to("StatefulSet").is_empty(), "{message}");
         assert_eq!(condition(&result), ["False", reason, message.as_str()]);
-        let about: Vec<_> = result
-            .plan
-            .plan
-            .events
-            .iter()
+        let emitted = result.plan.plan.events.iter();
+        let regarding: Vec<_> = emitted
             .filter(|event| event.reason == "UnexpectedPodGroupOwner")
             .map(|event| &*event.regarding.target.key.name)
             .collect();
-        assert_eq!(about, vec!["demo-1"; events], "{message}");
+        assert_eq!(regarding, vec!["demo-1"; events], "{message}");
     }
 }
 
@@ -262,21 +253,21 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
         .unwrap()
         .into()
     };
-    let owned_by = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
+    let owned_by = |uid: &str| controlled_by("Pod", "demo-x", uid);
     let mut snapshot = with_volcano(without_children(lws));
     let can_ungate = |snapshot: &Snapshot, group: &str| {
         snapshot.gangs.has_pod_groups(&leader(group), &snapshot.lws)
     };
     assert!(!can_ungate(&snapshot, "demo-x-r"));
-    put_pod_group(&mut snapshot, "demo-x-r", owned_by("before"));
+    put_pod_group(&mut snapshot, "demo-x-r", owned_by("predecessor"));
     assert!(!can_ungate(&snapshot, "demo-x-r"));
     put_pod_group(&mut snapshot, "demo-x-r", owned_by("leader"));
     assert!(can_ungate(&snapshot, "demo-x-r"));
-    let plain = with_volcano(without_children(default_lws()));
-    assert!(!can_ungate(&plain, "demo-x-r"));
-    for before in ["", "podgroup-1"] {
-        assert!(can_ungate(&plain, before));
-        assert!(!can_ungate(&snapshot, before));
+    let without_scheduling = with_volcano(without_children(default_lws()));
+    assert!(!can_ungate(&without_scheduling, "demo-x-r"));
+    for other_group in ["", "podgroup-1"] {
+        assert!(can_ungate(&without_scheduling, other_group));
+        assert!(!can_ungate(&snapshot, other_group));
     }
 }
 
@@ -299,16 +290,11 @@ fn pod_groups_of_a_huge_lws_are_created_in_batches() {
         for expected in batches {
             let planned = plan(&snapshot, NOW);
             assert!(planned.unneeded.is_empty());
-            assert!(
-                planned
-                    .plan
-                    .errors
-                    .iter()
-                    .all(|error| error.message.len() < 4096)
-            );
+            let errors = &planned.plan.errors;
+            assert!(errors.iter().all(|error| error.message.len() < 4096));
             let targets = planned.plan.steps.iter().map(|step| step.intent.target());
             let created: Vec<_> = targets
-                .filter(|it| it.kind == Kind::VolcanoPodGroup)
+                .filter(|target| target.kind == Kind::VolcanoPodGroup)
                 .collect();
             assert_eq!(created.len(), expected, "{leaders} leaders");
             for target in created {

@@ -1,4 +1,7 @@
 //! A running reconcile, and the hooks that inject bugs ([`crate::mutants`]) and check invariants.
+//!
+//! A reconcile reads a [`Snapshot`] of the cache and computes a plan, which is a list of writes
+//! ([`Step`]s).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +29,14 @@ pub enum RequestState {
     Committed(Response),
 }
 
+/// The part of a reconcile: its main writes, or the status update that follows them.
 #[derive(Clone, Copy)]
 pub(super) enum Phase {
     Plan,
     Status,
 }
 
-/// Starts a reconcile from the snapshot as the active mutant distorts it.
+/// Starts a reconcile, after letting the injected bug alter the snapshot.
 pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) -> Reconcile {
     match &mut snapshot {
         Snapshot::LeaderWorkerSet(lws) => mutation.mutate_lws_snapshot(Arc::make_mut(lws)),
@@ -47,11 +51,11 @@ pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) ->
 pub struct RunningReconcile {
     /// The controller.
     pub controller: Controller,
-    /// Its key.
+    /// The key that is being reconciled.
     pub key: ObjectKey,
-    /// The request.
+    /// The state of the current request.
     pub request_state: RequestState,
-    /// The position of the request in the simulation, starting at 1.
+    /// The sequence number of the current request in the simulation, starting at 1.
     pub request: u64,
     /// The version of the pod watch when the snapshot was taken.
     pub pod_watch_version: u64,
@@ -74,7 +78,7 @@ impl RunningReconcile {
             Snapshot::LeaderWorkerSet(snapshot) => snapshot
                 .leader_sts
                 .as_ref()
-                .map(|set| set.meta.label(label::REVISION)),
+                .map(|sts| sts.meta.label(label::REVISION)),
             Snapshot::Group(_) | Snapshot::DisaggregatedSet(..) => None,
         }
     }
@@ -87,7 +91,7 @@ impl RunningReconcile {
         }
     }
 
-    /// Lets the active mutant change the steps that were just planned, and passes them to `check`.
+    /// Lets the injected bug change the steps that were just planned, and passes them to `check`.
     pub(super) fn mutate_and_check(
         &mut self,
         phase: Phase,

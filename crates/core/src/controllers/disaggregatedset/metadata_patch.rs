@@ -1,0 +1,31 @@
+//! Builds JSON merge patches for the metadata of an object.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// Changes to labels or annotations. `None` removes the key, which `ObjectMeta` cannot express.
+pub(super) type Changes = BTreeMap<&'static str, Option<String>>;
+
+/// A change to one field of `metadata`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum MetadataPatch {
+    Labels(Changes),
+    Annotations(Changes),
+    OwnerReferences(Vec<OwnerReference>),
+}
+
+impl MetadataPatch {
+    /// Sets or removes one annotation.
+    pub fn annotation(key: &'static str, value: Option<String>) -> Self {
+        Self::Annotations([(key, value)].into())
+    }
+
+    /// Returns the body of the request.
+    pub fn body(&self) -> Value {
+        json!({"metadata": self})
+    }
+}
