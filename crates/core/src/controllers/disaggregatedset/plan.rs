@@ -112,6 +112,8 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
     builder.record_history();
     if !is_decoded || allows_only_status(snapshot) {
         builder.plan = Plan::default();
+        // The event about these children was just discarded, so it is still to be reported.
+        builder.ignored_children = None;
     }
     let rejection = builder.check_templates();
     // The annotation patch already fails if the cached DisaggregatedSet is stale.

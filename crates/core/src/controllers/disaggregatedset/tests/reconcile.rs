@@ -261,6 +261,17 @@ fn children_without_a_slice_are_ignored_and_reported_once() {
 }
 
 #[test]
+fn ignored_children_stay_unreported_while_the_spec_is_undecodable() {
+    let mut ds = nginx(json!({}), json!({}));
+    ds.unsupported = crate::model::unsupported::Unsupported::undecodable("invalid type");
+    let mut observed = snapshot(ds, vec![]);
+    observed.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
+    let plan = planned(&observed);
+    assert!(plan.plan.events.is_empty());
+    assert_eq!(plan.ignored_children, None);
+}
+
+#[test]
 fn name_conflict_is_reported_and_other_roles_continue() {
     let ds = nginx(json!({}), json!({}));
     let mut observed = snapshot(ds, vec![]);
