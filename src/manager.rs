@@ -36,8 +36,9 @@ use crate::scheduling::Discovery;
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
 use crate::{client, config, controller, health, listen, scheduling, signals, version, watches};
 
-/// Async workers per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads.
-const WORKER_THREADS: usize = 2;
+/// Async workers per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads,
+/// and a second worker would cost about 10% more CPU, because Tokio wakes it to steal short tasks.
+const WORKER_THREADS: usize = 1;
 /// Leaves room for deeply nested templates, which are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
