@@ -54,8 +54,9 @@ spec:
             properties:
               replicas:
                 default: 0
-                description: Desired number of groups, set by an autoscaler or a user.
-                  Defaults to 0.
+                description: Desired number of groups (a leader pod and its workers)
+                  of the role or sub-role, set by an autoscaler or a user. Defaults
+                  to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -65,7 +66,9 @@ spec:
             description: Observed scale of the role or sub-role.
             properties:
               conditions:
-                description: Conditions of the scaler. The only type is Ready.
+                description: Conditions of the scaler. Ready means that a role or
+                  sub-role uses it. UnsupportedFields means that its spec has fields
+                  that the controller does not know.
                 items:
                   properties:
                     lastTransitionTime:
@@ -117,12 +120,14 @@ spec:
                 type: integer
               replicas:
                 default: 0
-                description: Number of groups across all revisions.
+                description: Number of existing groups of the role or sub-role, including
+                  those that a rollout has yet to replace.
                 format: int32
                 maximum: 2147483647
                 type: integer
               selector:
-                description: Label selector that matches one pod per group, for autoscalers.
+                description: Label selector that matches the leader pod of each group,
+                  for autoscalers.
                 type: string
             type: object
         type: object
@@ -208,12 +213,13 @@ spec:
                 minimum: 0
                 type: integer
               placementPolicy:
-                description: Placement of slices in topology domains. A change applies
-                  to existing slices at their next rollout.
+                description: Placement of slices (copies of all roles) in topology
+                  domains, such as racks. A change applies to existing slices at their
+                  next rollout.
                 properties:
                   topology:
-                    description: Node label key that defines the topology domains.
-                      Required unless type is None.
+                    description: Node label key. Nodes with the same value form one
+                      topology domain, such as a rack. Required unless type is None.
                     type: string
                   type:
                     default: None
@@ -229,23 +235,26 @@ spec:
                 type: object
               progressDeadlineSeconds:
                 description: Seconds without progress after which a rollout is reported
-                  as stalled (extension). It is not rolled back. A role's spec can
-                  override it. Unlimited if unset.
+                  by the Stalled condition (extension). It is not rolled back. A role's
+                  spec can override it. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               revisionHistoryLimit:
-                description: Number of unused revisions to keep for a rollback (extension).
-                  If roles override it, the highest limit of any role applies. Defaults
-                  to 0.
+                description: Number of unused revisions (earlier versions of the roles'
+                  templates) to keep for a rollback (extension). If roles override
+                  it, the highest limit of any role applies. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
                 type: integer
               roles:
-                description: Roles of the service. Each runs as one LeaderWorkerSet
-                  per slice and revision.
+                description: 'Components of the service, such as prefill (processing
+                  the prompt) and decode (generating tokens). Each role runs as one
+                  LeaderWorkerSet per slice (a copy of all roles) and revision (a
+                  version of the templates of all roles). Its replicas are groups:
+                  a leader pod and its workers.'
                 items:
                   description: One role of the service.
                   properties:
@@ -282,7 +291,8 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     scaling:
-                      description: Source of the replica count. Defaults to spec.replicas.
+                      description: Source of the replica count. Defaults to the role's
+                        spec.replicas.
                       properties:
                         mode:
                           default: Static
@@ -299,8 +309,9 @@ spec:
                         replicas field counts groups per slice.
                       properties:
                         disruptionPolicy:
-                          description: Limits how many groups evictions can disrupt
-                            at once (extension).
+                          description: Limits how many groups evictions, such as those
+                            of a node drain, can disrupt at once (extension). The
+                            controller creates a PodDisruptionBudget for it.
                           properties:
                             maxUnavailable:
                               anyOf:
@@ -325,20 +336,22 @@ spec:
                             without a rollout.
                           properties:
                             nodeLost:
-                              description: Response to the loss of a node that runs
-                                a pod of the group.
+                              description: 'Response when a node that runs a pod of
+                                the group is lost: its Ready condition is not True.'
                               properties:
                                 afterSeconds:
                                   description: Seconds that a node may be not Ready
-                                    before its groups are recreated. This does not
-                                    count toward maxGroupRestarts.
+                                    before the groups with a pod on it are recreated.
+                                    This does not count toward maxGroupRestarts. Disabled
+                                    if unset.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                                 forceDeleteAfterSeconds:
-                                  description: Seconds past its deletion time after
-                                    which a pod on an unreachable node is force-deleted.
+                                  description: Seconds after the end of its grace
+                                    period at which a terminating pod is force-deleted
+                                    if its node is unreachable (Ready is Unknown).
                                     Its containers may still be running. Disabled
                                     if unset.
                                   format: int32
@@ -347,10 +360,12 @@ spec:
                                   type: integer
                               type: object
                             rules:
-                              description: Actions for container restarts and pod
-                                deletions. The first matching rule applies to a container,
-                                and the most severe action to the group. Without a
-                                match, the group is recreated.
+                              description: 'Actions for container restarts and pod
+                                deletions. Each failure gets the action of the first
+                                matching rule, or else RecreateGroup. If several are
+                                observed together, the first of these actions applies:
+                                FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts,
+                                Ignore.'
                               items:
                                 description: An action for the failures that meet
                                   all requirements of the rule.
@@ -378,8 +393,8 @@ spec:
                                     type: array
                                     x-kubernetes-list-type: set
                                   onExitCodes:
-                                    description: Requirement on the exit code of the
-                                      container.
+                                    description: Exit codes of a restarted container
+                                      that the rule applies to. Defaults to all.
                                     properties:
                                       operator:
                                         description: In matches the listed exit codes.
@@ -404,8 +419,9 @@ spec:
                                     - values
                                     type: object
                                   onPodConditions:
-                                    description: Pod conditions, of which at least
-                                      one must be present.
+                                    description: Applies the rule to a pod that has
+                                      at least one of these conditions. Cannot be
+                                      combined with containerNames or onExitCodes.
                                     items:
                                       description: A pod condition to match.
                                       properties:
@@ -444,10 +460,10 @@ spec:
                               minimum: 1
                               type: integer
                             terminationGracePeriodSeconds:
-                              description: Grace period for all pods of a group in
-                                which a container crashed, if shorter than their own.
-                                Rollouts, scale-downs and evictions keep the full
-                                period.
+                              description: Termination grace period for all pods of
+                                a group that fails because a container restarted,
+                                if shorter than their own. Rollouts, scale-downs and
+                                evictions keep the full period.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -472,17 +488,19 @@ spec:
                           type: string
                         groupReplacementPolicy:
                           default: PostTermination
-                          description: Determines when a replacement group can be
-                            scheduled (alpha). PostTermination (default) waits until
-                            the old group is deleted. Immediate does not wait, and
-                            requires groupIdentity Hash.
+                          description: Determines when a group that replaces another
+                            can be scheduled (alpha). PostTermination (default) waits
+                            until the pods of the old group are gone. Immediate does
+                            not wait, and requires groupIdentity Hash.
                           enum:
                           - Immediate
                           - PostTermination
                           type: string
                         leaderWorkerTemplate:
                           description: Template of a group. Changing any field except
-                            maxGroupRestarts and restartBackoff starts a rollout.
+                            maxGroupRestarts and restartBackoff creates a revision
+                            (a version of the template) and starts a rollout, which
+                            replaces the groups.
                           properties:
                             leaderTemplate:
                               description: Template of the leader pods. Defaults to
@@ -4420,8 +4438,10 @@ spec:
                                   type: object
                               type: object
                             maxGroupRestarts:
-                              description: Number of times a group can be recreated
-                                before it is stopped (alpha). Unlimited if unset.
+                              description: 'Number of times a group can be recreated
+                                after failures (alpha). The next failure stops it:
+                                its pods terminate and are not replaced until `kubectl
+                                lws recover` or a rollout. Unlimited if unset.'
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4430,17 +4450,18 @@ spec:
                               description: Lifecycle of the claims created from volumeClaimTemplates.
                               properties:
                                 whenDeleted:
-                                  description: Retain or Delete the claims when the
-                                    LeaderWorkerSet is deleted.
+                                  description: Retain (default) or Delete the claims
+                                    when the LeaderWorkerSet is deleted.
                                   type: string
                                 whenScaled:
-                                  description: Retain or Delete the claims when the
-                                    LeaderWorkerSet is scaled down.
+                                  description: Retain (default) or Delete the claims
+                                    of the groups that a scale-down removes.
                                   type: string
                               type: object
                             restartBackoff:
                               description: Exponential backoff before a failed group
-                                is recreated (alpha). No delay if unset.
+                                is recreated, counted from the creation of its leader
+                                pod (alpha). No delay if unset.
                               properties:
                                 baseSeconds:
                                   default: 10
@@ -4464,7 +4485,7 @@ spec:
                               description: Determines what happens when a pod is deleted
                                 or a container restarts. RecreateGroupOnPodRestart
                                 (default) recreates the whole group. RecreateGroupAfterStart
-                                does so only if all its pods exist and none is pending.
+                                does so only if all its pods exist and none is Pending.
                                 None leaves the other pods running. The value Default
                                 is a deprecated alias of None.
                               enum:
@@ -4481,9 +4502,10 @@ spec:
                               maximum: 2147483647
                               type: integer
                             subGroupPolicy:
-                              description: Splits each group into subgroups that can
-                                be placed separately. Cannot be added or removed after
-                                creation.
+                              description: Splits each group into subgroups of subGroupSize
+                                pods, which placementPolicy.subGroup can place in
+                                separate topology domains. Cannot be added or removed
+                                after creation.
                               properties:
                                 subGroupPolicyType:
                                   default: LeaderWorker
@@ -8657,7 +8679,7 @@ spec:
                           minimum: 0
                           type: integer
                         networkConfig:
-                          description: Network identity of the pods.
+                          description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
                               description: Shared creates one headless Service for
@@ -8670,23 +8692,26 @@ spec:
                           - subdomainPolicy
                           type: object
                         placementPolicy:
-                          description: Exclusive placement of groups and subgroups
-                            (newer than upstream v1.0.0). A change starts a rollout.
+                          description: Gives each group or subgroup its own topology
+                            domain, such as a rack (newer than upstream v1.0.0). A
+                            change starts a rollout.
                           properties:
                             subGroup:
-                              description: Exclusive placement of subgroups. Requires
-                                leaderWorkerTemplate.subGroupPolicy.
+                              description: Gives each subgroup its own topology domain.
+                                Requires leaderWorkerTemplate.subGroupPolicy.
                               properties:
                                 topology:
-                                  description: Node label whose values are the topology
-                                    domains. Required with ExclusiveTopology, and
-                                    must be empty with None.
+                                  description: Node label key. Nodes with the same
+                                    value form one topology domain, such as a rack.
+                                    Required with ExclusiveTopology, and must be empty
+                                    with None.
                                   type: string
                                 type:
                                   default: None
-                                  description: 'ExclusiveTopology: each subgroup gets
-                                    its own topology domain. None: the subgroup-exclusive-topology
-                                    annotation applies, if present.'
+                                  description: 'ExclusiveTopology: each subgroup runs
+                                    in one topology domain, without other subgroups
+                                    of its namespace. None: no constraint, unless
+                                    the LeaderWorkerSet has the annotation leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology.'
                                   enum:
                                   - None
                                   - ExclusiveTopology
@@ -8702,15 +8727,16 @@ spec:
                                 rule: self.type != 'None' || !(has(self.topology)
                                   && size(self.topology) > 0)
                             topology:
-                              description: Node label whose values are the topology
-                                domains. Required with ExclusiveTopology, and must
-                                be empty with None.
+                              description: Node label key. Nodes with the same value
+                                form one topology domain, such as a rack. Required
+                                with ExclusiveTopology, and must be empty with None.
                               type: string
                             type:
                               default: None
-                              description: 'ExclusiveTopology: each group gets its
-                                own topology domain. None: the exclusive-topology
-                                annotation applies, if present.'
+                              description: 'ExclusiveTopology: each group runs in
+                                one topology domain, without other groups of its namespace.
+                                None: no constraint, unless the LeaderWorkerSet has
+                                the annotation leaderworkerset.sigs.k8s.io/exclusive-topology.'
                               enum:
                               - None
                               - ExclusiveTopology
@@ -8729,16 +8755,16 @@ spec:
                           default: Sequential
                           description: Order in which the pods of a group terminate
                             (alpha). Sequential (default) deletes the workers after
-                            the leader. Parallel deletes them together. Immutable
-                            on a LeaderWorkerSet.
+                            the leader. Parallel deletes them together. Immutable,
+                            except in a role of a DisaggregatedSet.
                           enum:
                           - Sequential
                           - Parallel
                           type: string
                         progressDeadlineSeconds:
                           description: Seconds without progress after which a rollout
-                            is reported as stalled (extension). It is not rolled back.
-                            Unlimited if unset.
+                            is reported by the Stalled condition (extension). It is
+                            not rolled back. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -8753,8 +8779,9 @@ spec:
                           minimum: 0
                           type: integer
                         revisionHistoryLimit:
-                          description: Number of unused revisions to keep for a rollback
-                            (extension). Defaults to 0.
+                          description: Number of unused revisions (earlier versions
+                            of leaderWorkerTemplate) to keep for a rollback (extension).
+                            Defaults to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8789,9 +8816,10 @@ spec:
                                   x-kubernetes-int-or-string: true
                                 partition:
                                   default: 0
-                                  description: Lowest group index to update. Lower
-                                    groups keep their revision. Must be 0 with groupIdentity
-                                    Hash. Defaults to 0.
+                                  description: Lowest group index (StatefulSet ordinal)
+                                    to update. Groups below it keep their old template.
+                                    Must be 0 with groupIdentity Hash. Defaults to
+                                    0.
                                   format: int32
                                   maximum: 2147483647
                                   type: integer
@@ -8807,62 +8835,72 @@ spec:
                           - type
                           type: object
                         scheduling:
-                          description: Gang scheduling settings (alpha). Requires
-                            the WorkloadAwareScheduling feature gate and a scheduler
-                            provider. Immutable.
+                          description: 'Gang scheduling, which binds a set of pods
+                            to nodes all together or not at all (alpha). Configure
+                            one level: the whole LeaderWorkerSet, each group (replica),
+                            or its leader and workers separately. An empty object
+                            schedules each group as a gang. Requires the WorkloadAwareScheduling
+                            feature gate and gangSchedulingManagement.schedulerProvider
+                            in the lws controller''s configuration. Immutable.'
                           properties:
                             disruptionMode:
-                              description: Determines whether the pods of the LeaderWorkerSet
-                                are disrupted individually or together.
+                              description: Determines whether the scheduler preempts
+                                the pods of the LeaderWorkerSet individually or together.
+                                Set either single (default) or all.
                               properties:
                                 all:
-                                  description: Pods can only be disrupted together.
+                                  description: Pods can only be preempted together.
+                                    Requires the gang policy.
                                   type: object
                                 single:
-                                  description: Pods can be disrupted individually.
+                                  description: Pods can be preempted individually.
                                   type: object
                               type: object
                             replica:
-                              description: Scheduling of each group.
+                              description: Scheduling of each group (one replica of
+                                the LeaderWorkerSet).
                               properties:
                                 disruptionMode:
-                                  description: Determines whether the pods of a group
-                                    are disrupted individually or together.
+                                  description: Determines whether the scheduler preempts
+                                    the pods of a group individually or together.
+                                    Set either single (default) or all.
                                   properties:
                                     all:
-                                      description: Pods can only be disrupted together.
+                                      description: Pods can only be preempted together.
+                                        Requires the gang policy.
                                       type: object
                                     single:
-                                      description: Pods can be disrupted individually.
+                                      description: Pods can be preempted individually.
                                       type: object
                                   type: object
                                 leader:
                                   description: Scheduling of the leader of each group.
                                   properties:
                                     disruptionMode:
-                                      description: Determines whether these pods are
-                                        disrupted individually or together.
+                                      description: Determines whether the scheduler
+                                        preempts these pods individually or together.
+                                        Set either single (default) or all.
                                       properties:
                                         all:
-                                          description: Pods can only be disrupted
-                                            together.
+                                          description: Pods can only be preempted
+                                            together. Requires the gang policy.
                                           type: object
                                         single:
-                                          description: Pods can be disrupted individually.
+                                          description: Pods can be preempted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
-                                      description: Resource claims shared by these
-                                        pods. Each must also be listed in their pod
-                                        template.
+                                      description: ResourceClaims (Dynamic Resource
+                                        Allocation) shared by these pods. Each must
+                                        also be listed in their pod template.
                                       items:
                                         description: A resource claim shared by pods.
                                           Exactly one of the two references must be
                                           set.
                                         properties:
                                           name:
-                                            description: Name of the claim in the
-                                              pod template.
+                                            description: Name of the entry in the
+                                              pod template's spec.resourceClaims.
                                             type: string
                                           resourceClaimName:
                                             description: Name of an existing ResourceClaim.
@@ -8892,8 +8930,9 @@ spec:
                                               run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label key that defines
-                                                  the topology domains.
+                                                description: Node label key. Nodes
+                                                  with the same value form one topology
+                                                  domain, such as a rack.
                                                 type: string
                                             required:
                                             - key
@@ -8902,18 +8941,21 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: 'Scheduling policy of these pods:
-                                        basic or gang.'
+                                      description: Scheduling policy of these pods.
+                                        Set either basic (default) or gang.
                                       properties:
                                         basic:
                                           description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Schedules pods all-or-nothing.
+                                          description: Schedules all of the pods together,
+                                            or none of them.
                                           properties:
                                             minCount:
-                                              description: Minimum number of pods
-                                                that must be scheduled together.
+                                              description: Number of pods that must
+                                                be scheduled together. If set, it
+                                                must be 1 for the leader and size
+                                                - 1 for the workers.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -8931,8 +8973,9 @@ spec:
                                           in the same topology domain.
                                         properties:
                                           key:
-                                            description: Node label key that defines
-                                              the topology domains.
+                                            description: Node label key. Nodes with
+                                              the same value form one topology domain,
+                                              such as a rack.
                                             type: string
                                         required:
                                         - key
@@ -8941,18 +8984,20 @@ spec:
                                       x-kubernetes-list-type: atomic
                                   type: object
                                 schedulingPolicy:
-                                  description: 'Scheduling policy of each group: basic
-                                    or gang.'
+                                  description: Scheduling policy of each group. Set
+                                    either basic or gang (default).
                                   properties:
                                     basic:
                                       description: Schedules pods independently.
                                       type: object
                                     gang:
-                                      description: Schedules pods all-or-nothing.
+                                      description: Schedules all of the pods together,
+                                        or none of them.
                                       properties:
                                         minGroupCount:
-                                          description: Minimum number of groups that
-                                            must be scheduled together.
+                                          description: 'Must not be set: the number
+                                            of pods to schedule together is derived
+                                            from replicas and size.'
                                           format: int32
                                           maximum: 2147483647
                                           type: integer
@@ -8962,29 +9007,30 @@ spec:
                                   description: Scheduling of the workers of each group.
                                   properties:
                                     disruptionMode:
-                                      description: Determines whether these pods are
-                                        disrupted individually or together.
+                                      description: Determines whether the scheduler
+                                        preempts these pods individually or together.
+                                        Set either single (default) or all.
                                       properties:
                                         all:
-                                          description: Pods can only be disrupted
-                                            together.
+                                          description: Pods can only be preempted
+                                            together. Requires the gang policy.
                                           type: object
                                         single:
-                                          description: Pods can be disrupted individually.
+                                          description: Pods can be preempted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
-                                      description: Resource claims shared by these
-                                        pods. Each must also be listed in their pod
-                                        template.
+                                      description: ResourceClaims (Dynamic Resource
+                                        Allocation) shared by these pods. Each must
+                                        also be listed in their pod template.
                                       items:
                                         description: A resource claim shared by pods.
                                           Exactly one of the two references must be
                                           set.
                                         properties:
                                           name:
-                                            description: Name of the claim in the
-                                              pod template.
+                                            description: Name of the entry in the
+                                              pod template's spec.resourceClaims.
                                             type: string
                                           resourceClaimName:
                                             description: Name of an existing ResourceClaim.
@@ -9014,8 +9060,9 @@ spec:
                                               run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label key that defines
-                                                  the topology domains.
+                                                description: Node label key. Nodes
+                                                  with the same value form one topology
+                                                  domain, such as a rack.
                                                 type: string
                                             required:
                                             - key
@@ -9024,18 +9071,21 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: 'Scheduling policy of these pods:
-                                        basic or gang.'
+                                      description: Scheduling policy of these pods.
+                                        Set either basic (default) or gang.
                                       properties:
                                         basic:
                                           description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Schedules pods all-or-nothing.
+                                          description: Schedules all of the pods together,
+                                            or none of them.
                                           properties:
                                             minCount:
-                                              description: Minimum number of pods
-                                                that must be scheduled together.
+                                              description: Number of pods that must
+                                                be scheduled together. If set, it
+                                                must be 1 for the leader and size
+                                                - 1 for the workers.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -9054,8 +9104,9 @@ spec:
                                       the same topology domain.
                                     properties:
                                       key:
-                                        description: Node label key that defines the
-                                          topology domains.
+                                        description: Node label key. Nodes with the
+                                          same value form one topology domain, such
+                                          as a rack.
                                         type: string
                                     required:
                                     - key
@@ -9064,18 +9115,20 @@ spec:
                                   x-kubernetes-list-type: atomic
                               type: object
                             schedulingPolicy:
-                              description: 'Scheduling policy of the whole LeaderWorkerSet:
-                                basic or gang.'
+                              description: Scheduling policy of the whole LeaderWorkerSet.
+                                Set either basic (default) or gang.
                               properties:
                                 basic:
                                   description: Schedules pods independently.
                                   type: object
                                 gang:
-                                  description: Schedules pods all-or-nothing.
+                                  description: Schedules all of the pods together,
+                                    or none of them.
                                   properties:
                                     minGroupCount:
-                                      description: Minimum number of groups that must
-                                        be scheduled together.
+                                      description: 'Must not be set: the number of
+                                        pods to schedule together is derived from
+                                        replicas and size.'
                                       format: int32
                                       maximum: 2147483647
                                       type: integer
@@ -9095,9 +9148,10 @@ spec:
                       - leaderWorkerTemplate
                       type: object
                     subRoles:
-                      description: Splits the groups of this role into independently
-                        scaled sub-roles. If set, the role's scaling and spec.replicas
-                        are ignored.
+                      description: 'Splits the groups of this role into sub-roles:
+                        independently scaled pools that share one template and differ
+                        in the pod label disaggregatedset.x-k8s.io/subrole. If set,
+                        the role''s scaling and spec.replicas are ignored.'
                       items:
                         description: An independently scaled subset of the groups
                           of a role.
@@ -9106,9 +9160,9 @@ spec:
                             anyOf:
                             - type: integer
                             - type: string
-                            description: 'Groups that a rollout may add to this sub-role:
-                              a number, or a percentage of its replicas (rounded up).
-                              Defaults to the role''s maxSurge.'
+                            description: 'Maximum groups above this sub-role''s replicas
+                              during a rollout: a number, or a percentage of its replicas
+                              (rounded up). Defaults to the role''s maxSurge.'
                             x-kubernetes-int-or-string: true
                           maxUnavailable:
                             anyOf:
@@ -9168,21 +9222,22 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               scalingPolicy:
-                description: Controls scaling during a rollout.
+                description: Determines when a lower replica count takes effect during
+                  a rollout.
                 properties:
                   duringRollout:
                     description: 'Deprecated, and not part of upstream v1.0.0: use
-                      scaleDownDuringRollout. AdvanceRollout means Immediate and takes
-                      precedence.'
+                      scaleDownDuringRollout. AdvanceRollout overrides that field
+                      with Immediate. RolloutCoupled has no effect.'
                     enum:
                     - RolloutCoupled
                     - AdvanceRollout
                     type: string
                   scaleDownDuringRollout:
                     default: Deferred
-                    description: Deferred (default) scales the new revision down after
-                      the rollout. Immediate scales it down during the rollout, within
-                      the availability limits.
+                    description: Deferred (default) removes updated groups that exceed
+                      a lowered replica count only after the rollout. Immediate removes
+                      them during the rollout, as far as maxUnavailable allows.
                     enum:
                     - Deferred
                     - Immediate
@@ -9190,8 +9245,9 @@ spec:
                 type: object
               slices:
                 default: 1
-                description: Number of independent copies of all roles. Must be 1
-                  if any role is scaled externally. Defaults to 1.
+                description: Number of slices, which are independent copies of all
+                  roles. Must be 1 if any role or sub-role has scaling.mode External.
+                  Defaults to 1.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -9216,7 +9272,7 @@ spec:
               conditions:
                 description: Conditions of type Available, Progressing, SubRolesAssigned,
                   MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling,
-                  Stalled and ReplicaFailure.
+                  Stalled, ReplicaFailure, DisruptionProtected, NodeLost and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9286,21 +9342,24 @@ spec:
                   properties:
                     availableReplicas:
                       description: Number of groups that have been ready for minReadySeconds,
-                        and whose slice and revision have a ready group of every required
-                        role (newer than upstream v1.0.0).
+                        and whose slice and revision have a ready group of every role
+                        and sub-role that is not scaled to 0 (newer than upstream
+                        v1.0.0).
                       format: int32
                       maximum: 2147483647
                       type: integer
                     desiredReplicas:
                       description: Desired number of groups across all slices. Absent
-                        while it cannot be determined.
+                        while it is unknown, for example because a DisaggregatedSetRoleScaler
+                        is missing.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     minAvailableReplicas:
-                      description: Desired groups minus maxUnavailable, across all
-                        slices (newer than upstream v1.0.0). Absent if desiredReplicas
-                        is absent.
+                      description: 'Available groups that the MinimumReplicasAvailable
+                        condition requires: the desired groups minus the rollout''s
+                        maxUnavailable, across all slices (newer than upstream v1.0.0).
+                        Absent if desiredReplicas is absent.'
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9325,21 +9384,23 @@ spec:
                           availableReplicas:
                             description: Number of groups that have been ready for
                               minReadySeconds, and whose slice and revision have a
-                              ready group of every required role (newer than upstream
-                              v1.0.0).
+                              ready group of every role and sub-role that is not scaled
+                              to 0 (newer than upstream v1.0.0).
                             format: int32
                             maximum: 2147483647
                             type: integer
                           desiredReplicas:
                             description: Desired number of groups across all slices.
-                              Absent while it cannot be determined.
+                              Absent while it is unknown, for example because a DisaggregatedSetRoleScaler
+                              is missing.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           minAvailableReplicas:
-                            description: Desired groups minus maxUnavailable, across
-                              all slices (newer than upstream v1.0.0). Absent if desiredReplicas
-                              is absent.
+                            description: 'Available groups that the MinimumReplicasAvailable
+                              condition requires: the desired groups minus the rollout''s
+                              maxUnavailable, across all slices (newer than upstream
+                              v1.0.0). Absent if desiredReplicas is absent.'
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9358,7 +9419,8 @@ spec:
                             maximum: 2147483647
                             type: integer
                           updatedReplicas:
-                            description: Number of groups at the desired revision.
+                            description: Number of groups that use the templates in
+                              the spec, ready or not.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9370,7 +9432,8 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     updatedReplicas:
-                      description: Number of groups at the desired revision.
+                      description: Number of groups that use the templates in the
+                        spec, ready or not.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9391,7 +9454,8 @@ spec:
                 properties:
                   lastProgressTime:
                     description: Time of the last progress. Absent once the rollout
-                      is complete or has reached its partition.
+                      is complete or has updated every group that rollingUpdateConfiguration.partition
+                      allows.
                     format: date-time
                     type: string
                   replicas:
@@ -9409,8 +9473,8 @@ spec:
                 type: object
               updatedReplicas:
                 default: 0
-                description: Number of groups of all roles at the desired revision
-                  (extension).
+                description: Number of groups of all roles that use the templates
+                  in the spec (extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -9496,8 +9560,9 @@ spec:
             description: Desired state of the LeaderWorkerSet.
             properties:
               disruptionPolicy:
-                description: Limits how many groups evictions can disrupt at once
-                  (extension).
+                description: Limits how many groups evictions, such as those of a
+                  node drain, can disrupt at once (extension). The controller creates
+                  a PodDisruptionBudget for it.
                 properties:
                   maxUnavailable:
                     anyOf:
@@ -9521,29 +9586,33 @@ spec:
                   A change applies to running groups without a rollout.
                 properties:
                   nodeLost:
-                    description: Response to the loss of a node that runs a pod of
-                      the group.
+                    description: 'Response when a node that runs a pod of the group
+                      is lost: its Ready condition is not True.'
                     properties:
                       afterSeconds:
-                        description: Seconds that a node may be not Ready before its
-                          groups are recreated. This does not count toward maxGroupRestarts.
+                        description: Seconds that a node may be not Ready before the
+                          groups with a pod on it are recreated. This does not count
+                          toward maxGroupRestarts. Disabled if unset.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       forceDeleteAfterSeconds:
-                        description: Seconds past its deletion time after which a
-                          pod on an unreachable node is force-deleted. Its containers
-                          may still be running. Disabled if unset.
+                        description: Seconds after the end of its grace period at
+                          which a terminating pod is force-deleted if its node is
+                          unreachable (Ready is Unknown). Its containers may still
+                          be running. Disabled if unset.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                     type: object
                   rules:
-                    description: Actions for container restarts and pod deletions.
-                      The first matching rule applies to a container, and the most
-                      severe action to the group. Without a match, the group is recreated.
+                    description: 'Actions for container restarts and pod deletions.
+                      Each failure gets the action of the first matching rule, or
+                      else RecreateGroup. If several are observed together, the first
+                      of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts,
+                      Ignore.'
                     items:
                       description: An action for the failures that meet all requirements
                         of the rule.
@@ -9570,7 +9639,8 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                         onExitCodes:
-                          description: Requirement on the exit code of the container.
+                          description: Exit codes of a restarted container that the
+                            rule applies to. Defaults to all.
                           properties:
                             operator:
                               description: In matches the listed exit codes. NotIn
@@ -9595,8 +9665,9 @@ spec:
                           - values
                           type: object
                         onPodConditions:
-                          description: Pod conditions, of which at least one must
-                            be present.
+                          description: Applies the rule to a pod that has at least
+                            one of these conditions. Cannot be combined with containerNames
+                            or onExitCodes.
                           items:
                             description: A pod condition to match.
                             properties:
@@ -9634,9 +9705,9 @@ spec:
                     minimum: 1
                     type: integer
                   terminationGracePeriodSeconds:
-                    description: Grace period for all pods of a group in which a container
-                      crashed, if shorter than their own. Rollouts, scale-downs and
-                      evictions keep the full period.
+                    description: Termination grace period for all pods of a group
+                      that fails because a container restarted, if shorter than their
+                      own. Rollouts, scale-downs and evictions keep the full period.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -9660,16 +9731,18 @@ spec:
                 type: string
               groupReplacementPolicy:
                 default: PostTermination
-                description: Determines when a replacement group can be scheduled
-                  (alpha). PostTermination (default) waits until the old group is
-                  deleted. Immediate does not wait, and requires groupIdentity Hash.
+                description: Determines when a group that replaces another can be
+                  scheduled (alpha). PostTermination (default) waits until the pods
+                  of the old group are gone. Immediate does not wait, and requires
+                  groupIdentity Hash.
                 enum:
                 - Immediate
                 - PostTermination
                 type: string
               leaderWorkerTemplate:
                 description: Template of a group. Changing any field except maxGroupRestarts
-                  and restartBackoff starts a rollout.
+                  and restartBackoff creates a revision (a version of the template)
+                  and starts a rollout, which replaces the groups.
                 properties:
                   leaderTemplate:
                     description: Template of the leader pods. Defaults to workerTemplate.
@@ -13606,8 +13679,10 @@ spec:
                         type: object
                     type: object
                   maxGroupRestarts:
-                    description: Number of times a group can be recreated before it
-                      is stopped (alpha). Unlimited if unset.
+                    description: 'Number of times a group can be recreated after failures
+                      (alpha). The next failure stops it: its pods terminate and are
+                      not replaced until `kubectl lws recover` or a rollout. Unlimited
+                      if unset.'
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -13616,17 +13691,18 @@ spec:
                     description: Lifecycle of the claims created from volumeClaimTemplates.
                     properties:
                       whenDeleted:
-                        description: Retain or Delete the claims when the LeaderWorkerSet
-                          is deleted.
+                        description: Retain (default) or Delete the claims when the
+                          LeaderWorkerSet is deleted.
                         type: string
                       whenScaled:
-                        description: Retain or Delete the claims when the LeaderWorkerSet
-                          is scaled down.
+                        description: Retain (default) or Delete the claims of the
+                          groups that a scale-down removes.
                         type: string
                     type: object
                   restartBackoff:
-                    description: Exponential backoff before a failed group is recreated
-                      (alpha). No delay if unset.
+                    description: Exponential backoff before a failed group is recreated,
+                      counted from the creation of its leader pod (alpha). No delay
+                      if unset.
                     properties:
                       baseSeconds:
                         default: 10
@@ -13649,7 +13725,7 @@ spec:
                     description: Determines what happens when a pod is deleted or
                       a container restarts. RecreateGroupOnPodRestart (default) recreates
                       the whole group. RecreateGroupAfterStart does so only if all
-                      its pods exist and none is pending. None leaves the other pods
+                      its pods exist and none is Pending. None leaves the other pods
                       running. The value Default is a deprecated alias of None.
                     enum:
                     - Default
@@ -13665,8 +13741,9 @@ spec:
                     maximum: 2147483647
                     type: integer
                   subGroupPolicy:
-                    description: Splits each group into subgroups that can be placed
-                      separately. Cannot be added or removed after creation.
+                    description: Splits each group into subgroups of subGroupSize
+                      pods, which placementPolicy.subGroup can place in separate topology
+                      domains. Cannot be added or removed after creation.
                     properties:
                       subGroupPolicyType:
                         default: LeaderWorker
@@ -17838,7 +17915,7 @@ spec:
                 minimum: 0
                 type: integer
               networkConfig:
-                description: Network identity of the pods.
+                description: DNS names of the pods.
                 properties:
                   subdomainPolicy:
                     description: Shared creates one headless Service for all groups.
@@ -17851,22 +17928,24 @@ spec:
                 - subdomainPolicy
                 type: object
               placementPolicy:
-                description: Exclusive placement of groups and subgroups (newer than
-                  upstream v1.0.0). A change starts a rollout.
+                description: Gives each group or subgroup its own topology domain,
+                  such as a rack (newer than upstream v1.0.0). A change starts a rollout.
                 properties:
                   subGroup:
-                    description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+                    description: Gives each subgroup its own topology domain. Requires
+                      leaderWorkerTemplate.subGroupPolicy.
                     properties:
                       topology:
-                        description: Node label whose values are the topology domains.
-                          Required with ExclusiveTopology, and must be empty with
-                          None.
+                        description: Node label key. Nodes with the same value form
+                          one topology domain, such as a rack. Required with ExclusiveTopology,
+                          and must be empty with None.
                         type: string
                       type:
                         default: None
-                        description: 'ExclusiveTopology: each subgroup gets its own
-                          topology domain. None: the subgroup-exclusive-topology annotation
-                          applies, if present.'
+                        description: 'ExclusiveTopology: each subgroup runs in one
+                          topology domain, without other subgroups of its namespace.
+                          None: no constraint, unless the LeaderWorkerSet has the
+                          annotation leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology.'
                         enum:
                         - None
                         - ExclusiveTopology
@@ -17882,14 +17961,15 @@ spec:
                       rule: self.type != 'None' || !(has(self.topology) && size(self.topology)
                         > 0)
                   topology:
-                    description: Node label whose values are the topology domains.
-                      Required with ExclusiveTopology, and must be empty with None.
+                    description: Node label key. Nodes with the same value form one
+                      topology domain, such as a rack. Required with ExclusiveTopology,
+                      and must be empty with None.
                     type: string
                   type:
                     default: None
-                    description: 'ExclusiveTopology: each group gets its own topology
-                      domain. None: the exclusive-topology annotation applies, if
-                      present.'
+                    description: 'ExclusiveTopology: each group runs in one topology
+                      domain, without other groups of its namespace. None: no constraint,
+                      unless the LeaderWorkerSet has the annotation leaderworkerset.sigs.k8s.io/exclusive-topology.'
                     enum:
                     - None
                     - ExclusiveTopology
@@ -17908,14 +17988,15 @@ spec:
                 default: Sequential
                 description: Order in which the pods of a group terminate (alpha).
                   Sequential (default) deletes the workers after the leader. Parallel
-                  deletes them together. Immutable on a LeaderWorkerSet.
+                  deletes them together. Immutable, except in a role of a DisaggregatedSet.
                 enum:
                 - Sequential
                 - Parallel
                 type: string
               progressDeadlineSeconds:
                 description: Seconds without progress after which a rollout is reported
-                  as stalled (extension). It is not rolled back. Unlimited if unset.
+                  by the Stalled condition (extension). It is not rolled back. Unlimited
+                  if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -17929,8 +18010,8 @@ spec:
                 minimum: 0
                 type: integer
               revisionHistoryLimit:
-                description: Number of unused revisions to keep for a rollback (extension).
-                  Defaults to 0.
+                description: Number of unused revisions (earlier versions of leaderWorkerTemplate)
+                  to keep for a rollback (extension). Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -17964,9 +18045,9 @@ spec:
                         x-kubernetes-int-or-string: true
                       partition:
                         default: 0
-                        description: Lowest group index to update. Lower groups keep
-                          their revision. Must be 0 with groupIdentity Hash. Defaults
-                          to 0.
+                        description: Lowest group index (StatefulSet ordinal) to update.
+                          Groups below it keep their old template. Must be 0 with
+                          groupIdentity Hash. Defaults to 0.
                         format: int32
                         maximum: 2147483647
                         type: integer
@@ -17981,57 +18062,69 @@ spec:
                 - type
                 type: object
               scheduling:
-                description: Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling
-                  feature gate and a scheduler provider. Immutable.
+                description: 'Gang scheduling, which binds a set of pods to nodes
+                  all together or not at all (alpha). Configure one level: the whole
+                  LeaderWorkerSet, each group (replica), or its leader and workers
+                  separately. An empty object schedules each group as a gang. Requires
+                  the WorkloadAwareScheduling feature gate and gangSchedulingManagement.schedulerProvider
+                  in the lws controller''s configuration. Immutable.'
                 properties:
                   disruptionMode:
-                    description: Determines whether the pods of the LeaderWorkerSet
-                      are disrupted individually or together.
+                    description: Determines whether the scheduler preempts the pods
+                      of the LeaderWorkerSet individually or together. Set either
+                      single (default) or all.
                     properties:
                       all:
-                        description: Pods can only be disrupted together.
+                        description: Pods can only be preempted together. Requires
+                          the gang policy.
                         type: object
                       single:
-                        description: Pods can be disrupted individually.
+                        description: Pods can be preempted individually.
                         type: object
                     type: object
                   replica:
-                    description: Scheduling of each group.
+                    description: Scheduling of each group (one replica of the LeaderWorkerSet).
                     properties:
                       disruptionMode:
-                        description: Determines whether the pods of a group are disrupted
-                          individually or together.
+                        description: Determines whether the scheduler preempts the
+                          pods of a group individually or together. Set either single
+                          (default) or all.
                         properties:
                           all:
-                            description: Pods can only be disrupted together.
+                            description: Pods can only be preempted together. Requires
+                              the gang policy.
                             type: object
                           single:
-                            description: Pods can be disrupted individually.
+                            description: Pods can be preempted individually.
                             type: object
                         type: object
                       leader:
                         description: Scheduling of the leader of each group.
                         properties:
                           disruptionMode:
-                            description: Determines whether these pods are disrupted
-                              individually or together.
+                            description: Determines whether the scheduler preempts
+                              these pods individually or together. Set either single
+                              (default) or all.
                             properties:
                               all:
-                                description: Pods can only be disrupted together.
+                                description: Pods can only be preempted together.
+                                  Requires the gang policy.
                                 type: object
                               single:
-                                description: Pods can be disrupted individually.
+                                description: Pods can be preempted individually.
                                 type: object
                             type: object
                           resourceClaims:
-                            description: Resource claims shared by these pods. Each
-                              must also be listed in their pod template.
+                            description: ResourceClaims (Dynamic Resource Allocation)
+                              shared by these pods. Each must also be listed in their
+                              pod template.
                             items:
                               description: A resource claim shared by pods. Exactly
                                 one of the two references must be set.
                               properties:
                                 name:
-                                  description: Name of the claim in the pod template.
+                                  description: Name of the entry in the pod template's
+                                    spec.resourceClaims.
                                   type: string
                                 resourceClaimName:
                                   description: Name of an existing ResourceClaim.
@@ -18059,8 +18152,9 @@ spec:
                                     the same topology domain.
                                   properties:
                                     key:
-                                      description: Node label key that defines the
-                                        topology domains.
+                                      description: Node label key. Nodes with the
+                                        same value form one topology domain, such
+                                        as a rack.
                                       type: string
                                   required:
                                   - key
@@ -18069,18 +18163,20 @@ spec:
                                 x-kubernetes-list-type: atomic
                             type: object
                           schedulingPolicy:
-                            description: 'Scheduling policy of these pods: basic or
-                              gang.'
+                            description: Scheduling policy of these pods. Set either
+                              basic (default) or gang.
                             properties:
                               basic:
                                 description: Schedules pods independently.
                                 type: object
                               gang:
-                                description: Schedules pods all-or-nothing.
+                                description: Schedules all of the pods together, or
+                                  none of them.
                                 properties:
                                   minCount:
-                                    description: Minimum number of pods that must
-                                      be scheduled together.
+                                    description: Number of pods that must be scheduled
+                                      together. If set, it must be 1 for the leader
+                                      and size - 1 for the workers.
                                     format: int32
                                     maximum: 2147483647
                                     type: integer
@@ -18098,8 +18194,8 @@ spec:
                                 same topology domain.
                               properties:
                                 key:
-                                  description: Node label key that defines the topology
-                                    domains.
+                                  description: Node label key. Nodes with the same
+                                    value form one topology domain, such as a rack.
                                   type: string
                               required:
                               - key
@@ -18108,17 +18204,20 @@ spec:
                             x-kubernetes-list-type: atomic
                         type: object
                       schedulingPolicy:
-                        description: 'Scheduling policy of each group: basic or gang.'
+                        description: Scheduling policy of each group. Set either basic
+                          or gang (default).
                         properties:
                           basic:
                             description: Schedules pods independently.
                             type: object
                           gang:
-                            description: Schedules pods all-or-nothing.
+                            description: Schedules all of the pods together, or none
+                              of them.
                             properties:
                               minGroupCount:
-                                description: Minimum number of groups that must be
-                                  scheduled together.
+                                description: 'Must not be set: the number of pods
+                                  to schedule together is derived from replicas and
+                                  size.'
                                 format: int32
                                 maximum: 2147483647
                                 type: integer
@@ -18128,25 +18227,29 @@ spec:
                         description: Scheduling of the workers of each group.
                         properties:
                           disruptionMode:
-                            description: Determines whether these pods are disrupted
-                              individually or together.
+                            description: Determines whether the scheduler preempts
+                              these pods individually or together. Set either single
+                              (default) or all.
                             properties:
                               all:
-                                description: Pods can only be disrupted together.
+                                description: Pods can only be preempted together.
+                                  Requires the gang policy.
                                 type: object
                               single:
-                                description: Pods can be disrupted individually.
+                                description: Pods can be preempted individually.
                                 type: object
                             type: object
                           resourceClaims:
-                            description: Resource claims shared by these pods. Each
-                              must also be listed in their pod template.
+                            description: ResourceClaims (Dynamic Resource Allocation)
+                              shared by these pods. Each must also be listed in their
+                              pod template.
                             items:
                               description: A resource claim shared by pods. Exactly
                                 one of the two references must be set.
                               properties:
                                 name:
-                                  description: Name of the claim in the pod template.
+                                  description: Name of the entry in the pod template's
+                                    spec.resourceClaims.
                                   type: string
                                 resourceClaimName:
                                   description: Name of an existing ResourceClaim.
@@ -18174,8 +18277,9 @@ spec:
                                     the same topology domain.
                                   properties:
                                     key:
-                                      description: Node label key that defines the
-                                        topology domains.
+                                      description: Node label key. Nodes with the
+                                        same value form one topology domain, such
+                                        as a rack.
                                       type: string
                                   required:
                                   - key
@@ -18184,18 +18288,20 @@ spec:
                                 x-kubernetes-list-type: atomic
                             type: object
                           schedulingPolicy:
-                            description: 'Scheduling policy of these pods: basic or
-                              gang.'
+                            description: Scheduling policy of these pods. Set either
+                              basic (default) or gang.
                             properties:
                               basic:
                                 description: Schedules pods independently.
                                 type: object
                               gang:
-                                description: Schedules pods all-or-nothing.
+                                description: Schedules all of the pods together, or
+                                  none of them.
                                 properties:
                                   minCount:
-                                    description: Minimum number of pods that must
-                                      be scheduled together.
+                                    description: Number of pods that must be scheduled
+                                      together. If set, it must be 1 for the leader
+                                      and size - 1 for the workers.
                                     format: int32
                                     maximum: 2147483647
                                     type: integer
@@ -18214,8 +18320,8 @@ spec:
                             topology domain.
                           properties:
                             key:
-                              description: Node label key that defines the topology
-                                domains.
+                              description: Node label key. Nodes with the same value
+                                form one topology domain, such as a rack.
                               type: string
                           required:
                           - key
@@ -18224,18 +18330,19 @@ spec:
                         x-kubernetes-list-type: atomic
                     type: object
                   schedulingPolicy:
-                    description: 'Scheduling policy of the whole LeaderWorkerSet:
-                      basic or gang.'
+                    description: Scheduling policy of the whole LeaderWorkerSet. Set
+                      either basic (default) or gang.
                     properties:
                       basic:
                         description: Schedules pods independently.
                         type: object
                       gang:
-                        description: Schedules pods all-or-nothing.
+                        description: Schedules all of the pods together, or none of
+                          them.
                         properties:
                           minGroupCount:
-                            description: Minimum number of groups that must be scheduled
-                              together.
+                            description: 'Must not be set: the number of pods to schedule
+                              together is derived from replicas and size.'
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -18268,7 +18375,8 @@ spec:
                 type: integer
               conditions:
                 description: Conditions of type Available, Progressing, UpdateInProgress,
-                  Degraded, Reconciling, Stalled, ReplicaFailure and WorkloadSchedulingCreated.
+                  Degraded, Reconciling, Stalled, ReplicaFailure, DisruptionProtected,
+                  NodeLost, WorkloadSchedulingCreated and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -18324,7 +18432,8 @@ spec:
                 type: integer
               readyReplicas:
                 default: 0
-                description: Number of groups whose pods are all ready, at any revision.
+                description: Number of groups whose pods are all ready, whether updated
+                  or not.
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -18342,7 +18451,8 @@ spec:
                       maximum: 2147483647
                       type: integer
                     group:
-                      description: Value of the group-index label of the group.
+                      description: Index of the group, or its key with groupIdentity
+                        Hash.
                       type: string
                     message:
                       description: End of the container's termination message, or
@@ -18378,7 +18488,8 @@ spec:
                 properties:
                   lastProgressTime:
                     description: Time of the last progress. Absent once the rollout
-                      is complete or has reached its partition.
+                      is complete or has updated every group that rollingUpdateConfiguration.partition
+                      allows.
                     format: date-time
                     type: string
                   replicas:
@@ -18396,7 +18507,8 @@ spec:
                 type: object
               updatedReplicas:
                 default: 0
-                description: Number of groups at the desired revision, ready or not.
+                description: Number of groups that use the template in the spec, ready
+                  or not.
                 format: int32
                 maximum: 2147483647
                 type: integer

@@ -71,11 +71,13 @@ spec:
                 type: integer
               placementPolicy:
                 description: >-
-                  Placement of slices in topology domains. A change applies to existing slices at
-                  their next rollout.
+                  Placement of slices (copies of all roles) in topology domains, such as racks. A
+                  change applies to existing slices at their next rollout.
                 properties:
                   topology:
-                    description: Node label key that defines the topology domains. Required unless type is None.
+                    description: >-
+                      Node label key. Nodes with the same value form one topology domain, such as a
+                      rack. Required unless type is None.
                     type: string
                   type:
                     default: None
@@ -91,22 +93,24 @@ spec:
                 type: object
               progressDeadlineSeconds:
                 description: >-
-                  Seconds without progress after which a rollout is reported as stalled
-                  (extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
+                  Seconds without progress after which a rollout is reported by the Stalled
+                  condition (extension). It is not rolled back. A role's spec can override it. Unlimited
+                  if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               revisionHistoryLimit:
                 description: >-
-                  Number of unused revisions to keep for a rollback (extension). If roles
-                  override it, the highest limit of any role applies. Defaults to 0.
+                  Number of unused revisions (earlier versions of the roles' templates) to keep
+                  for a rollback (extension). If roles override it, the highest limit of any role
+                  applies. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
                 type: integer
               roles:
-                description: Roles of the service. Each runs as one LeaderWorkerSet per slice and revision.
+                description: "Components of the service, such as prefill (processing the prompt) and decode (generating tokens). Each role runs as one LeaderWorkerSet per slice (a copy of all roles) and revision (a version of the templates of all roles). Its replicas are groups: a leader pod and its workers."
                 items:
                   description: One role of the service.
                   properties:
@@ -142,7 +146,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     scaling:
-                      description: Source of the replica count. Defaults to spec.replicas.
+                      description: Source of the replica count. Defaults to the role's spec.replicas.
                       properties:
                         mode:
                           default: Static
@@ -160,7 +164,9 @@ spec:
                         slice.
                       properties:
                         disruptionPolicy:
-                          description: Limits how many groups evictions can disrupt at once (extension).
+                          description: >-
+                            Limits how many groups evictions, such as those of a node drain, can disrupt at
+                            once (extension). The controller creates a PodDisruptionBudget for it.
                           properties:
                             maxUnavailable:
                               anyOf:
@@ -181,30 +187,28 @@ spec:
                             applies to running groups without a rollout.
                           properties:
                             nodeLost:
-                              description: Response to the loss of a node that runs a pod of the group.
+                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True."
                               properties:
                                 afterSeconds:
                                   description: >-
-                                    Seconds that a node may be not Ready before its groups are recreated. This does
-                                    not count toward maxGroupRestarts.
+                                    Seconds that a node may be not Ready before the groups with a pod on it are
+                                    recreated. This does not count toward maxGroupRestarts. Disabled if unset.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                                 forceDeleteAfterSeconds:
                                   description: >-
-                                    Seconds past its deletion time after which a pod on an unreachable node is
-                                    force-deleted. Its containers may still be running. Disabled if unset.
+                                    Seconds after the end of its grace period at which a terminating pod is
+                                    force-deleted if its node is unreachable (Ready is Unknown). Its containers may still be
+                                    running. Disabled if unset.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                               type: object
                             rules:
-                              description: >-
-                                Actions for container restarts and pod deletions. The first matching rule
-                                applies to a container, and the most severe action to the group. Without a match, the
-                                group is recreated.
+                              description: "Actions for container restarts and pod deletions. Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
                               items:
                                 description: An action for the failures that meet all requirements of the rule.
                                 properties:
@@ -229,7 +233,7 @@ spec:
                                     type: array
                                     x-kubernetes-list-type: set
                                   onExitCodes:
-                                    description: Requirement on the exit code of the container.
+                                    description: Exit codes of a restarted container that the rule applies to. Defaults to all.
                                     properties:
                                       operator:
                                         description: In matches the listed exit codes. NotIn matches all others except 0.
@@ -253,7 +257,9 @@ spec:
                                     - values
                                     type: object
                                   onPodConditions:
-                                    description: Pod conditions, of which at least one must be present.
+                                    description: >-
+                                      Applies the rule to a pod that has at least one of these conditions. Cannot be
+                                      combined with containerNames or onExitCodes.
                                     items:
                                       description: A pod condition to match.
                                       properties:
@@ -291,8 +297,9 @@ spec:
                               type: integer
                             terminationGracePeriodSeconds:
                               description: >-
-                                Grace period for all pods of a group in which a container crashed, if shorter
-                                than their own. Rollouts, scale-downs and evictions keep the full period.
+                                Termination grace period for all pods of a group that fails because a container
+                                restarted, if shorter than their own. Rollouts, scale-downs and evictions keep
+                                the full period.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -319,9 +326,9 @@ spec:
                         groupReplacementPolicy:
                           default: PostTermination
                           description: >-
-                            Determines when a replacement group can be scheduled (alpha). PostTermination
-                            (default) waits until the old group is deleted. Immediate does not wait, and
-                            requires groupIdentity Hash.
+                            Determines when a group that replaces another can be scheduled (alpha).
+                            PostTermination (default) waits until the pods of the old group are gone. Immediate does
+                            not wait, and requires groupIdentity Hash.
                           enum:
                           - Immediate
                           - PostTermination
@@ -329,7 +336,8 @@ spec:
                         leaderWorkerTemplate:
                           description: >-
                             Template of a group. Changing any field except maxGroupRestarts and
-                            restartBackoff starts a rollout.
+                            restartBackoff creates a revision (a version of the template) and starts a rollout, which
+                            replaces the groups.
                           properties:
                             leaderTemplate:
                               description: Template of the leader pods. Defaults to workerTemplate.
@@ -4283,9 +4291,7 @@ spec:
                                   type: object
                               type: object
                             maxGroupRestarts:
-                              description: >-
-                                Number of times a group can be recreated before it is stopped (alpha).
-                                Unlimited if unset.
+                              description: "Number of times a group can be recreated after failures (alpha). The next failure stops it: its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited if unset."
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4294,16 +4300,16 @@ spec:
                               description: Lifecycle of the claims created from volumeClaimTemplates.
                               properties:
                                 whenDeleted:
-                                  description: Retain or Delete the claims when the LeaderWorkerSet is deleted.
+                                  description: Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.
                                   type: string
                                 whenScaled:
-                                  description: Retain or Delete the claims when the LeaderWorkerSet is scaled down.
+                                  description: Retain (default) or Delete the claims of the groups that a scale-down removes.
                                   type: string
                               type: object
                             restartBackoff:
                               description: >-
-                                Exponential backoff before a failed group is recreated (alpha). No delay if
-                                unset.
+                                Exponential backoff before a failed group is recreated, counted from the
+                                creation of its leader pod (alpha). No delay if unset.
                               properties:
                                 baseSeconds:
                                   default: 10
@@ -4327,7 +4333,7 @@ spec:
                               description: >-
                                 Determines what happens when a pod is deleted or a container restarts.
                                 RecreateGroupOnPodRestart (default) recreates the whole group. RecreateGroupAfterStart
-                                does so only if all its pods exist and none is pending. None leaves the other pods
+                                does so only if all its pods exist and none is Pending. None leaves the other pods
                                 running. The value Default is a deprecated alias of None.
                               enum:
                               - Default
@@ -4343,8 +4349,9 @@ spec:
                               type: integer
                             subGroupPolicy:
                               description: >-
-                                Splits each group into subgroups that can be placed separately. Cannot be added
-                                or removed after creation.
+                                Splits each group into subgroups of subGroupSize pods, which
+                                placementPolicy.subGroup can place in separate topology domains. Cannot be added or removed after
+                                creation.
                               properties:
                                 subGroupPolicyType:
                                   default: LeaderWorker
@@ -8539,7 +8546,7 @@ spec:
                           minimum: 0
                           type: integer
                         networkConfig:
-                          description: Network identity of the pods.
+                          description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
                               description: >-
@@ -8554,20 +8561,22 @@ spec:
                           type: object
                         placementPolicy:
                           description: >-
-                            Exclusive placement of groups and subgroups (newer than upstream v1.0.0). A
-                            change starts a rollout.
+                            Gives each group or subgroup its own topology domain, such as a rack (newer
+                            than upstream v1.0.0). A change starts a rollout.
                           properties:
                             subGroup:
-                              description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+                              description: >-
+                                Gives each subgroup its own topology domain. Requires
+                                leaderWorkerTemplate.subGroupPolicy.
                               properties:
                                 topology:
                                   description: >-
-                                    Node label whose values are the topology domains. Required with
-                                    ExclusiveTopology, and must be empty with None.
+                                    Node label key. Nodes with the same value form one topology domain, such as a
+                                    rack. Required with ExclusiveTopology, and must be empty with None.
                                   type: string
                                 type:
                                   default: None
-                                  description: "ExclusiveTopology: each subgroup gets its own topology domain. None: the subgroup-exclusive-topology annotation applies, if present."
+                                  description: "ExclusiveTopology: each subgroup runs in one topology domain, without other subgroups of its namespace. None: no constraint, unless the LeaderWorkerSet has the annotation leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology."
                                   enum:
                                   - None
                                   - ExclusiveTopology
@@ -8584,12 +8593,12 @@ spec:
                                 rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
                             topology:
                               description: >-
-                                Node label whose values are the topology domains. Required with
-                                ExclusiveTopology, and must be empty with None.
+                                Node label key. Nodes with the same value form one topology domain, such as a
+                                rack. Required with ExclusiveTopology, and must be empty with None.
                               type: string
                             type:
                               default: None
-                              description: "ExclusiveTopology: each group gets its own topology domain. None: the exclusive-topology annotation applies, if present."
+                              description: "ExclusiveTopology: each group runs in one topology domain, without other groups of its namespace. None: no constraint, unless the LeaderWorkerSet has the annotation leaderworkerset.sigs.k8s.io/exclusive-topology."
                               enum:
                               - None
                               - ExclusiveTopology
@@ -8608,16 +8617,16 @@ spec:
                           default: Sequential
                           description: >-
                             Order in which the pods of a group terminate (alpha). Sequential (default)
-                            deletes the workers after the leader. Parallel deletes them together. Immutable on a
-                            LeaderWorkerSet.
+                            deletes the workers after the leader. Parallel deletes them together. Immutable,
+                            except in a role of a DisaggregatedSet.
                           enum:
                           - Sequential
                           - Parallel
                           type: string
                         progressDeadlineSeconds:
                           description: >-
-                            Seconds without progress after which a rollout is reported as stalled
-                            (extension). It is not rolled back. Unlimited if unset.
+                            Seconds without progress after which a rollout is reported by the Stalled
+                            condition (extension). It is not rolled back. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -8632,7 +8641,9 @@ spec:
                           minimum: 0
                           type: integer
                         revisionHistoryLimit:
-                          description: Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+                          description: >-
+                            Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep
+                            for a rollback (extension). Defaults to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8663,8 +8674,8 @@ spec:
                                 partition:
                                   default: 0
                                   description: >-
-                                    Lowest group index to update. Lower groups keep their revision. Must be 0 with
-                                    groupIdentity Hash. Defaults to 0.
+                                    Lowest group index (StatefulSet ordinal) to update. Groups below it keep their
+                                    old template. Must be 0 with groupIdentity Hash. Defaults to 0.
                                   format: int32
                                   maximum: 2147483647
                                   type: integer
@@ -8679,57 +8690,59 @@ spec:
                           - type
                           type: object
                         scheduling:
-                          description: >-
-                            Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling feature
-                            gate and a scheduler provider. Immutable.
+                          description: "Gang scheduling, which binds a set of pods to nodes all together or not at all (alpha). Configure one level: the whole LeaderWorkerSet, each group (replica), or its leader and workers separately. An empty object schedules each group as a gang. Requires the WorkloadAwareScheduling feature gate and gangSchedulingManagement.schedulerProvider in the lws controller's configuration. Immutable."
                           properties:
                             disruptionMode:
                               description: >-
-                                Determines whether the pods of the LeaderWorkerSet are disrupted individually
-                                or together.
+                                Determines whether the scheduler preempts the pods of the LeaderWorkerSet
+                                individually or together. Set either single (default) or all.
                               properties:
                                 all:
-                                  description: Pods can only be disrupted together.
+                                  description: Pods can only be preempted together. Requires the gang policy.
                                   type: object
                                 single:
-                                  description: Pods can be disrupted individually.
+                                  description: Pods can be preempted individually.
                                   type: object
                               type: object
                             replica:
-                              description: Scheduling of each group.
+                              description: Scheduling of each group (one replica of the LeaderWorkerSet).
                               properties:
                                 disruptionMode:
-                                  description: Determines whether the pods of a group are disrupted individually or together.
+                                  description: >-
+                                    Determines whether the scheduler preempts the pods of a group individually or
+                                    together. Set either single (default) or all.
                                   properties:
                                     all:
-                                      description: Pods can only be disrupted together.
+                                      description: Pods can only be preempted together. Requires the gang policy.
                                       type: object
                                     single:
-                                      description: Pods can be disrupted individually.
+                                      description: Pods can be preempted individually.
                                       type: object
                                   type: object
                                 leader:
                                   description: Scheduling of the leader of each group.
                                   properties:
                                     disruptionMode:
-                                      description: Determines whether these pods are disrupted individually or together.
+                                      description: >-
+                                        Determines whether the scheduler preempts these pods individually or together.
+                                        Set either single (default) or all.
                                       properties:
                                         all:
-                                          description: Pods can only be disrupted together.
+                                          description: Pods can only be preempted together. Requires the gang policy.
                                           type: object
                                         single:
-                                          description: Pods can be disrupted individually.
+                                          description: Pods can be preempted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
                                       description: >-
-                                        Resource claims shared by these pods. Each must also be listed in their pod
-                                        template.
+                                        ResourceClaims (Dynamic Resource Allocation) shared by these pods. Each must
+                                        also be listed in their pod template.
                                       items:
                                         description: A resource claim shared by pods. Exactly one of the two references must be set.
                                         properties:
                                           name:
-                                            description: Name of the claim in the pod template.
+                                            description: Name of the entry in the pod template's spec.resourceClaims.
                                             type: string
                                           resourceClaimName:
                                             description: Name of an existing ResourceClaim.
@@ -8754,7 +8767,9 @@ spec:
                                             description: A requirement that all pods run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label key that defines the topology domains.
+                                                description: >-
+                                                  Node label key. Nodes with the same value form one topology domain, such as a
+                                                  rack.
                                                 type: string
                                             required:
                                             - key
@@ -8763,16 +8778,18 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: "Scheduling policy of these pods: basic or gang."
+                                      description: Scheduling policy of these pods. Set either basic (default) or gang.
                                       properties:
                                         basic:
                                           description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Schedules pods all-or-nothing.
+                                          description: Schedules all of the pods together, or none of them.
                                           properties:
                                             minCount:
-                                              description: Minimum number of pods that must be scheduled together.
+                                              description: >-
+                                                Number of pods that must be scheduled together. If set, it must be 1 for the
+                                                leader and size - 1 for the workers.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -8788,7 +8805,9 @@ spec:
                                         description: A requirement that all pods run in the same topology domain.
                                         properties:
                                           key:
-                                            description: Node label key that defines the topology domains.
+                                            description: >-
+                                              Node label key. Nodes with the same value form one topology domain, such as a
+                                              rack.
                                             type: string
                                         required:
                                         - key
@@ -8797,16 +8816,16 @@ spec:
                                       x-kubernetes-list-type: atomic
                                   type: object
                                 schedulingPolicy:
-                                  description: "Scheduling policy of each group: basic or gang."
+                                  description: Scheduling policy of each group. Set either basic or gang (default).
                                   properties:
                                     basic:
                                       description: Schedules pods independently.
                                       type: object
                                     gang:
-                                      description: Schedules pods all-or-nothing.
+                                      description: Schedules all of the pods together, or none of them.
                                       properties:
                                         minGroupCount:
-                                          description: Minimum number of groups that must be scheduled together.
+                                          description: "Must not be set: the number of pods to schedule together is derived from replicas and size."
                                           format: int32
                                           maximum: 2147483647
                                           type: integer
@@ -8816,24 +8835,26 @@ spec:
                                   description: Scheduling of the workers of each group.
                                   properties:
                                     disruptionMode:
-                                      description: Determines whether these pods are disrupted individually or together.
+                                      description: >-
+                                        Determines whether the scheduler preempts these pods individually or together.
+                                        Set either single (default) or all.
                                       properties:
                                         all:
-                                          description: Pods can only be disrupted together.
+                                          description: Pods can only be preempted together. Requires the gang policy.
                                           type: object
                                         single:
-                                          description: Pods can be disrupted individually.
+                                          description: Pods can be preempted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
                                       description: >-
-                                        Resource claims shared by these pods. Each must also be listed in their pod
-                                        template.
+                                        ResourceClaims (Dynamic Resource Allocation) shared by these pods. Each must
+                                        also be listed in their pod template.
                                       items:
                                         description: A resource claim shared by pods. Exactly one of the two references must be set.
                                         properties:
                                           name:
-                                            description: Name of the claim in the pod template.
+                                            description: Name of the entry in the pod template's spec.resourceClaims.
                                             type: string
                                           resourceClaimName:
                                             description: Name of an existing ResourceClaim.
@@ -8858,7 +8879,9 @@ spec:
                                             description: A requirement that all pods run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label key that defines the topology domains.
+                                                description: >-
+                                                  Node label key. Nodes with the same value form one topology domain, such as a
+                                                  rack.
                                                 type: string
                                             required:
                                             - key
@@ -8867,16 +8890,18 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: "Scheduling policy of these pods: basic or gang."
+                                      description: Scheduling policy of these pods. Set either basic (default) or gang.
                                       properties:
                                         basic:
                                           description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Schedules pods all-or-nothing.
+                                          description: Schedules all of the pods together, or none of them.
                                           properties:
                                             minCount:
-                                              description: Minimum number of pods that must be scheduled together.
+                                              description: >-
+                                                Number of pods that must be scheduled together. If set, it must be 1 for the
+                                                leader and size - 1 for the workers.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -8893,7 +8918,9 @@ spec:
                                     description: A requirement that all pods run in the same topology domain.
                                     properties:
                                       key:
-                                        description: Node label key that defines the topology domains.
+                                        description: >-
+                                          Node label key. Nodes with the same value form one topology domain, such as a
+                                          rack.
                                         type: string
                                     required:
                                     - key
@@ -8902,16 +8929,18 @@ spec:
                                   x-kubernetes-list-type: atomic
                               type: object
                             schedulingPolicy:
-                              description: "Scheduling policy of the whole LeaderWorkerSet: basic or gang."
+                              description: >-
+                                Scheduling policy of the whole LeaderWorkerSet. Set either basic (default) or
+                                gang.
                               properties:
                                 basic:
                                   description: Schedules pods independently.
                                   type: object
                                 gang:
-                                  description: Schedules pods all-or-nothing.
+                                  description: Schedules all of the pods together, or none of them.
                                   properties:
                                     minGroupCount:
-                                      description: Minimum number of groups that must be scheduled together.
+                                      description: "Must not be set: the number of pods to schedule together is derived from replicas and size."
                                       format: int32
                                       maximum: 2147483647
                                       type: integer
@@ -8929,9 +8958,7 @@ spec:
                       - leaderWorkerTemplate
                       type: object
                     subRoles:
-                      description: >-
-                        Splits the groups of this role into independently scaled sub-roles. If set, the
-                        role's scaling and spec.replicas are ignored.
+                      description: "Splits the groups of this role into sub-roles: independently scaled pools that share one template and differ in the pod label disaggregatedset.x-k8s.io/subrole. If set, the role's scaling and spec.replicas are ignored."
                       items:
                         description: An independently scaled subset of the groups of a role.
                         properties:
@@ -8939,7 +8966,7 @@ spec:
                             anyOf:
                             - type: integer
                             - type: string
-                            description: "Groups that a rollout may add to this sub-role: a number, or a percentage of its replicas (rounded up). Defaults to the role's maxSurge."
+                            description: "Maximum groups above this sub-role's replicas during a rollout: a number, or a percentage of its replicas (rounded up). Defaults to the role's maxSurge."
                             x-kubernetes-int-or-string: true
                           maxUnavailable:
                             anyOf:
@@ -8996,10 +9023,10 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               scalingPolicy:
-                description: Controls scaling during a rollout.
+                description: Determines when a lower replica count takes effect during a rollout.
                 properties:
                   duringRollout:
-                    description: "Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout means Immediate and takes precedence."
+                    description: "Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout overrides that field with Immediate. RolloutCoupled has no effect."
                     enum:
                     - RolloutCoupled
                     - AdvanceRollout
@@ -9007,8 +9034,9 @@ spec:
                   scaleDownDuringRollout:
                     default: Deferred
                     description: >-
-                      Deferred (default) scales the new revision down after the rollout. Immediate
-                      scales it down during the rollout, within the availability limits.
+                      Deferred (default) removes updated groups that exceed a lowered replica count
+                      only after the rollout. Immediate removes them during the rollout, as far as
+                      maxUnavailable allows.
                     enum:
                     - Deferred
                     - Immediate
@@ -9017,8 +9045,8 @@ spec:
               slices:
                 default: 1
                 description: >-
-                  Number of independent copies of all roles. Must be 1 if any role is scaled
-                  externally. Defaults to 1.
+                  Number of slices, which are independent copies of all roles. Must be 1 if any
+                  role or sub-role has scaling.mode External. Defaults to 1.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -9044,7 +9072,8 @@ spec:
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
-                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
+                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure,
+                  DisruptionProtected, NodeLost and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9115,21 +9144,20 @@ spec:
                     availableReplicas:
                       description: >-
                         Number of groups that have been ready for minReadySeconds, and whose slice and
-                        revision have a ready group of every required role (newer than upstream v1.0.0).
+                        revision have a ready group of every role and sub-role that is not scaled to 0
+                        (newer than upstream v1.0.0).
                       format: int32
                       maximum: 2147483647
                       type: integer
                     desiredReplicas:
                       description: >-
-                        Desired number of groups across all slices. Absent while it cannot be
-                        determined.
+                        Desired number of groups across all slices. Absent while it is unknown, for
+                        example because a DisaggregatedSetRoleScaler is missing.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     minAvailableReplicas:
-                      description: >-
-                        Desired groups minus maxUnavailable, across all slices (newer than upstream
-                        v1.0.0). Absent if desiredReplicas is absent.
+                      description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent if desiredReplicas is absent."
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9154,21 +9182,20 @@ spec:
                           availableReplicas:
                             description: >-
                               Number of groups that have been ready for minReadySeconds, and whose slice and
-                              revision have a ready group of every required role (newer than upstream v1.0.0).
+                              revision have a ready group of every role and sub-role that is not scaled to 0
+                              (newer than upstream v1.0.0).
                             format: int32
                             maximum: 2147483647
                             type: integer
                           desiredReplicas:
                             description: >-
-                              Desired number of groups across all slices. Absent while it cannot be
-                              determined.
+                              Desired number of groups across all slices. Absent while it is unknown, for
+                              example because a DisaggregatedSetRoleScaler is missing.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           minAvailableReplicas:
-                            description: >-
-                              Desired groups minus maxUnavailable, across all slices (newer than upstream
-                              v1.0.0). Absent if desiredReplicas is absent.
+                            description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent if desiredReplicas is absent."
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9186,7 +9213,7 @@ spec:
                             maximum: 2147483647
                             type: integer
                           updatedReplicas:
-                            description: Number of groups at the desired revision.
+                            description: Number of groups that use the templates in the spec, ready or not.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9198,7 +9225,7 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     updatedReplicas:
-                      description: Number of groups at the desired revision.
+                      description: Number of groups that use the templates in the spec, ready or not.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9219,8 +9246,8 @@ spec:
                 properties:
                   lastProgressTime:
                     description: >-
-                      Time of the last progress. Absent once the rollout is complete or has reached
-                      its partition.
+                      Time of the last progress. Absent once the rollout is complete or has updated
+                      every group that rollingUpdateConfiguration.partition allows.
                     format: date-time
                     type: string
                   replicas:
@@ -9239,7 +9266,7 @@ spec:
                 type: object
               updatedReplicas:
                 default: 0
-                description: Number of groups of all roles at the desired revision (extension).
+                description: Number of groups of all roles that use the templates in the spec (extension).
                 format: int32
                 maximum: 2147483647
                 type: integer

@@ -43,7 +43,9 @@ spec:
             properties:
               replicas:
                 default: 0
-                description: Desired number of groups, set by an autoscaler or a user. Defaults to 0.
+                description: >-
+                  Desired number of groups (a leader pod and its workers) of the role or
+                  sub-role, set by an autoscaler or a user. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -53,7 +55,9 @@ spec:
             description: Observed scale of the role or sub-role.
             properties:
               conditions:
-                description: Conditions of the scaler. The only type is Ready.
+                description: >-
+                  Conditions of the scaler. Ready means that a role or sub-role uses it.
+                  UnsupportedFields means that its spec has fields that the controller does not know.
                 items:
                   properties:
                     lastTransitionTime:
@@ -105,12 +109,14 @@ spec:
                 type: integer
               replicas:
                 default: 0
-                description: Number of groups across all revisions.
+                description: >-
+                  Number of existing groups of the role or sub-role, including those that a
+                  rollout has yet to replace.
                 format: int32
                 maximum: 2147483647
                 type: integer
               selector:
-                description: Label selector that matches one pod per group, for autoscalers.
+                description: Label selector that matches the leader pod of each group, for autoscalers.
                 type: string
             type: object
         type: object

@@ -71,23 +71,26 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["roles"], "x-kubernetes-validations" = rules::roles()))]
 pub struct DisaggregatedSetSpec {
-    /// Roles of the service. Each runs as one LeaderWorkerSet per slice and revision.
+    /// Components of the service, such as prefill (processing the prompt) and decode (generating
+    /// tokens). Each role runs as one LeaderWorkerSet per slice (a copy of all roles) and revision
+    /// (a version of the templates of all roles). Its replicas are groups: a leader pod and its
+    /// workers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 10),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub roles: Vec<Role>,
-    /// Number of independent copies of all roles. Must be 1 if any role is scaled externally.
-    /// Defaults to 1.
+    /// Number of slices, which are independent copies of all roles. Must be 1 if any role or
+    /// sub-role has scaling.mode External. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
-    /// Controls scaling during a rollout.
+    /// Determines when a lower replica count takes effect during a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling_policy: Option<ScalingPolicy>,
-    /// Placement of slices in topology domains. A change applies to existing slices at their next
-    /// rollout.
+    /// Placement of slices (copies of all roles) in topology domains, such as racks. A change
+    /// applies to existing slices at their next rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<PlacementPolicy>,
     /// Seconds that all pods of a group must be ready before it counts as available (extension).
@@ -95,13 +98,13 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which a rollout is reported as stalled (extension). It is not
-    /// rolled back. A role's spec can override it. Unlimited if unset.
+    /// Seconds without progress after which a rollout is reported by the Stalled condition
+    /// (extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
-    /// Number of unused revisions to keep for a rollback (extension). If roles override it, the
-    /// highest limit of any role applies. Defaults to 0.
+    /// Number of unused revisions (earlier versions of the roles' templates) to keep for a rollback
+    /// (extension). If roles override it, the highest limit of any role applies. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision_history_limit: Option<i32>,
@@ -182,7 +185,8 @@ pub struct Role {
         regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Splits the groups of this role into independently scaled sub-roles. If set, the role's
+    /// Splits the groups of this role into sub-roles: independently scaled pools that share one
+    /// template and differ in the pod label disaggregatedset.x-k8s.io/subrole. If set, the role's
     /// scaling and spec.replicas are ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
@@ -190,7 +194,7 @@ pub struct Role {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub sub_roles: Option<Vec<SubRole>>,
-    /// Source of the replica count. Defaults to spec.replicas.
+    /// Source of the replica count. Defaults to the role's spec.replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling: Option<Scaling>,
     /// Labels and annotations of the LeaderWorkerSets of this role.
@@ -237,8 +241,8 @@ pub struct SubRole {
     /// Source of the replica count. Defaults to the replicas field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling: Option<Scaling>,
-    /// Groups that a rollout may add to this sub-role: a number, or a percentage of its replicas
-    /// (rounded up). Defaults to the role's maxSurge.
+    /// Maximum groups above this sub-role's replicas during a rollout: a number, or a percentage of
+    /// its replicas (rounded up). Defaults to the role's maxSurge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_surge: Option<IntOrString>,
     /// Groups of this sub-role that may be unavailable in a rollout: a number, or a percentage of
@@ -313,8 +317,8 @@ pub struct EmbeddedMetadata {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScalingPolicy {
-    /// Deferred (default) scales the new revision down after the rollout. Immediate scales it down
-    /// during the rollout, within the availability limits.
+    /// Deferred (default) removes updated groups that exceed a lowered replica count only after the
+    /// rollout. Immediate removes them during the rollout, as far as maxUnavailable allows.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -322,7 +326,7 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
     /// Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout
-    /// means Immediate and takes precedence.
+    /// overrides that field with Immediate. RolloutCoupled has no effect.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -365,7 +369,8 @@ pub struct PlacementPolicy {
     )]
     #[schemars(extend("default" = "None"))]
     pub type_: Option<PlacementType>,
-    /// Node label key that defines the topology domains. Required unless type is None.
+    /// Node label key. Nodes with the same value form one topology domain, such as a rack. Required
+    /// unless type is None.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology: Option<String>,
 }
@@ -402,7 +407,7 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub ready_replicas: i32,
-    /// Number of groups of all roles at the desired revision (extension).
+    /// Number of groups of all roles that use the templates in the spec (extension).
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub updated_replicas: i32,
@@ -414,7 +419,8 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
-    /// than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
+    /// than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure, DisruptionProtected, NodeLost
+    /// and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -456,7 +462,8 @@ pub struct ReplicaStatus {
     /// Name of the role or sub-role.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Desired number of groups across all slices. Absent while it cannot be determined.
+    /// Desired number of groups across all slices. Absent while it is unknown, for example because
+    /// a DisaggregatedSetRoleScaler is missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_replicas: Option<i32>,
     /// Number of groups across all slices and revisions.
@@ -465,14 +472,16 @@ pub struct ReplicaStatus {
     /// Number of ready groups across all slices and revisions.
     #[serde(skip_serializing_if = "is_zero")]
     pub ready_replicas: i32,
-    /// Number of groups at the desired revision.
+    /// Number of groups that use the templates in the spec, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
     /// Number of groups that have been ready for minReadySeconds, and whose slice and revision have
-    /// a ready group of every required role (newer than upstream v1.0.0).
+    /// a ready group of every role and sub-role that is not scaled to 0 (newer than upstream
+    /// v1.0.0).
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
-    /// Desired groups minus maxUnavailable, across all slices (newer than upstream v1.0.0). Absent
+    /// Available groups that the MinimumReplicasAvailable condition requires: the desired groups
+    /// minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent
     /// if desiredReplicas is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available_replicas: Option<i32>,

@@ -14,8 +14,8 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePolicy {
-    /// Grace period for all pods of a group in which a container crashed, if shorter than their
-    /// own. Rollouts, scale-downs and evictions keep the full period.
+    /// Termination grace period for all pods of a group that fails because a container restarted,
+    /// if shorter than their own. Rollouts, scale-downs and evictions keep the full period.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub termination_grace_period_seconds: Option<i32>,
@@ -29,11 +29,12 @@ pub struct FailurePolicy {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub unready_deadline_seconds: Option<i32>,
-    /// Response to the loss of a node that runs a pod of the group.
+    /// Response when a node that runs a pod of the group is lost: its Ready condition is not True.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
-    /// Actions for container restarts and pod deletions. The first matching rule applies to a
-    /// container, and the most severe action to the group. Without a match, the group is recreated.
+    /// Actions for container restarts and pod deletions. Each failure gets the action of the first
+    /// matching rule, or else RecreateGroup. If several are observed together, the first of these
+    /// actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub rules: Vec<FailureRule>,
@@ -50,13 +51,14 @@ impl FailurePolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeLostPolicy {
-    /// Seconds that a node may be not Ready before its groups are recreated. This does not count
-    /// toward maxGroupRestarts.
+    /// Seconds that a node may be not Ready before the groups with a pod on it are recreated. This
+    /// does not count toward maxGroupRestarts. Disabled if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,
-    /// Seconds past its deletion time after which a pod on an unreachable node is force-deleted.
-    /// Its containers may still be running. Disabled if unset.
+    /// Seconds after the end of its grace period at which a terminating pod is force-deleted if its
+    /// node is unreachable (Ready is Unknown). Its containers may still be running. Disabled if
+    /// unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub force_delete_after_seconds: Option<i32>,
@@ -83,10 +85,11 @@ pub struct FailureRule {
         extend("x-kubernetes-list-type" = "set")
     )]
     pub container_names: Vec<String>,
-    /// Requirement on the exit code of the container.
+    /// Exit codes of a restarted container that the rule applies to. Defaults to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_exit_codes: Option<ExitCodes>,
-    /// Pod conditions, of which at least one must be present.
+    /// Applies the rule to a pod that has at least one of these conditions. Cannot be combined with
+    /// containerNames or onExitCodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub on_pod_conditions: Vec<PodConditionPattern>,
@@ -159,7 +162,7 @@ pub struct PodConditionPattern {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecentFailure {
-    /// Value of the group-index label of the group.
+    /// Index of the group, or its key with groupIdentity Hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Name of the pod that failed.

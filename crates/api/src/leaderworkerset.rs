@@ -114,8 +114,8 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000), extend("default" = 1))]
     pub replicas: Option<i32>,
-    /// Template of a group. Changing any field except maxGroupRestarts and restartBackoff starts a
-    /// rollout.
+    /// Template of a group. Changing any field except maxGroupRestarts and restartBackoff creates a
+    /// revision (a version of the template) and starts a rollout, which replaces the groups.
     pub leader_worker_template: LeaderWorkerTemplate,
     /// Strategy for replacing groups when the template changes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -129,11 +129,14 @@ pub struct LeaderWorkerSetSpec {
     )]
     #[schemars(extend("default" = "LeaderCreated"))]
     pub startup_policy: Option<StartupPolicy>,
-    /// Network identity of the pods.
+    /// DNS names of the pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_config: Option<NetworkConfig>,
-    /// Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling feature gate and a
-    /// scheduler provider. Immutable.
+    /// Gang scheduling, which binds a set of pods to nodes all together or not at all (alpha).
+    /// Configure one level: the whole LeaderWorkerSet, each group (replica), or its leader and
+    /// workers separately. An empty object schedules each group as a gang. Requires the
+    /// WorkloadAwareScheduling feature gate and gangSchedulingManagement.schedulerProvider in the
+    /// lws controller's configuration. Immutable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling: Option<Scheduling>,
     /// Determines how groups are named (alpha). Ordinal (default) uses stable StatefulSet ordinals.
@@ -144,9 +147,9 @@ pub struct LeaderWorkerSetSpec {
     )]
     #[schemars(extend("default" = "Ordinal"))]
     pub group_identity: Option<GroupIdentity>,
-    /// Determines when a replacement group can be scheduled (alpha). PostTermination (default)
-    /// waits until the old group is deleted. Immediate does not wait, and requires groupIdentity
-    /// Hash.
+    /// Determines when a group that replaces another can be scheduled (alpha). PostTermination
+    /// (default) waits until the pods of the old group are gone. Immediate does not wait, and
+    /// requires groupIdentity Hash.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -154,22 +157,24 @@ pub struct LeaderWorkerSetSpec {
     #[schemars(extend("default" = "PostTermination"))]
     pub group_replacement_policy: Option<GroupReplacementPolicy>,
     /// Order in which the pods of a group terminate (alpha). Sequential (default) deletes the
-    /// workers after the leader. Parallel deletes them together. Immutable on a LeaderWorkerSet.
+    /// workers after the leader. Parallel deletes them together. Immutable, except in a role of a
+    /// DisaggregatedSet.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "Sequential"))]
     pub pod_termination_policy: Option<PodTerminationPolicy>,
-    /// Exclusive placement of groups and subgroups (newer than upstream v1.0.0). A change starts a
-    /// rollout.
+    /// Gives each group or subgroup its own topology domain, such as a rack (newer than upstream
+    /// v1.0.0). A change starts a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
     /// Detection of failed groups and the response to them (extension). A change applies to running
     /// groups without a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
-    /// Limits how many groups evictions can disrupt at once (extension).
+    /// Limits how many groups evictions, such as those of a node drain, can disrupt at once
+    /// (extension). The controller creates a PodDisruptionBudget for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_policy: Option<DisruptionPolicy>,
     /// Seconds that all pods of a group must be ready before it counts as available (extension).
@@ -177,12 +182,13 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which a rollout is reported as stalled (extension). It is not
-    /// rolled back. Unlimited if unset.
+    /// Seconds without progress after which a rollout is reported by the Stalled condition
+    /// (extension). It is not rolled back. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
-    /// Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+    /// Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep for a rollback
+    /// (extension). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision_history_limit: Option<i32>,
@@ -324,7 +330,7 @@ pub struct LeaderWorkerTemplate {
     pub size: Option<i32>,
     /// Determines what happens when a pod is deleted or a container restarts.
     /// RecreateGroupOnPodRestart (default) recreates the whole group. RecreateGroupAfterStart does
-    /// so only if all its pods exist and none is pending. None leaves the other pods running. The
+    /// so only if all its pods exist and none is Pending. None leaves the other pods running. The
     /// value Default is a deprecated alias of None.
     #[serde(
         deserialize_with = "empty_as_absent",
@@ -332,15 +338,18 @@ pub struct LeaderWorkerTemplate {
     )]
     #[schemars(extend("default" = "RecreateGroupOnPodRestart"))]
     pub restart_policy: Option<RestartPolicy>,
-    /// Number of times a group can be recreated before it is stopped (alpha). Unlimited if unset.
+    /// Number of times a group can be recreated after failures (alpha). The next failure stops it:
+    /// its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited
+    /// if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_group_restarts: Option<i32>,
-    /// Exponential backoff before a failed group is recreated (alpha). No delay if unset.
+    /// Exponential backoff before a failed group is recreated, counted from the creation of its
+    /// leader pod (alpha). No delay if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_backoff: Option<RestartBackoff>,
-    /// Splits each group into subgroups that can be placed separately. Cannot be added or removed
-    /// after creation.
+    /// Splits each group into subgroups of subGroupSize pods, which placementPolicy.subGroup can
+    /// place in separate topology domains. Cannot be added or removed after creation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub_group_policy: Option<SubGroupPolicy>,
     /// PersistentVolumeClaims to create for each pod. Not supported with groupIdentity Hash.
@@ -416,8 +425,8 @@ pub enum RolloutStrategyType {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RollingUpdateConfiguration {
-    /// Lowest group index to update. Lower groups keep their revision. Must be 0 with groupIdentity
-    /// Hash. Defaults to 0.
+    /// Lowest group index (StatefulSet ordinal) to update. Groups below it keep their old template.
+    /// Must be 0 with groupIdentity Hash. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 0))]
     pub partition: Option<i32>,
@@ -596,10 +605,10 @@ pub enum SubGroupPolicyType {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClaimRetentionPolicy {
-    /// Retain or Delete the claims when the LeaderWorkerSet is deleted.
+    /// Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_deleted: Option<String>,
-    /// Retain or Delete the claims when the LeaderWorkerSet is scaled down.
+    /// Retain (default) or Delete the claims of the groups that a scale-down removes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_scaled: Option<String>,
 }
@@ -609,11 +618,12 @@ pub struct ClaimRetentionPolicy {
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// ReplicaFailure and WorkloadSchedulingCreated.
+    /// ReplicaFailure, DisruptionProtected, NodeLost, WorkloadSchedulingCreated and
+    /// UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
-    /// Number of groups whose pods are all ready, at any revision.
+    /// Number of groups whose pods are all ready, whether updated or not.
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub ready_replicas: i32,
@@ -621,7 +631,7 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub available_replicas: i32,
-    /// Number of groups at the desired revision, ready or not.
+    /// Number of groups that use the template in the spec, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub updated_replicas: i32,

@@ -152,7 +152,8 @@ pub mod env {
     pub const GROUP_SIZE: &str = "LWS_GROUP_SIZE";
     /// Index of the pod in its group. The leader is 0.
     pub const WORKER_INDEX: &str = "LWS_WORKER_INDEX";
-    /// Hosts of all members of a TPU slice, comma-separated.
+    /// Hostnames in a TPU slice, comma-separated. A TPU slice is a set of interconnected TPU hosts,
+    /// unrelated to the slices of a DisaggregatedSet.
     pub const TPU_WORKER_HOSTNAMES: &str = "TPU_WORKER_HOSTNAMES";
     /// Position of a container in its TPU slice.
     pub const TPU_WORKER_ID: &str = "TPU_WORKER_ID";

@@ -11,8 +11,9 @@ use crate::schema::{empty_as_absent, remove_description, rules};
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = rules::placement()))]
 pub struct GroupPlacement {
-    /// ExclusiveTopology: each group gets its own topology domain. None: the exclusive-topology
-    /// annotation applies, if present.
+    /// ExclusiveTopology: each group runs in one topology domain, without other groups of its
+    /// namespace. None: no constraint, unless the LeaderWorkerSet has the annotation
+    /// leaderworkerset.sigs.k8s.io/exclusive-topology.
     #[serde(
         rename = "type",
         deserialize_with = "empty_as_absent",
@@ -20,11 +21,11 @@ pub struct GroupPlacement {
     )]
     #[schemars(extend("default" = "None"))]
     pub type_: Option<GroupPlacementType>,
-    /// Node label whose values are the topology domains. Required with ExclusiveTopology, and must
-    /// be empty with None.
+    /// Node label key. Nodes with the same value form one topology domain, such as a rack. Required
+    /// with ExclusiveTopology, and must be empty with None.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology: Option<String>,
-    /// Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+    /// Gives each subgroup its own topology domain. Requires leaderWorkerTemplate.subGroupPolicy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub_group: Option<SubGroupPlacement>,
 }
@@ -34,8 +35,9 @@ pub struct GroupPlacement {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = rules::placement()))]
 pub struct SubGroupPlacement {
-    /// ExclusiveTopology: each subgroup gets its own topology domain. None: the
-    /// subgroup-exclusive-topology annotation applies, if present.
+    /// ExclusiveTopology: each subgroup runs in one topology domain, without other subgroups of its
+    /// namespace. None: no constraint, unless the LeaderWorkerSet has the annotation
+    /// leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology.
     #[serde(
         rename = "type",
         deserialize_with = "empty_as_absent",
@@ -43,8 +45,8 @@ pub struct SubGroupPlacement {
     )]
     #[schemars(extend("default" = "None"))]
     pub type_: Option<GroupPlacementType>,
-    /// Node label whose values are the topology domains. Required with ExclusiveTopology, and must
-    /// be empty with None.
+    /// Node label key. Nodes with the same value form one topology domain, such as a rack. Required
+    /// with ExclusiveTopology, and must be empty with None.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology: Option<String>,
 }

@@ -21,7 +21,8 @@ pub struct RolloutProgress {
     /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub score: i64,
-    /// Time of the last progress. Absent once the rollout is complete or has reached its partition.
+    /// Time of the last progress. Absent once the rollout is complete or has updated every group
+    /// that rollingUpdateConfiguration.partition allows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
 }

@@ -42,7 +42,8 @@ use crate::schema::{conditions, is_zero};
 #[serde(rename_all = "camelCase", default)]
 pub struct DisaggregatedSetRoleScalerSpec {
     // Always serialized, because the scale subresource cannot be read if the field is absent.
-    /// Desired number of groups, set by an autoscaler or a user. Defaults to 0.
+    /// Desired number of groups (a leader pod and its workers) of the role or sub-role, set by an
+    /// autoscaler or a user. Defaults to 0.
     #[schemars(range(min = 0), extend("default" = 0))]
     pub replicas: i32,
 }
@@ -51,17 +52,19 @@ pub struct DisaggregatedSetRoleScalerSpec {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisaggregatedSetRoleScalerStatus {
-    /// Number of groups across all revisions.
+    /// Number of existing groups of the role or sub-role, including those that a rollout has yet to
+    /// replace.
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub replicas: i32,
-    /// Label selector that matches one pod per group, for autoscalers.
+    /// Label selector that matches the leader pod of each group, for autoscalers.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub selector: String,
     /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-    /// Conditions of the scaler. The only type is Ready.
+    /// Conditions of the scaler. Ready means that a role or sub-role uses it. UnsupportedFields
+    /// means that its spec has fields that the controller does not know.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -8,16 +8,17 @@ use serde::{Deserialize, Serialize};
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Scheduling {
-    /// Scheduling policy of the whole LeaderWorkerSet: basic or gang.
+    /// Scheduling policy of the whole LeaderWorkerSet. Set either basic (default) or gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<CompositePolicy>,
     /// Topology constraints for the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// Determines whether the pods of the LeaderWorkerSet are disrupted individually or together.
+    /// Determines whether the scheduler preempts the pods of the LeaderWorkerSet individually or
+    /// together. Set either single (default) or all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
-    /// Scheduling of each group.
+    /// Scheduling of each group (one replica of the LeaderWorkerSet).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica: Option<ReplicaScheduling>,
 }
@@ -26,13 +27,14 @@ pub struct Scheduling {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReplicaScheduling {
-    /// Scheduling policy of each group: basic or gang.
+    /// Scheduling policy of each group. Set either basic or gang (default).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<CompositePolicy>,
     /// Topology constraints for each group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// Determines whether the pods of a group are disrupted individually or together.
+    /// Determines whether the scheduler preempts the pods of a group individually or together. Set
+    /// either single (default) or all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
     /// Scheduling of the leader of each group.
@@ -47,16 +49,18 @@ pub struct ReplicaScheduling {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RoleScheduling {
-    /// Scheduling policy of these pods: basic or gang.
+    /// Scheduling policy of these pods. Set either basic (default) or gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<LeafPolicy>,
     /// Topology constraints for these pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// Determines whether these pods are disrupted individually or together.
+    /// Determines whether the scheduler preempts these pods individually or together. Set either
+    /// single (default) or all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
-    /// Resource claims shared by these pods. Each must also be listed in their pod template.
+    /// ResourceClaims (Dynamic Resource Allocation) shared by these pods. Each must also be listed
+    /// in their pod template.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 4),
@@ -72,7 +76,7 @@ pub struct CompositePolicy {
     /// Schedules pods independently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub basic: Option<Marker>,
-    /// Schedules pods all-or-nothing.
+    /// Schedules all of the pods together, or none of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<CompositeGang>,
 }
@@ -81,7 +85,7 @@ pub struct CompositePolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CompositeGang {
-    /// Minimum number of groups that must be scheduled together.
+    /// Must not be set: the number of pods to schedule together is derived from replicas and size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_group_count: Option<i32>,
 }
@@ -93,7 +97,7 @@ pub struct LeafPolicy {
     /// Schedules pods independently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub basic: Option<Marker>,
-    /// Schedules pods all-or-nothing.
+    /// Schedules all of the pods together, or none of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<LeafGang>,
 }
@@ -102,7 +106,8 @@ pub struct LeafPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeafGang {
-    /// Minimum number of pods that must be scheduled together.
+    /// Number of pods that must be scheduled together. If set, it must be 1 for the leader and
+    /// size - 1 for the workers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_count: Option<i32>,
 }
@@ -111,10 +116,10 @@ pub struct LeafGang {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionMode {
-    /// Pods can be disrupted individually.
+    /// Pods can be preempted individually.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub single: Option<Marker>,
-    /// Pods can only be disrupted together.
+    /// Pods can only be preempted together. Requires the gang policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub all: Option<Marker>,
 }
@@ -138,7 +143,7 @@ pub struct SchedulingConstraints {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["key"]))]
 pub struct TopologyConstraint {
-    /// Node label key that defines the topology domains.
+    /// Node label key. Nodes with the same value form one topology domain, such as a rack.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub key: String,
 }
@@ -148,7 +153,7 @@ pub struct TopologyConstraint {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
 pub struct SharedResourceClaim {
-    /// Name of the claim in the pod template.
+    /// Name of the entry in the pod template's spec.resourceClaims.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// Name of an existing ResourceClaim.

@@ -327,7 +327,7 @@ fn crds_fit_in_the_last_applied_annotation() {
 }
 
 #[test]
-fn no_placeholder_or_derived_default_object_is_left() {
+fn schemas_have_no_lws_format_and_only_the_intended_object_defaults() {
     for file in [LWS, DS, SCALER] {
         walk(&schema(file), "", &mut |path, schema| {
             let format = schema["format"].as_str().unwrap_or_default();
