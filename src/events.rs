@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn expired_series_is_recreated() {
+    async fn repeated_event_is_recreated_after_it_has_expired() {
         let (sink, mut server) = mock_sink();
         let event = sink.event(&repeated_event(3));
         let respond = async {

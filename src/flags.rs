@@ -73,7 +73,7 @@ pub struct Overrides {
     feature_gates: Option<BTreeMap<String, bool>>,
 }
 
-/// The number of workers of each controller.
+/// The maximum number of concurrent reconciles of each controller.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Concurrency {
     /// Maximum concurrent LeaderWorkerSet reconciles

@@ -92,7 +92,7 @@ async fn blocked_reconciles_delay_only_their_namespace_and_shutdown() {
 }
 
 #[tokio::test]
-async fn panic_frees_the_worker_and_retries_only_its_key() {
+async fn panic_blocks_no_other_reconcile_and_retries_only_its_key() {
     let is_first = AtomicBool::new(true);
     let mut fixture = Fixture::start(1, move |_| assert!(!is_first.swap(false, Ordering::SeqCst)));
     fixture.enqueue("ns", 2);

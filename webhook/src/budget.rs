@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn evicts_from_the_largest_client_and_waits_for_the_release() {
+    async fn cancels_a_reservation_of_the_client_that_holds_the_most_and_waits_for_it() {
         // A holder is the last byte of an IP address and a namespace. `touched` is the index of the
         // most recently used holder, and `victim` that of the one to evict.
         for (holders, touched, victim) in [

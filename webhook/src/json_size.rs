@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_structure_only_outside_strings() {
+    fn counts_brackets_and_commas_only_outside_strings() {
         for (json, structure) in [
             ("{}", 0),
             ("]]}", 0),

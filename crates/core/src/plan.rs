@@ -319,7 +319,8 @@ pub enum Reason {
     LeaderWorkloadDiffers,
     /// The leader workload has no controller and is to be adopted.
     LeaderWorkloadOrphaned,
-    /// The cached owner is checked against the API server before it adopts an object.
+    /// The cached owner is checked against the API server before a write that depends on it, such
+    /// as an adoption.
     OwnerCheck,
     /// An orphaned child is adopted.
     OrphanAdopted,

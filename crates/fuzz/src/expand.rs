@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expands_directives() {
+    fn expands_repetitions_and_nesting() {
         for (input, expected) in [
             (json!({REPEAT: [3, "a"]}), json!("aaa")),
             (json!([1, {REPEAT: [2, ["v$i"]]}]), json!([1, ["v0", "v1"]])),

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn crossover_keeps_the_path() {
+    fn value_copied_from_another_document_keeps_its_path() {
         let other = json!({"a/b~c": {"d": 1}});
         let crossed = |seed| {
             let mut document = json!({"a/b~c": {}});

@@ -5,7 +5,7 @@ use std::path::Path;
 use lws_fuzz::TARGETS;
 
 #[test]
-fn corpus_passes_every_target() {
+fn corpus_passes_every_fuzz_target() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     let mut failures = Vec::new();
     for target in TARGETS {

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn leading_kind_applies_to_the_following_names() {
+    fn kind_as_first_argument_applies_to_the_following_names() {
         let parse = |line: &str| -> Vec<NameArg> {
             line.split(' ').map(|arg| arg.parse().unwrap()).collect()
         };

@@ -157,8 +157,8 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
     let desired = object.spec.replicas();
     let partition = effective_partition(&object.spec);
     let to_update = desired.saturating_sub(partition).max(0);
-    // `updatedReplicas` includes the extra groups that `maxSurge` allows, although they replace no
-    // old group. They are removed only once the partition is 0.
+    // `updatedReplicas` includes surge groups, although they replace no old group. They are removed
+    // only once the partition is 0.
     let surge = status.replicas.saturating_sub(desired).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
     // A surge or scale-down can leave more groups ready than are desired.

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn sanitizing_is_needed_only_once() {
+    fn sanitized_no_proxy_value_needs_no_further_change() {
         for (list, expected) in [(",a,::1,", "a,::1"), ("a b,<local>", ""), ("a,*", "*")] {
             assert_eq!(sanitized_no_proxy(env(list)).as_deref(), Some(expected));
             assert_eq!(sanitized_no_proxy(env(expected)), None);

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn most_specific_non_empty_variable_wins() {
+    fn cache_directory_comes_from_the_most_specific_non_empty_variable() {
         let all = [
             ("LWS_CACHE_DIR", "/a"),
             ("XDG_CACHE_HOME", "/b"),

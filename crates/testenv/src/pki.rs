@@ -126,7 +126,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn pairs_are_pem_and_keys_are_private() {
+    fn certificates_and_keys_are_pem_and_only_the_owner_can_read_keys() {
         let dir = tempfile::tempdir().unwrap();
         let ca = CertificateAuthority::new("test-ca").unwrap();
         let pair = ca.server("server", &["127.0.0.1", "localhost"]).unwrap();

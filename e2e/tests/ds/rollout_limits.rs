@@ -129,7 +129,7 @@ async fn renamed_role_keeps_its_groups_until_a_new_one_is_ready() -> Result<()> 
 }
 
 #[tokio::test]
-async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
+async fn second_update_replaces_starting_groups_within_max_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || surging(ROLES.map(|role| (role, 4)));
         let unready_pods = |state: &NamespaceState, image: &str| -> Vec<String> {

@@ -177,7 +177,7 @@ async fn concurrent_drains_replace_each_group_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn only_real_evictions_within_the_budget_replace_a_group() -> Result<()> {
+async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
     on_own_cluster("evictions", async |ctx| {
         add_nodes(ctx, &["a"], "old").await?;
         let lws = LwsBuilder::new("llm", 1, 2)

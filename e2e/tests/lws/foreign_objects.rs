@@ -122,7 +122,7 @@ async fn waits_while_a_worker_stateful_set_name_is_taken() -> Result<()> {
 
 /// Group 0 of LWS `a` and the leaders of LWS `a-0` both need a StatefulSet named `a-0`.
 #[tokio::test]
-async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
+async fn sets_that_need_the_same_stateful_set_name_do_not_corrupt_each_other() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("a", 1, 2)).await?;
         ctx.wait_for_steady_state().await?;
@@ -171,7 +171,7 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
 }
 
 #[tokio::test]
-async fn colliding_sets_created_together_keep_stable_ownership() -> Result<()> {
+async fn sets_created_together_that_need_the_same_name_keep_stable_ownership() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("a-0", 1, 2)).await?;
         ctx.create(LwsBuilder::new("a", 1, 2)).await?;
@@ -213,7 +213,7 @@ async fn leader_name_annotation_in_the_leader_template_is_denied() -> Result<()>
 }
 
 #[tokio::test]
-async fn pod_with_copied_leader_labels_causes_no_nested_stateful_sets() -> Result<()> {
+async fn pod_with_copied_leader_labels_gets_no_worker_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let mut unrelated_sts = stateful_set("other");

@@ -163,7 +163,7 @@ fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a R
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn standby_finishes_the_rollout_of_a_killed_leader() -> Result<()> {
+async fn standby_finishes_the_rollout_of_a_killed_active_manager() -> Result<()> {
     on_own_cluster("killed", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         start_rollout(ctx).await?;
@@ -179,7 +179,7 @@ async fn standby_finishes_the_rollout_of_a_killed_leader() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn paused_leader_does_not_write_after_a_takeover() -> Result<()> {
+async fn paused_manager_does_not_write_after_a_standby_takes_over() -> Result<()> {
     on_own_cluster("paused", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         let start = ctx.env().audit_log().position()?;
@@ -207,7 +207,7 @@ async fn paused_leader_does_not_write_after_a_takeover() -> Result<()> {
 }
 
 #[tokio::test]
-async fn leader_releases_the_lease_on_shutdown() -> Result<()> {
+async fn active_manager_releases_the_lease_on_shutdown() -> Result<()> {
     on_own_cluster("stopped", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         let stopped = holder(ctx).await?;
@@ -241,7 +241,7 @@ async fn leader_releases_the_lease_on_shutdown() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn leader_exits_when_the_api_server_is_unreachable() -> Result<()> {
+async fn active_manager_exits_when_the_api_server_is_unreachable() -> Result<()> {
     on_own_cluster("unreachable", async |ctx| {
         let election = json!({"leaseDuration": "9s", "renewDeadline": "6s", "retryPeriod": "1s"});
         let (leader, standby) = leader_and_standby(ctx, election).await?;

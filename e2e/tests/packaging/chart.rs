@@ -116,7 +116,7 @@ fn sets_standard_labels_and_keeps_fixed_names() {
 }
 
 #[test]
-fn ds_webhook_and_roles_can_be_disabled() {
+fn ds_webhook_and_cluster_roles_can_be_disabled() {
     let configuration = "lws-validating-webhook-configuration";
     let roles =
         ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
@@ -380,7 +380,7 @@ fn configures_service_account_annotations_and_webhook_timeout() {
 }
 
 #[test]
-fn role_follows_a_renamed_lease() {
+fn rbac_role_follows_a_renamed_lease() {
     for value in [
         r#"config={"leaderElection":{"resourceName":"custom"}}"#,
         r#"extraArgs=["--leader-elect-resource-name=custom"]"#,

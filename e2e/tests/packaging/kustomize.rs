@@ -265,7 +265,7 @@ fn manager_has_exactly_the_expected_permissions() {
 }
 
 #[test]
-fn auxiliary_roles_are_bound_to_the_manager() {
+fn rbac_roles_for_metrics_and_leader_election_are_bound_to_the_manager() {
     let reviews = "
         authentication.k8s.io | tokenreviews | create
         authorization.k8s.io | subjectaccessreviews | create";
@@ -303,7 +303,7 @@ fn auxiliary_roles_are_bound_to_the_manager() {
 }
 
 #[test]
-fn user_facing_roles_are_aggregated() {
+fn user_facing_cluster_roles_are_aggregated() {
     let ds_resources = "disaggregatedsets disaggregatedsetrolescalers";
     let read_write = "create delete get list patch update watch";
     for (set, resources) in [

@@ -104,7 +104,7 @@ async fn only_authorized_users_can_scrape() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cached_permission_does_not_extend_to_other_groups_of_the_user() {
+async fn cached_permission_does_not_extend_to_the_same_user_in_other_rbac_groups() {
     let router = router(&Reviews::default());
     assert_eq!(get(&router, "allowed", "").await.0, 200);
     assert_eq!(get(&router, "denied", "").await.0, 403);

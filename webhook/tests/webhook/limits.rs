@@ -88,7 +88,7 @@ async fn buffer_limit_rejects_only_requests_of_the_busiest_namespace() {
 }
 
 #[tokio::test]
-async fn silent_clients_time_out() {
+async fn clients_that_stop_sending_time_out() {
     let server = TestServer::start().await;
     let mut no_handshake = TcpStream::connect(server.address).await.unwrap();
     let no_body = format!("POST {MUTATE_POD} HTTP/1.1\r\ncontent-length: 9\r\n\r\n");

@@ -38,7 +38,7 @@ fn reports_only_the_fields_and_values_that_decoding_drops() {
 }
 
 #[test]
-fn reports_once_and_clears_the_condition() {
+fn unsupported_field_is_reported_once_and_its_condition_is_cleared() {
     let (object, mut conditions) = (default_lws(), Vec::new());
     let found = find::<LeaderWorkerSetSpec>(&json!({"future": 1}));
     for (found, expected) in [

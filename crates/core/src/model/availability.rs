@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn last_member_to_become_ready_determines_availability() {
+    fn last_pod_to_become_ready_determines_availability() {
         for (worker, minimum, expected) in [
             (pod("True", Some(5)), Some(30), Some(at(40))),
             (pod("True", Some(25)), Some(30), Some(at(55))),

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn at_most_one_level_is_active() {
+    fn spec_configures_at_most_one_scheduling_level() {
         for (scheduling, level) in [
             (json!({}), Some(Level::Replica)),
             (json!({"replica": {}}), Some(Level::Replica)),

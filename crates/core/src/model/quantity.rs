@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn storage_key_depends_on_value_and_format() {
+    fn quantities_are_stored_alike_only_with_the_same_value_and_format() {
         let stored = |quantity: Value| Quantity::parse(&quantity).unwrap().storage_key();
         for (one, other) in [
             (json!("1Gi"), json!("1024Mi")),

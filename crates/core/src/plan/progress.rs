@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_higher_score_restarts_the_deadline() {
+    fn deadline_restarts_on_new_progress_but_not_on_recovery_from_a_crash() {
         let mut stored = None;
         for (now, target, groups, since, case) in [
             (0, "a", "old old old", Some(0), "start"),

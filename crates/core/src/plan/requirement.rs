@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn claim_is_shared_only_without_an_exclusive_mode() {
+    fn claim_is_shared_only_without_a_read_write_once_access_mode() {
         for (modes, expected) in [
             (json!(["ReadWriteMany"]), true),
             (json!(["ReadOnlyMany"]), true),

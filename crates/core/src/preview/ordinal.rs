@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_stops_at_the_user_partition() {
+    fn rollout_stops_at_the_partition_of_the_spec() {
         let preview = update(&spec(4, (0, 1), 2));
         assert_eq!(writes(&preview), [(4, 4), (4, 3), (4, 2)]);
         assert_eq!(preview.replaced_groups(), [2, 3].into());

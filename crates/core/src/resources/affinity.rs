@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_depend_on_the_policy() {
+    fn affinity_terms_depend_on_the_placement_policy() {
         use PlacementType::{ExclusiveSlice, ExclusiveTopology};
         for (kind, slice, topology, expected) in [
             (PlacementType::None, 0, "rack", (vec![], vec![])),

@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn observed_write_stays_satisfied_after_a_deletion() {
+    fn write_stays_observed_after_its_object_is_deleted() {
         let mut state = State::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.observe("a", "5");
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_writes_share_one_relist() {
+    fn writes_that_stay_unobserved_too_long_share_one_relist() {
         let mut state = State::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("y", vec![version("b", "5")], ms(0));
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_later_list_satisfies_a_write() {
+    fn only_a_list_that_starts_after_a_write_counts_as_observing_it() {
         let mut state = State::default();
         state.expectations.list_started(Kind::Pod, ms(0));
         state.record("x", vec![version("a", "5")], ms(1));
@@ -421,7 +421,7 @@ mod tests {
 
     /// The pod is created and deleted before the LIST, so the cache does not change.
     #[test]
-    fn list_enqueues_all_writers_of_its_kind() {
+    fn list_enqueues_all_keys_with_unobserved_writes_of_its_kind() {
         let mut state = State::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("late", vec![version("b", "6")], ms(2));

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn last_worker_is_reserved_for_another_namespace() {
+    fn last_concurrent_reconcile_is_reserved_for_another_namespace() {
         let mut queue = queue(4, "a/1 a/2 a/3 a/4 a/5");
         assert_eq!(std::iter::from_fn(|| queue.pop()).count(), 3);
         queue.push("b/1");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn namespace_with_the_fewest_workers_goes_first() {
+    fn namespace_with_the_fewest_running_reconciles_goes_first() {
         let mut queue = queue(9, "a/1 a/2 a/3");
         assert_eq!((queue.pop(), queue.pop()), (Some("a/1"), Some("a/2")));
         queue.push("b/1");
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn sheds_from_the_longest_backlog() {
+    fn drops_the_newest_item_of_the_namespace_with_the_most_queued_items() {
         let mut queue = queue(1, "a/1 a/2 a/3 b/1");
         assert_eq!((queue.shed(), queue.shed()), (Some("a/3"), Some("a/2")));
         while queue.shed().is_some() {}

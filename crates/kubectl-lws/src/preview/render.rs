@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn renamed_role_has_no_serving_minimum() {
+    fn renamed_role_shows_no_minimum_of_serving_groups() {
         let [old, mut new] = ["old", "new"].map(|image| ds_manifest(image, "", "", ""));
         let text = preview(&new, Some(&old));
         assert!(text.contains("groups: prefill 0, decode 0\n"), "{text}");

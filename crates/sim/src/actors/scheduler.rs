@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn basic_groups_are_placed_pod_by_pod() {
+    fn pod_groups_with_the_basic_policy_are_placed_pod_by_pod() {
         let mut store = cluster(&[2]);
         pod_group(&mut store, "a", json!({"schedulingPolicy": {"basic": {}}}));
         pods(&mut store, "a", &["a0", "a1", "a2"]);
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn referenced_pod_group_is_protected() {
+    fn pod_group_keeps_its_finalizer_while_a_pod_names_it() {
         let mut store = cluster(&[1]);
         pod_group(&mut store, "a", gang(1));
         pods(&mut store, "a", &["a0"]);

@@ -74,7 +74,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
         at_every_request("rollback", small(), [v2(), image("v1")]),
         at_every_request("second_update", small(), [v2(), image("v3")]),
         at_every_request("broken_image", small(), [image(BROKEN), Wait(60), image("v3")]),
-        at_every_request("broken_creation", small().image(BROKEN), []),
+        at_every_request("creation_with_a_broken_image", small().image(BROKEN), []),
         at_every_request("unready_group", small(),
             [hold, flap, v2(), Wait(60), allow_ready("demo-0")]),
         at_every_request("resize", small(), [resize(1), Settle, resize(3)]),

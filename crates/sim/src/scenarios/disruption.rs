@@ -41,20 +41,20 @@ pub fn scenarios() -> Vec<Scenario> {
             ])
             .check(no_pod_deleted)
             .check(min_available(&[("demo-groups", 2)]))
-            .named("budget_follows_replicas_and_limit"),
+            .named("pdb_follows_replicas_and_limit"),
         protected()
             .then([Edit(json!({"disruptionPolicy": null})), CrashManager])
             .check(deletions_per_group([1, 1]))
             .check(min_available(&[]))
-            .named("removing_the_policy_deletes_the_budget"),
+            .named("removing_the_policy_deletes_the_pdb"),
         protected()
             .then([create_user_pdb()])
             .check(min_available(&[("mine", 9)]))
-            .named("user_budget_takes_precedence"),
+            .named("user_pdb_takes_precedence"),
         protected()
             .then([create_user_pdb(), Settle, delete(user_pdb())])
             .check(min_available(&[("demo-groups", 1)]))
-            .named("budget_returns_after_the_user_budget"),
+            .named("pdb_returns_after_the_user_pdb_is_deleted"),
         running_ds(ds(json!({})))
             .then([edit_ds(policy(1)), Wait(1), CrashManager])
             .check(deleted_pods(5))

@@ -157,7 +157,7 @@ fn sub_roles() -> Vec<Scenario> {
             ])
             .then([Wait(30), images("v2"), Settle])
             .then([EditDs(DsEdit::Replicas(0, 1))])
-            .named("hash_sub_roles_shrink_move_and_roll"),
+            .named("hash_sub_roles_shrink_exchange_a_group_and_roll_out"),
         Case::ds(surging(&[2]).manifest())
             .then([Settle, with_image(split(surging(&[2]), 1, 1), "v2")])
             .then([Settle, with_image(surging(&[2]), "v3")])
@@ -224,7 +224,7 @@ fn lifecycle() -> Vec<Scenario> {
                 &one_role,
                 json!({"leaderWorkerTemplate": no_token}),
             ))])
-            .named("explicit_false_rolls_out_children_created_by_upstream"),
+            .named("setting_a_field_to_false_rolls_out_children_created_by_upstream"),
     ]
 }
 
@@ -233,7 +233,7 @@ fn random() -> Vec<Scenario> {
         Scenario::random("random", [80, 20_000], generators::ds),
         Scenario::random("random_rollout", [100, 2_000], generators::ds_rollout),
         Scenario::random(
-            "random_real_children",
+            "random_with_real_lws_controllers",
             [24, 200],
             generators::ds_with_real_children,
         ),

@@ -51,7 +51,7 @@ fn capacity() -> Vec<Scenario> {
             .then([scale(1)])
             .check(serving_pods(3))
             .check(min_counts(&[3]))
-            .named("single_gang_fits_after_scale_down"),
+            .named("gang_of_all_groups_fits_after_scale_down"),
         on_nodes([1, 1, 0], worker_gang)
             .then([SetCapacity([1, 1, 1])])
             .check(bound_before_capacity_change(1))
@@ -75,7 +75,7 @@ fn changes() -> Vec<Scenario> {
         Case::running(single_gang().max_restarts(0))
             .then([force_delete_pod("demo-1-1"), Settle, delete_pod("demo-0")])
             .check(serving_pods(3))
-            .named("single_gang_excludes_exhausted_group"),
+            .named("gang_of_all_groups_excludes_exhausted_group"),
         Case::running(gang_per_group().template(json!({"size": 2})))
             .then([resize(3)])
             .check(min_counts(&[3, 3]))
@@ -96,12 +96,12 @@ fn changes() -> Vec<Scenario> {
             .then([scale(0), Settle, scale(3)])
             .check(min_counts(&[9]))
             .check(serving_pods(9))
-            .named("single_gang_scales_to_zero_and_back"),
+            .named("gang_of_all_groups_scales_to_zero_and_back"),
         Case::running(single_gang().budget(1, 1))
             .then([resize(2), Settle, resize(4)])
             .check(min_counts(&[8]))
             .check(serving_pods(8))
-            .named("single_gang_is_resized"),
+            .named("gang_of_all_groups_is_resized"),
         Case::lws(gang_per_group())
             .with(|setup| setup.processes = 2)
             .then([CrashManager, Settle, image("v2"), Wait(1), CrashManager])

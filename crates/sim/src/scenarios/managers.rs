@@ -38,14 +38,14 @@ pub fn scenarios() -> Vec<Scenario> {
         elected()
             .then([StopManager, Wait(1), lose_worker()])
             .check(recreated_within(HANDOVER_SECONDS))
-            .named("graceful_handover"),
+            .named("standby_takes_over_after_a_shutdown"),
         elected()
             .then(
                 ["v2", "v3", "v1", "v2"]
                     .map(|name| [image(name), StopManager])
                     .concat(),
             )
-            .named("handovers_during_rollouts"),
+            .named("manager_shutdowns_during_rollouts"),
         elected()
             .then([image("v2"), Settle, delete_pod("demo-0")])
             .named("only_the_lease_holder_writes"),

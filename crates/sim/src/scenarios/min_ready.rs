@@ -18,8 +18,14 @@ const DEADLINE_SECONDS: i64 = 120;
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
-        Scenario::random("unstable_ordinal", SEEDS, |rng| unstable(spec(), rng)),
-        Scenario::random("unstable_hash", SEEDS, |rng| unstable(spec().hash(), rng)),
+        Scenario::random(
+            "ordinal_groups_fail_before_min_ready_seconds",
+            SEEDS,
+            |rng| unstable(spec(), rng),
+        ),
+        Scenario::random("hash_groups_fail_before_min_ready_seconds", SEEDS, |rng| {
+            unstable(spec().hash(), rng)
+        }),
         healthy(spec()).named("healthy_ordinal"),
         healthy(spec().hash()).named("healthy_hash"),
         Case::running(spec())

@@ -91,7 +91,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 generators::add_faults(faults, case, rng)
             }),
             Scenario::random(
-                &format!("{identity}_gated_rollout"),
+                &format!("{identity}_rollout_with_the_group_ready_gate"),
                 [20, 1_000],
                 move |rng| {
                     let spec = with_readiness_gate(generators::lws_spec(is_hash, rng));

@@ -108,7 +108,7 @@ fn rollouts() -> Vec<Scenario> {
             // A third-party scheduling gate keeps the surge group from being scheduled.
             .with(|setup| setup.gated_from = Some(2))
             .check(deletions_per_group([1, 1]))
-            .named("gated_surge_group_does_not_block"),
+            .named("surge_group_with_a_scheduling_gate_does_not_block"),
         running()
             .then(hold_unready("demo-0"))
             .then([image("v2"), Wait(300), allow_ready("demo-0")])

@@ -179,7 +179,7 @@ fn variants() -> [(&'static str, Case); 8] {
             "worker_gang",
             scheduled(json!({"replica": {"worker": gang}})),
         ),
-        ("single_gang", scheduled(gang)),
+        ("gang_of_all_groups", scheduled(gang)),
         ("ds", ds.then([Settle])),
     ]
 }

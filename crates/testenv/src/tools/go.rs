@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn key_changes_with_each_file_and_with_nothing_else() {
+    fn cache_key_changes_with_each_file_and_with_nothing_else() {
         let text = "go 1.26.0\nrequire a.io/b v1.2.3\n";
         let one = module(text, "sum");
         let first = key(one.path(), "a.io/b").unwrap();

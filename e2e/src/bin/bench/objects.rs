@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn baseline_has_the_same_pods_behind_a_service() {
+    fn plain_stateful_sets_for_comparison_have_the_same_pods_behind_a_service() {
         let (sets, groups, size) = (2, 3, 4);
         for metadata in [PodMetadata::Minimal, PodMetadata::Full] {
             let objects = Shape { sets, groups, size }.baseline(metadata);

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readiness_requires_a_current_and_complete_status() {
+    fn readiness_requires_a_current_status_with_all_groups_ready_and_updated() {
         // name|generation|observedGeneration|desired|ready|updated|Available
         let lws = |line, generation| Workload::Lws.ready_name(line, generation);
         assert_eq!(lws("a|1|1|4|4|4|True", 1), Some("a"));

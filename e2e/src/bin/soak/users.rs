@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generates_every_operation_and_skips_untouched_objects() {
+    fn generates_every_operation_but_none_for_objects_that_must_stay_unchanged() {
         let (mut rng, mut stats) = (Rng::with_seed(1), OperationStats::default());
         for _ in 0..1000 {
             let operation = Operation::random(&mut rng, Counts { lws: 10, ds: 2 });

@@ -52,7 +52,7 @@ fn evict_leader(uid: &str) -> Decision {
 }
 
 #[test]
-fn only_workers_of_protected_groups_cause_a_leader_eviction() {
+fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
     let mut cache = running(&[policy()]);
     cache.apply_pods(Change::Applied(pod("unrelated-1", "i", "1", "0", &[])));
     for (name, expected) in [
@@ -118,7 +118,7 @@ fn retried_eviction_never_evicts_the_replacement_pod() {
 }
 
 #[test]
-fn drain_applies_only_to_pods_that_are_older_than_its_taint() {
+fn node_drain_applies_only_to_pods_that_are_older_than_its_taint() {
     let cordoned = |seconds| {
         let taint = json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": at(seconds).to_string()});
         json!({"unschedulable": true, "taints": [taint]})

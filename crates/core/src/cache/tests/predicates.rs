@@ -82,7 +82,7 @@ fn unhealthy_worker_triggers_its_group() {
 
 /// A failure in a starting group may be acted on only after the other workers have started.
 #[test]
-fn every_worker_update_triggers_an_unhealthy_group() {
+fn every_worker_update_triggers_a_group_with_a_restarted_or_deleted_pod() {
     let second = |version: &str| {
         let mut pod = worker(
             "0",

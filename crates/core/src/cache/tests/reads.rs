@@ -37,7 +37,7 @@ fn finds_objects_by_label_name_and_uid() {
 }
 
 #[test]
-fn finds_pods_by_parent_name_and_canonical_ordinal() {
+fn finds_pods_by_name_prefix_and_an_ordinal_without_leading_zeros() {
     let mut cache = Cache::default();
     let elsewhere = ("/metadata/namespace", "other".into());
     for name in [

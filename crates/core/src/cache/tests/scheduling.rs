@@ -28,7 +28,7 @@ fn since(cache: &mut Cache, seconds: &[i64]) -> Option<i64> {
 }
 
 #[test]
-fn start_time_is_kept_unless_the_clock_is_set_back() {
+fn time_since_a_pod_group_is_unused_is_kept_unless_the_clock_is_set_back() {
     let mut cache = Cache::default();
     cache.apply_pod_groups(Change::Applied(pod_group("group")));
     assert_eq!(since(&mut cache, &[100, 110, 120]), Some(100));
@@ -36,7 +36,7 @@ fn start_time_is_kept_unless_the_clock_is_set_back() {
 }
 
 #[test]
-fn pod_reference_cancels_the_grace_period() {
+fn pod_group_stops_counting_as_unused_once_a_pod_names_it() {
     let mut cache = Cache::default();
     cache.apply_pod_groups(Change::Applied(pod_group("group")));
     assert_eq!(since(&mut cache, &[100]), Some(100));

@@ -183,7 +183,7 @@ fn tombstone_records_the_owner_at_deletion_time() {
 }
 
 #[test]
-fn late_stateful_set_resolves_the_tombstone_owner() {
+fn stateful_set_cached_after_the_deletion_resolves_the_tombstone_owner() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
     cache.apply_pods(Deleted(worker0(&[])));

@@ -520,7 +520,7 @@ fn volcano_pod_group_triggers_its_group_and_lws() {
 }
 
 #[test]
-fn volcano_member_deletion_triggers_the_lws_only_with_volcano() {
+fn deleting_a_pod_of_a_volcano_pod_group_triggers_the_lws_only_with_volcano() {
     let triggered_by_deletion = |capabilities| {
         let mut cache = one_group();
         cache.set_capabilities(capabilities);

@@ -210,7 +210,7 @@ mod tests {
     use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, lws};
 
     #[test]
-    fn slice_label_must_be_a_canonical_number() {
+    fn slice_label_must_be_a_number_without_sign_or_leading_zeros() {
         for (label, slice) in [
             (json!("0"), Some(0)),
             (json!("12"), Some(12)),

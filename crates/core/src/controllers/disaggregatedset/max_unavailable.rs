@@ -78,7 +78,7 @@ mod tests {
     use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, ds_with, owned};
 
     #[test]
-    fn entry_stays_while_a_child_has_the_role() {
+    fn recorded_max_unavailable_stays_while_a_child_has_the_role() {
         let counts = annotated(ds_annotation::SUBROLE_REPLICAS, r#"{"x":1}"#);
         let children = owned(vec![
             child("pd", 0, "old", "a", json!({})),

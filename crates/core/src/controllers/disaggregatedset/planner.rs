@@ -12,6 +12,7 @@
 //! - The *window* limits how far one role may get ahead of the others.
 //! - A *rename* removes some roles and adds others, their *successors*.
 //! - A *baseline* is the full size of a role in a revision, before any drain.
+//! - A role's *limits* are its `maxSurge` and `maxUnavailable`.
 //!
 //! A drain never relies on groups that the same step creates, and growth never relies on capacity
 //! that the same step frees. The two can therefore be written separately, and a crash between them

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn adoption_requires_all_roles_in_each_populated_slice() {
+    fn adoption_requires_all_roles_in_each_slice_that_has_children() {
         let ds = default_ds();
         let mut children = upstream_children(&ds, UPSTREAM_HASH);
         children.push(upstream_child(&ds, 1, UPSTREAM_HASH, "prefill"));
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn one_annotated_child_preserves_the_adopted_revision() {
+    fn one_child_with_a_content_hash_preserves_the_adopted_revision() {
         let ds = default_ds();
         let mut child = upstream_child(&ds, 0, UPSTREAM_HASH, "prefill");
         set_content_hash(&mut child, HASH);
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_change_of_the_effective_placement_starts_a_rollout() {
+    fn placement_change_starts_a_rollout_but_moving_it_to_the_field_does_not() {
         let with = |patch: &Value| {
             let mut roles = json!(default_ds().spec.roles);
             json_patch::merge(&mut roles[0], patch);

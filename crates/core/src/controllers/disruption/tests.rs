@@ -63,7 +63,7 @@ fn every_policy_becomes_an_integer_min_available() {
 }
 
 #[test]
-fn repairs_and_adopts_only_its_own_budget() {
+fn repairs_and_adopts_only_its_own_pdb() {
     let foreign = json!({"ownerReferences": null, "labels": null});
     for (patch, expected, condition) in [
         (json!({}), vec![], BUDGET_MANAGED),
@@ -99,7 +99,7 @@ fn repairs_and_adopts_only_its_own_budget() {
 }
 
 #[test]
-fn budget_is_deleted_with_the_policy_but_kept_for_a_malformed_one() {
+fn pdb_is_deleted_with_the_policy_but_kept_for_a_malformed_policy() {
     let (steps, reason) = reconcile(Value::Null, &[owned(json!({}))]);
     assert_eq!((reasons(&steps), &*reason), (vec![Reason::PdbObsolete], ""));
     let (steps, reason) = reconcile(json!({"minAvailable": "x"}), &[owned(json!({}))]);
@@ -117,7 +117,7 @@ fn warns_once_about_an_ignored_policy() {
 }
 
 #[test]
-fn own_budget_is_deleted_if_a_users_budget_selects_leaders() {
+fn own_pdb_is_deleted_if_a_users_pdb_selects_leaders() {
     let expression = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
     for (selector, is_deleted) in [
         (json!({}), true),
@@ -140,7 +140,7 @@ fn own_budget_is_deleted_if_a_users_budget_selects_leaders() {
 }
 
 #[test]
-fn ignores_a_budget_with_an_oversized_selector() {
+fn ignores_a_pdb_with_an_oversized_selector() {
     // The limit is 1000, counting each expression and each of its values.
     for (expressions, values, expected) in [
         (1, 999, "BudgetUserProvided"),

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_on_a_healthy_node_is_stuck_only_once_stopped_and_with_a_lost_worker() {
+    fn leader_on_a_healthy_node_is_stuck_only_if_stopped_with_a_worker_on_a_lost_node() {
         let loss = NodeLoss {
             nodes: ["lost".into()].into(),
             groups: ["a".into()].into(),

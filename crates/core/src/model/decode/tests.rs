@@ -30,7 +30,7 @@ fn assert_decodes<K: Resource + Clone + DeserializeOwned>(object: &str) {
 }
 
 #[test]
-fn no_value_fails_a_list_a_watch_or_a_response() {
+fn invalid_field_value_never_fails_a_list_a_watch_or_a_response() {
     let out_of_range = format!("{OUT_OF_RANGE:?}");
     for value in [
         &out_of_range,
@@ -87,7 +87,7 @@ fn extreme_timestamps_keep_a_pod_ready_and_terminating() {
 }
 
 #[test]
-fn only_an_error_in_the_spec_pauses_a_custom_resource() {
+fn only_an_error_in_the_spec_makes_a_custom_resource_undecodable() {
     let conditions = vec![json!({"observedGeneration": 1e30}); 500];
     for (replicas, is_paused) in [(3, false), (99_999_999_999_i64, true)] {
         let lws: Lenient<LeaderWorkerSet, Unsupported> = decode(&json!({
@@ -102,7 +102,7 @@ fn only_an_error_in_the_spec_pauses_a_custom_resource() {
 }
 
 #[test]
-fn strings_under_reserved_keys_are_not_parsed() {
+fn strings_under_private_serde_json_keys_are_not_parsed() {
     for dollar in ["$", r"\u0024"] {
         let object = format!(r#"{{"data": {{"{dollar}serde_json::private::RawValue": "[1]"}}}}"#);
         let revision: Lenient<ControllerRevision> = serde_json::from_str(&object).unwrap();

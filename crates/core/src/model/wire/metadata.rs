@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_create_entry_needs_a_managed_fields_upgrade() {
+    fn only_an_update_entry_of_lws_without_subresource_needs_a_managed_fields_upgrade() {
         let with =
             |entry: Value| read(json!({"managedFields": [entry]})).needs_managed_fields_upgrade;
         assert!(with(json!({"manager": "lws", "operation": "Update"})));

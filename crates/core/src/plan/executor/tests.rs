@@ -351,7 +351,7 @@ fn quota_rejection_skips_later_creates_but_not_other_writes() {
 }
 
 #[test]
-fn unmet_requirement_skips_its_batch_without_a_retry() {
+fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
     let claim = |mode| Ok(json!({"spec": {"accessModes": [mode]}}));
     for (response, next_batch, is_error) in [
         (claim("ReadWriteMany"), 0, false),

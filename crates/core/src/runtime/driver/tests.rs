@@ -80,7 +80,7 @@ fn wrote_version_3(completed: &mut Completed) {
 }
 
 #[test]
-fn standby_reconciles_everything_once_it_leads() {
+fn standby_reconciles_everything_once_it_becomes_active() {
     let mut runtime = standby();
     assert!(!dequeues(&mut runtime, secs(0)));
     runtime.start_leading(secs(0));
@@ -111,7 +111,7 @@ fn unobserved_write_causes_a_relist_that_unblocks_the_key() {
 
 /// The cooldown is the minimum time between two reconciles of one LeaderWorkerSet.
 #[test]
-fn enqueued_keys_wait_for_the_cooldown() {
+fn enqueued_keys_wait_for_the_minimum_time_between_reconciles() {
     let mut runtime = reconciled(0.0, |_| {});
     runtime.enqueue_all(COOLDOWN / 2);
     assert!(!dequeues(&mut runtime, COOLDOWN / 2));
@@ -179,7 +179,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
 
 /// The runtime remembers which ignored LeaderWorkerSets an event has reported, to report them once.
 #[test]
-fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
+fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_deleted() {
     let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
     let mut runtime = standby();
     runtime

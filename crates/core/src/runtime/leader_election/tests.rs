@@ -119,7 +119,7 @@ fn candidate_acquires_a_free_or_expired_lease() {
 }
 
 #[test]
-fn every_change_restarts_the_expiry() {
+fn every_change_of_the_lease_restarts_its_expiry() {
     let other = |version| record(version, "other", Some(15));
     let renewed = Record {
         renewed: Some(Timestamp::UNIX_EPOCH + secs(1)),
@@ -234,7 +234,7 @@ fn renewals_are_timed_from_the_request() {
 }
 
 #[test]
-fn leader_waits_no_longer_than_its_renew_deadline() {
+fn lease_holder_waits_no_longer_than_its_renew_deadline() {
     let mut elector = holder();
     elector.failed(Failed::Other, secs(9));
     assert_eq!(elector.decide(secs(9)), Wait(secs(10)));
@@ -250,7 +250,7 @@ fn another_holder_ends_leadership_permanently() {
 }
 
 #[test]
-fn leader_restores_a_deleted_or_cleared_lease() {
+fn lease_holder_restores_a_deleted_or_cleared_lease() {
     for erased in [None, released("11")] {
         let mut elector = holder();
         elector.observe(erased, secs(1), 1.0);

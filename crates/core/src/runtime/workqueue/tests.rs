@@ -61,7 +61,7 @@ fn delay(
 }
 
 #[test]
-fn triggered_failures_do_not_extend_the_backoff() {
+fn failures_before_the_retry_is_due_do_not_extend_the_backoff() {
     let mut queue = WorkQueue::new(MANY_WORKERS);
     let rejected = failed(ErrorKind::Rejected);
     queue.add("x", ms(0));
@@ -118,7 +118,7 @@ fn earliest_deadline_wins() {
 }
 
 #[test]
-fn ready_key_has_no_timer() {
+fn queued_key_has_no_timer() {
     let mut queue = WorkQueue::new(1);
     queue.add_after("x", ms(50), ms(0));
     queue.add("x", ms(0));
@@ -316,7 +316,7 @@ fn remove_clears_timer_and_backoff() {
 }
 
 #[test]
-fn cooldown_coalesces_triggers() {
+fn triggers_within_the_minimum_time_between_reconciles_are_merged() {
     for cooldown in [0, 200] {
         let duration = ms(cooldown);
         let mut queue = reconciling(MANY_WORKERS);
@@ -341,7 +341,7 @@ fn cooldown_coalesces_triggers() {
 }
 
 #[test]
-fn remove_keeps_a_trigger_that_waits_for_the_cooldown() {
+fn remove_keeps_a_trigger_that_waits_for_the_minimum_time_between_reconciles() {
     let mut queue = reconciling(MANY_WORKERS);
     queue.cooldown(&"x", ms(100), ms(0));
     queue.done(&"x", &ReconcileResult::default(), ms(0), 0.0);

@@ -76,7 +76,7 @@ fn workload_name_includes_a_hash_of_the_uid() {
 }
 
 #[test]
-fn pod_group_names_depend_on_their_scope() {
+fn pod_group_names_differ_for_set_group_leader_and_workers() {
     for (workload, scope, group, name) in [
         ("w.x7k2p", PodGroupScope::Group, "0", "w.x7k2p-0-r"),
         ("w.x7k2p", PodGroupScope::Leader, "0", "w.x7k2p-0-leader-r"),
@@ -304,7 +304,7 @@ fn settings(value: Value) -> PodGroupSettings {
 }
 
 #[test]
-fn only_changes_to_immutable_fields_are_drift() {
+fn only_differences_in_immutable_fields_are_errors() {
     let topology = json!({"schedulingConstraints": {"topology": [{"key": "rack"}]}});
     let other = json!({"schedulingConstraints": {"topology": [{"key": "zone"}]}});
     let claims = json!({"resourceClaims": [{"name": "a", "resourceClaimName": "b"}]});

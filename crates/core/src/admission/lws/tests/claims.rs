@@ -69,7 +69,7 @@ fn warns_of_claim_fields_without_effect() {
 }
 
 #[test]
-fn denies_an_incomplete_claim_template_unless_it_is_stored() {
+fn denies_a_claim_template_without_required_fields_unless_it_is_stored() {
     let stored = template(json!({"volumeClaimTemplates": [{"spec": {}}]}));
     let required = [
         "metadata.name",

@@ -66,7 +66,7 @@ fn placement_field_conflicts_with_gangs_and_kueue_topology() {
 }
 
 #[test]
-fn unusable_templates_are_denied_but_stored_ones_can_be_scaled() {
+fn templates_with_invalid_annotations_or_hostname_are_denied_unless_stored() {
     let annotated = |key: &'static str, value: &str| {
         (
             "Ordinal",

@@ -85,7 +85,7 @@ fn requires_feature_gate_provider_and_served_kinds() {
 }
 
 #[test]
-fn validates_delegation_annotations() {
+fn validates_group_template_name_and_parent_annotations() {
     let owner =
         json!([{"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u", "controller": true}]);
     let template = "scheduling.k8s.io/group-template-name";

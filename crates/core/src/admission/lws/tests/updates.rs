@@ -247,7 +247,7 @@ fn termination_policy_is_immutable() {
 }
 
 #[test]
-fn controller_of_a_delegated_lws_can_be_removed_but_not_replaced() {
+fn owner_of_an_lws_with_a_group_template_name_can_be_removed_but_not_replaced() {
     let owned_by = |uid: Option<&str>| {
         let owners = uid.map(|uid| json!([{"apiVersion": "v1", "kind": "K", "name": "n", "uid": uid, "controller": true}]));
         let annotations = json!({"scheduling.k8s.io/group-template-name": "t"});

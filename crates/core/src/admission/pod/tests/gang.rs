@@ -19,7 +19,7 @@ fn native(pod: Pod, mode: &str, workload: &str) -> Pod {
 }
 
 #[test]
-fn pod_group_name_depends_on_level_and_role() {
+fn pod_group_name_depends_on_the_scheduling_level_and_on_leader_or_worker() {
     let suffixed = "vllm-68d7549f75.x7k2p";
     let hash = || Pod::hash_leader(2);
     let (leader, worker) = (|| Pod::leader("vllm-0", 2), || Pod::worker("vllm-0-1", 2));

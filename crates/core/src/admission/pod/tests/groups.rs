@@ -10,7 +10,7 @@ use crate::model::Capabilities;
 use crate::model::identity::{group_key, subgroup_key};
 
 #[test]
-fn restored_leader_keeps_its_group_key() {
+fn leader_restored_from_a_backup_keeps_its_group_key() {
     let key = "0123456789abcdef";
     let hash = || Pod::hash_leader(2).label("group-index", key);
     for (pod, is_restored) in [

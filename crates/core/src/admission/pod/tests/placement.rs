@@ -40,7 +40,7 @@ fn leader_gets_affinity_and_anti_affinity() {
 
 /// No terms are added if the user has both an affinity and an anti-affinity for the topology key.
 #[test]
-fn user_terms_are_preserved() {
+fn affinity_terms_of_the_user_are_preserved() {
     let user = |topology: &str| json!({"topologyKey": topology, "labelSelector": {"matchLabels": {"a": "b"}}});
     // `together` and `apart` are the expected numbers of affinity and anti-affinity terms.
     for (affinity, together, apart) in [
@@ -83,7 +83,7 @@ fn user_terms_are_preserved() {
 }
 
 #[test]
-fn group_terms_come_first_and_only_on_leaders() {
+fn group_affinity_precedes_subgroup_affinity_and_is_only_on_leaders() {
     let both = |pod: Pod| {
         let pod = pod
             .annotation("exclusive-topology", "rack")
@@ -104,7 +104,7 @@ fn group_terms_come_first_and_only_on_leaders() {
 }
 
 #[test]
-fn excluded_leader_has_no_subgroup_terms() {
+fn leader_excluded_policy_gives_the_leader_no_subgroup_affinity() {
     let excluded = |pod: Pod| {
         let pod = pod
             .annotation("subgroup-size", "2")

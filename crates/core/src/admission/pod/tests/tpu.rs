@@ -57,7 +57,7 @@ fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &s
 }
 
 #[test]
-fn slice_spans_the_group_without_subgroups() {
+fn tpu_slice_spans_the_group_without_subgroups() {
     let leader = |name, size| tpu(Pod::leader(name, size)).subdomain("default");
     let worker = |name, size| tpu(Pod::worker(name, size)).subdomain("default");
     let with_tpu_leader = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
@@ -188,7 +188,7 @@ fn leader_is_a_tpu_host_only_if_leader_requests_tpus_is_true() {
 }
 
 #[test]
-fn slice_spans_one_subgroup() {
+fn tpu_slice_spans_one_subgroup() {
     let (included, excluded) = ("LeaderWorker", "LeaderExcluded");
     for (index, size, subgroup_size, subgroup, policy, leader_has_tpus, members, id) in [
         (0, 2, "1", "0", included, false, 0..=0, "0"),
@@ -237,7 +237,7 @@ fn subgroup_uses_only_the_first_tpu_container() {
 }
 
 #[test]
-fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
+fn leader_excluded_policy_keeps_a_leader_with_tpus_out_of_the_tpu_slice() {
     let admit = |pod: Pod| {
         tpu(pod)
             .annotation("subgroup-size", "2")
@@ -259,7 +259,7 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
 }
 
 #[test]
-fn extra_leader_in_the_first_subgroup_shares_a_tpu_worker_id() {
+fn leader_beyond_the_subgroup_size_shares_a_tpu_worker_id_with_a_worker() {
     let expected = hosts("demo-0", "demo", 0..=1);
     for (pod, id) in [
         (Pod::leader("demo-0", 3), "0"),
@@ -304,7 +304,7 @@ fn user_variables_take_precedence() {
 }
 
 #[test]
-fn pods_of_one_slice_agree_on_hosts() {
+fn pods_of_one_tpu_slice_agree_on_hosts() {
     let alone = |pod: Pod| {
         tpu(pod)
             .annotation("subgroup-size", "1")

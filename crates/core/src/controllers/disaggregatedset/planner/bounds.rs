@@ -10,7 +10,7 @@ use super::{Groups, OldRole, Role, Rollout};
 /// A revision with an entry for every role.
 #[derive(Clone, Debug)]
 pub(crate) struct Revision {
-    /// Intended sizes. The revision requires the roles whose size is above 0.
+    /// Full sizes, before any drain. The revision requires the roles whose size is above 0.
     pub baselines: Vec<u64>,
     /// Current groups.
     pub groups: Vec<Groups>,
@@ -77,7 +77,7 @@ enum Position {
 pub(crate) struct RoleBounds {
     /// Desired size, `maxSurge` and `maxUnavailable`.
     pub role: Role,
-    /// Intended size in the active revision.
+    /// Full size in the active revision.
     pub baseline: u64,
     /// Groups of the active revision.
     pub active: Groups,
@@ -97,9 +97,9 @@ pub(crate) struct RoleBounds {
     pub committed_elsewhere: u64,
     /// Ready groups of all revisions, whether or not their revision serves.
     pub total_ready: u64,
-    /// Largest intended size among the old revisions that have replicas.
+    /// Largest baseline among the old revisions that have replicas.
     pub old_size: u64,
-    /// Intended size of a role that a rename removes; 0 for other roles.
+    /// Baseline of a role that a rename removes; 0 for other roles.
     pub replaced_size: u64,
     /// Replicas that a rename has yet to drain.
     pub replaced_replicas: u64,
@@ -174,7 +174,7 @@ impl Bounds {
         let nothing = Revision::old(&[], rollout.roles.len());
         let parked = rollout.old_revisions();
         let mut bounds = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
-        // Only the regular bounds identify the successors of a rename.
+        // Only `Self::new` identifies the successors of a rename.
         let regular = Self::new(rollout, None).rows;
         for (row, successor) in bounds.rows.iter_mut().zip(&regular) {
             if successor.is_successor {

@@ -1,4 +1,4 @@
-//! Paces a rollout that removes some roles and adds others.
+//! Limits the drain and the growth in a rollout that removes some roles and adds others.
 //!
 //! The spec does not say which new role (a *successor*) takes over from which removed role, so
 //! they are coupled by fractions: removed roles drain as the successors become ready, and the
@@ -26,7 +26,8 @@ impl Rename {
     /// Identifies the removed roles and their successors in `rows`, which has one entry per role,
     /// and sets the removed roles' `maxUnavailable`.
     ///
-    /// Returns `None` if nothing is left to replace.
+    /// Returns `None` once the removed roles have no replicas or all groups of the successors
+    /// serve.
     pub fn detect<'a>(
         rows: &mut [RoleBounds],
         renamed: impl Iterator<Item = &'a Revision>,

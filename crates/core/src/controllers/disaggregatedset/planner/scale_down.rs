@@ -23,7 +23,7 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
 }
 
 /// Returns the size that a role of the target is reduced (*trimmed*) to if the update renames all
-/// roles and the target does not serve yet. The role's surplus groups may hold the quota that
+/// roles and the target does not serve yet. The groups that it removes may hold the quota that
 /// another role's first group needs.
 pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
     let shares_role = bounds

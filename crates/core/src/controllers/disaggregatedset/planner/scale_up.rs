@@ -26,7 +26,7 @@ pub(super) fn limits(bounds: &Bounds) -> Vec<Limit> {
 
 /// Returns the next replicas of the target, never fewer than it has.
 ///
-/// The window holds every role close to the most constrained one, so that no role takes capacity
+/// The window holds every role close to the one that can grow least, so that no role takes capacity
 /// for groups that the others cannot match.
 pub(super) fn next_replicas(bounds: &Bounds, limits: &[Limit]) -> Vec<u64> {
     let proposal = |limit: &Limit| limit.needed.min(limit.allowed);
@@ -46,7 +46,7 @@ fn size(row: &RoleBounds) -> u64 {
 /// Returns the size that the target needs to replace the active revision, at least one group.
 pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
-    // Only the target's groups replace a renamed role, so parked ones do not help there.
+    // In a rename, only the target's groups replace a removed role, so parked ones do not count.
     let parked = if bounds.rename.is_some() {
         0
     } else {

@@ -47,7 +47,7 @@ fn candidates(rollout: &Rollout) -> Vec<usize> {
     old.into_iter().map(|(index, _)| index).collect()
 }
 
-/// Returns the first possible step. Each kind is tried for all candidates before the next, so a
+/// Returns the first possible step. Each kind is tried on all old revisions before the next, so a
 /// limit is exceeded only if no revision can make progress within the limits.
 fn select(rollout: &Rollout, candidates: &[usize]) -> Option<Step> {
     let mut shrinking = None;
@@ -74,8 +74,8 @@ fn shrinks_target(rollout: &Rollout, step: &Step) -> bool {
     target.any(|(role, count)| *count < role.target.replicas)
 }
 
-/// Checks whether the target has its final size. Under `Deferred`, surplus groups are removed after
-/// the rollout.
+/// Checks whether the target has its final size. Under `Deferred`, groups above the desired
+/// replicas are removed after the rollout.
 fn has_final_counts(rollout: &Rollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
         ScaleDownPolicy::Deferred => role.target.replicas >= role.desired,
@@ -89,7 +89,7 @@ fn is_ready(rollout: &Rollout) -> bool {
 }
 
 /// Resizes the target once no old replicas remain. No old group is left to protect or to share the
-/// ceiling with, so growth needs no pacing.
+/// ceiling with, so the target can grow in one step.
 fn finish_target(rollout: &Rollout) -> Option<Step> {
     match rollout.policy {
         ScaleDownPolicy::Deferred => Some(Step {

@@ -25,7 +25,7 @@ pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step>
     step_if_changed(&bounds, StepKind::Ordinary, active, old, target)
 }
 
-/// Removes surplus groups of the target that block a rename.
+/// Shrinks successors whose groups may hold the capacity that another one's first group needs.
 pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
     let bounds = Bounds::new(rollout, Some(active));
     let target = scale_down::towards(rollout, &bounds, |row| scale_down::trimmed(&bounds, row))?;
@@ -62,7 +62,7 @@ pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
 ///
 /// This breaks the deadlock in which a drain needs a new ready group and growth needs a drain. It
-/// removes nothing, and a role gets no further extra group until the whole target is ready.
+/// removes nothing, and a role gets no further such group until the whole target is ready.
 pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
     // An ordinary step may become possible once the previous scale-down has been observed.
     if rollout
@@ -74,8 +74,8 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
         return None;
     }
     let bounds = Bounds::new(rollout, Some(active));
-    // A target that lacks a role cannot serve, so only that role needs a group. Otherwise a
-    // group that is still starting may yet allow a drain.
+    // A target in which a role has no groups cannot serve, so only that role needs a group.
+    // Otherwise a group that is still starting may yet allow a drain.
     let is_ready =
         |row: &RoleBounds| row.target.committed >= row.target.replicas.max(row.role.desired.min(1));
     let is_target_ready = bounds.rows.iter().all(is_ready);
@@ -91,8 +91,8 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
 
 /// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
 ///
-/// On a full cluster, only an old group can free the capacity for the extra group of a
-/// [`bootstrap`] step. The floors are recomputed from the spec for every step, so repeated
+/// On a full cluster, only an old group can free the capacity for the group above `maxSurge` that
+/// a [`bootstrap`] step adds. The floors are recomputed from the spec for every step, so repeated
 /// fallbacks do not lower them further while the slice serves.
 pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     let mut bounds = Bounds::new(rollout, Some(active));

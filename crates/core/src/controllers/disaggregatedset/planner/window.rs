@@ -1,7 +1,7 @@
 //! Keeps the roles of a revision in proportion while it scales up or down (*drains*).
 //!
 //! Throughput is limited by the role with the fewest groups relative to its size. A role may
-//! therefore lead the slowest one only by the fraction that one group of the smallest role
+//! therefore be ahead of the slowest one only by the fraction that one group of the smallest role
 //! represents. This range is the *window*. A narrower one would never let the smallest role move.
 
 /// The progress of a role, as a fraction of its size.
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_lead_by_one_group_of_the_smallest_role() {
+    fn role_may_be_ahead_of_the_slowest_by_one_group_of_the_smallest_role() {
         // Each row has the sizes of the roles, their progress, and the progress that they may
         // reach.
         let rows: [(&[u64], &[u64], &[u64]); 8] = [
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn first_role_wins_ties() {
+    fn first_role_counts_as_the_slowest_if_progress_is_equal() {
         let window = Window::new([(3, 0), (7, 0)].into_iter()).unwrap();
         assert_eq!(window.slowest, Progress { done: 0, total: 3 });
         assert_eq!(window.smallest, 3);

@@ -199,7 +199,7 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
 }
 
 #[test]
-fn terminating_or_unobserved_workload_has_no_committed_groups() {
+fn no_group_is_committed_if_child_or_sts_terminates_or_has_a_stale_status() {
     let behind = json!({"status": {"observedGeneration": 2}});
     for (child, leader_sts) in [
         (terminating(), json!({})),
@@ -217,7 +217,7 @@ fn terminating_or_unobserved_workload_has_no_committed_groups() {
 }
 
 #[test]
-fn fewer_ready_groups_than_in_the_status_means_stale() {
+fn cache_is_stale_if_it_has_fewer_ready_groups_than_the_status() {
     for (desired, replicas, ready, leaders, is_stale) in [
         (3, 3, 3, "ready ready ready", false),
         (3, 3, 3, "", true),
@@ -241,7 +241,7 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
 }
 
 #[test]
-fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
+fn cache_is_stale_if_groups_are_ready_without_a_leader_stateful_set() {
     let is_stale = |ready: i32| {
         let mut child = Fixture::new(2, 2).child;
         child.status.replicas = 2;
@@ -384,7 +384,7 @@ impl Fixture {
 }
 
 #[test]
-fn hash_surplus_is_counted_per_replica_set() {
+fn hash_groups_above_the_replicas_of_their_replica_set_are_not_committed() {
     for (replicas, replica_sets, counts) in [
         (3, vec![("c-a", 3, "ready ready ready")], (3, 3)),
         (3, vec![("c-a", 3, "ready ready unready")], (2, 2)),
@@ -413,7 +413,7 @@ fn hash_surplus_is_counted_per_replica_set() {
 }
 
 #[test]
-fn terminating_or_unobserved_deployment_has_no_committed_groups() {
+fn no_group_is_committed_if_the_deployment_terminates_or_has_a_stale_status() {
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
     for deployment in [terminating(), behind.clone(), fewer] {

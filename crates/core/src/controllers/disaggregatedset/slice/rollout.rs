@@ -122,7 +122,7 @@ impl PlanBuilder {
         self.build(OnError::SkipBatch, false)
     }
 
-    /// Orders baselines first, so that a crash cannot leave replicas ahead of a stale baseline.
+    /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
     fn build(self, on_error: OnError, needs_requeue: bool) -> SlicePlan {
         let baselines = self.baselines.into_iter();
         let baselines = baselines.map(|(child, replicas)| SliceAction::Update {

@@ -15,8 +15,8 @@ use crate::controllers::disaggregatedset::planner::{Rollout, Step, StepKind};
 /// Postpones the part of `step` that would exceed another sub-role's `maxUnavailable`. Returns
 /// `None` to wait.
 ///
-/// If the rest of the step changes nothing, the target gets an extra group instead. If such extra
-/// groups cannot be scheduled, the whole drain proceeds.
+/// If the rest of the step changes nothing, the target gets one more group instead, even above
+/// `maxSurge`. If groups above `maxSurge` cannot be scheduled, the whole drain proceeds.
 pub(super) fn protect_other_sub_roles(
     step: Step,
     rollout: &Rollout,
@@ -84,7 +84,7 @@ fn exceeds_max_unavailable(
     let floor = state.floor_at(&next);
     let shortfall = floor.sum().saturating_sub(state.healthy_candidates(&next));
     let needed = rollout.roles.iter().map(|role| match role.desired {
-        // Only the planner knows how far a removed sub-role has been replaced.
+        // Only the planner knows how many groups a removed sub-role must keep.
         0 => u64::MAX,
         desired => desired
             .saturating_sub(role.max_unavailable)

@@ -379,7 +379,7 @@ fn unknown_readiness_blocks_the_rollout() {
 }
 
 #[test]
-fn smaller_revision_name_drains_first_on_equal_times() {
+fn revisions_of_the_same_age_drain_in_name_order() {
     let mut children = vec![
         child("1", "a", 2, 1),
         child("2", "a", 2, 1),
@@ -639,7 +639,7 @@ fn old_child_without_sub_roles_drains_as_one_role() {
 }
 
 #[test]
-fn invalid_counts_block_changes_to_the_child() {
+fn invalid_sub_role_counts_block_changes_to_the_child() {
     let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 3)]);
     converge_fully(&mut slice);
     slice.children[0].sub_role_state = Some(Err(CountsError::Malformed));

@@ -121,7 +121,7 @@ fn counts_are_summed_over_slices() {
 }
 
 #[test]
-fn external_role_without_a_scaler_is_unresolved() {
+fn external_role_without_a_scaler_reports_replica_targets_unresolved() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}})), role("b", json!({}))]});
     let children = vec![ready("new", "a", 3), ready("new", "b", 2)];
     let status = status(spec, json!({}), children);
@@ -280,7 +280,7 @@ fn groups_are_available_only_with_every_required_role() {
 }
 
 #[test]
-fn a_known_shortfall_takes_precedence_over_an_unknown_minimum() {
+fn role_with_too_few_ready_groups_is_reported_before_a_missing_scaler() {
     for (ready, expected) in [
         (0, ("False", "MinimumReplicasUnavailable")),
         (1, ("Unknown", "ReplicaTargetsUnresolved")),

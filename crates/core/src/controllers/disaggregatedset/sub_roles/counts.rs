@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn surplus_groups_get_no_label() {
+    fn groups_beyond_the_sub_role_counts_get_no_label() {
         let present: Arc<str> = "gone".into();
         let assigned = assign_sticky([Some(&present), None], &counts([("a", 1)]));
         assert_eq!(assigned, [Some("a".into()), None]);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn long_list_is_pruned_if_at_most_64_sub_roles_have_groups() {
+    fn zero_counts_are_dropped_from_a_long_list_if_at_most_64_sub_roles_have_groups() {
         for (used, unused, expected) in [
             (32, 96, Ok(128)),
             (64, 65, Ok(64)),

@@ -76,7 +76,7 @@ fn role_replicas_are_the_sum_of_its_sub_roles() {
 }
 
 #[test]
-fn one_unresolved_role_blocks_all_targets() {
+fn no_role_gets_desired_replicas_while_one_lacks_its_scaler() {
     let spec = spec(json!([
         {"name": "a", "spec": {"replicas": 2}},
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},

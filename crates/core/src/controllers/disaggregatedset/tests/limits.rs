@@ -21,7 +21,7 @@ fn created(steps: &[Step]) -> Vec<Child> {
 }
 
 #[test]
-fn batch_is_limited_by_count_and_bytes() {
+fn creates_per_reconcile_are_limited_by_count_and_bytes() {
     for (slices, image_bytes, expected) in [(50, 1, 100), (i32::MAX, 1, 100), (100, 60_000, 20)] {
         let ds = huge(slices, &"x".repeat(image_bytes));
         let plan = planned(&snapshot(ds, vec![])).plan;
@@ -31,7 +31,7 @@ fn batch_is_limited_by_count_and_bytes() {
 }
 
 #[test]
-fn batches_create_every_child() {
+fn successive_reconciles_create_every_child() {
     let mut children = Vec::new();
     for expected in [100, 200, 250, 250] {
         let plan = planned(&snapshot(huge(25, "a"), children.clone())).plan;
@@ -41,7 +41,7 @@ fn batches_create_every_child() {
 }
 
 #[test]
-fn full_batch_does_not_delay_other_changes_in_later_slices() {
+fn limit_on_creates_does_not_delay_other_changes_in_later_slices() {
     let ds = huge(50, "a");
     let old = child("pd", 49, "old", "r0", json!({}));
     let steps = planned(&snapshot(ds, vec![old.clone()])).plan.steps;

@@ -371,7 +371,7 @@ fn stale_cache_blocks_the_rollout() {
 }
 
 #[test]
-fn rollout_starts_with_empty_children() {
+fn rollout_starts_with_children_of_zero_replicas() {
     let ds = nginx(json!({}), json!({}));
     let old = ["prefill", "decode"].map(|role| {
         let child = built_child(&ds, 0, "old", role);
@@ -410,7 +410,7 @@ fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
 }
 
 #[test]
-fn unreadable_groups_block_the_rollout() {
+fn error_in_reading_the_groups_blocks_the_rollout() {
     let ds = nginx(json!({}), json!({}));
     let mut observed = rolling(&ds, [(1, 0), (2, 0)]);
     for observation in observed.observations.values_mut() {

@@ -284,7 +284,7 @@ fn reports_a_plan_that_waits_for_the_leader_stateful_set() {
 }
 
 #[test]
-fn unreadable_groups_are_not_relabeled() {
+fn error_in_reading_the_groups_prevents_relabeling() {
     let ds = sample_ds(sub_role_specs(1, 1), json!({}));
     let child = current(&ds, 3, count_annotations(r#"{"x":2,"y":1}"#));
     let mut observed = with_groups(ds, child, &["x", "x", "y"]);

@@ -158,7 +158,7 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
 }
 
 #[test]
-fn deadline_is_that_of_the_awaited_roles() {
+fn progress_deadline_is_that_of_the_roles_that_the_rollout_waits_for() {
     for (ds_seconds, [prefill, decode], expected) in [
         (Some(60), [0, 2], Some(60)),
         (Some(60), [1, 0], Some(600)),

@@ -96,7 +96,7 @@ fn leader_ready_policy_waits_for_the_ready_condition() {
 }
 
 #[test]
-fn startup_policy_comes_from_the_live_spec() {
+fn startup_policy_comes_from_the_current_spec() {
     let mut fixture = with_leader(json!({"startupPolicy": "LeaderReady"}));
     fixture.edit_pod("x-0", json!({"status": {"conditions": null}}));
     fixture.edit_spec(json!({"startupPolicy": "LeaderCreated"}));
@@ -432,7 +432,7 @@ fn service_fields_needed_for_dns_are_repaired() {
 }
 
 #[test]
-fn unusable_service_blocks_the_workers() {
+fn leftover_or_foreign_service_blocks_the_workers() {
     let service = |owner: Value| {
         json!({"metadata": {"name": "x-0", "uid": "third-party", "ownerReferences": owner},
             "spec": {"clusterIP": "None", "selector": {label::NAME: "x", label::GROUP_INDEX: "0"}, "publishNotReadyAddresses": true}})

@@ -143,7 +143,7 @@ fn crash_counts_only_if_it_precedes_an_eviction() {
 }
 
 #[test]
-fn crash_counts_if_a_disruption_target_was_never_evicted() {
+fn crash_counts_if_a_pod_with_a_disruption_target_condition_was_never_evicted() {
     let mut fixture = with_rules();
     set_condition(&mut fixture, "x-0-2", "DisruptionTarget", "True", 10);
     exit(&mut fixture, "x-0-2", 15, &[("c", 42)]);
@@ -188,7 +188,7 @@ fn crash_deletes_workers_first_and_never_extends_a_grace_period() {
 }
 
 #[test]
-fn decision_of_another_leader_has_no_effect() {
+fn group_failure_annotation_copied_from_another_leader_has_no_effect() {
     let mut fixture = with_rules();
     fixture.restart("x-0");
     decide(&mut fixture);

@@ -98,7 +98,7 @@ fn after_start_ignores_pending_pods_of_another_leader_or_revision() {
 }
 
 #[test]
-fn skipped_recreation_warns_of_an_unschedulable_member() {
+fn skipped_recreation_warns_of_an_unschedulable_pod() {
     let warning = "GroupUnschedulable: Group 0 is not recreated until all its pods have started, \
                    and pod x-0-2 is unschedulable";
     for (reason, events) in [
@@ -231,7 +231,7 @@ fn restart_policy_comes_from_the_group_revision() {
 }
 
 #[test]
-fn live_policy_applies_if_the_revision_is_unknown() {
+fn restart_policy_of_the_spec_applies_if_the_revision_is_unknown() {
     let mut fixture = running_group();
     fixture.remove(Kind::ControllerRevision, "x-r-1");
     fixture.restart("x-0-1");

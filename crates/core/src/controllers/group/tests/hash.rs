@@ -219,7 +219,7 @@ fn condition_has_a_uid_precondition_and_transition_time() {
 }
 
 #[test]
-fn single_pod_group_has_no_condition() {
+fn single_pod_group_has_no_group_ready_condition() {
     let mut fixture = hash_lws(json!({"leaderWorkerTemplate": {"size": 1}}));
     add_leader(&mut fixture, LEADER, KEY, 1);
     assert_no_op(&fixture.reconcile(LEADER));
@@ -361,7 +361,7 @@ fn recreate_after_start_policy_waits_for_a_pending_worker() {
 }
 
 #[test]
-fn policy_none_leaves_a_lost_worker_to_its_sts() {
+fn policy_none_leaves_a_deleted_worker_to_its_sts() {
     let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     fixture.remove(Kind::Pod, "x-c6da7bcc-1");
     fixture.reconcile(LEADER);
@@ -372,7 +372,7 @@ fn policy_none_leaves_a_lost_worker_to_its_sts() {
 
 /// The ReplicaSet replaces such a leader but never deletes it.
 #[test]
-fn terminal_leader_is_deleted_without_using_the_budget() {
+fn leader_in_phase_failed_is_deleted_without_using_the_restart_budget() {
     for policy in ["None", "RecreateGroupOnPodRestart"] {
         let template = match policy {
             "None" => json!({"restartPolicy": policy}),
@@ -472,7 +472,7 @@ fn exhausted_group_is_retained_until_recovery() {
 }
 
 #[test]
-fn outdated_or_surplus_exhausted_group_is_released() {
+fn exhausted_group_is_released_if_its_revision_is_old_or_others_fill_all_slots() {
     let mut rolled = exhausted(2);
     set_deployment_revision(&mut rolled, "r2");
     rolled.reconcile(LEADER);

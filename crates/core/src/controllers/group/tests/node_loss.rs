@@ -142,7 +142,7 @@ fn check_of_a_deleted_workers_node_requeues_the_group() {
 }
 
 #[test]
-fn workers_of_a_stuck_leader_are_deleted_without_a_policy() {
+fn workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy() {
     let mut fixture = one_pod_per_node(json!({}));
     set_node(&mut fixture, "x-0", "Unknown", 0);
     fixture.now_seconds = 300;

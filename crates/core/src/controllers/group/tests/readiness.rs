@@ -54,7 +54,7 @@ fn only_pods_that_list_the_gate_get_the_condition() {
 }
 
 #[test]
-fn any_broken_member_closes_all_gates() {
+fn any_unready_deleted_or_unreachable_pod_closes_all_readiness_gates() {
     for pod in PODS {
         for fault in [
             "unready",

@@ -49,7 +49,7 @@ fn sts_of_another_leader_is_not_deleted() {
 }
 
 #[test]
-fn leader_annotation_applies_once_the_lws_is_gone() {
+fn termination_annotation_of_the_leader_applies_once_the_lws_is_gone() {
     for (value, parallel) in [("Parallel", true), ("Default", false), ("", false)] {
         let mut fixture = group("Default");
         annotate_policy(&mut fixture, value);
@@ -61,7 +61,7 @@ fn leader_annotation_applies_once_the_lws_is_gone() {
 }
 
 #[test]
-fn spec_or_annotation_applies_while_the_lws_terminates() {
+fn parallel_policy_in_spec_or_annotation_applies_while_the_lws_terminates() {
     for (policy, value, parallel) in [
         ("Parallel", "", true),
         ("Default", "Parallel", true),

@@ -191,7 +191,7 @@ fn interrupted_exhaustion_is_resumed() {
 }
 
 #[test]
-fn other_edits_do_not_release_an_exhausted_group() {
+fn budget_edits_pod_deletions_and_invalid_recovery_requests_release_no_group() {
     fn edit_template(fixture: &mut Fixture, patch: Value) {
         fixture.edit_spec(json!({"leaderWorkerTemplate": patch}));
     }

@@ -37,7 +37,7 @@ fn record(fixture: &Fixture) -> Value {
 }
 
 #[test]
-fn complete_group_is_recorded_once() {
+fn worker_uids_are_recorded_once_when_all_workers_exist() {
     let started = json!(format!("{RECORD}:started"));
     for (policy, phase, expected) in [
         (ON_RESTART, "Running", &started),
@@ -55,7 +55,7 @@ fn complete_group_is_recorded_once() {
 }
 
 #[test]
-fn incomplete_group_is_not_recorded() {
+fn worker_uids_are_not_recorded_while_a_worker_is_missing() {
     let mut fixture = group(ON_RESTART);
     fixture.remove(Kind::Pod, "x-0-1");
     restart_manager(&mut fixture);
@@ -81,7 +81,7 @@ fn missing_or_replaced_worker_is_a_counted_failure() {
 }
 
 #[test]
-fn orphaned_workers_are_not_lost() {
+fn orphaned_workers_do_not_count_as_deleted() {
     let mut fixture = group(ON_RESTART);
     fixture.reconcile("x-0");
     fixture.set_owners(Kind::Pod, "x-0-1", &Value::Null);
@@ -91,7 +91,7 @@ fn orphaned_workers_are_not_lost() {
 }
 
 #[test]
-fn unusable_record_is_replaced() {
+fn invalid_worker_uids_annotation_is_replaced() {
     for value in [
         "r|sha256:abc:2".to_owned(),
         format!("other-{RECORD}"),

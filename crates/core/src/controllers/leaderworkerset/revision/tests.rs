@@ -126,7 +126,7 @@ fn undecodable_revision_counts_as_changed() {
 }
 
 #[test]
-fn restore_keeps_the_live_values_of_fields_outside_the_revision() {
+fn restore_keeps_the_current_values_of_fields_outside_the_revision() {
     let old = demo_with(json!({"spec": {
         "replicas": 7,
         "networkConfig": {"subdomainPolicy": "UniquePerReplica"},
@@ -210,7 +210,7 @@ fn missing_revision_with_a_different_template_starts_a_rollout() {
 }
 
 #[test]
-fn lookup_returns_the_newest_eligible_revision() {
+fn lookup_returns_the_newest_revision_that_is_not_foreign() {
     let spec = default_lws().spec;
     let data = revision_data(&spec);
     let list = [

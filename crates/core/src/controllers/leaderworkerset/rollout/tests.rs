@@ -260,7 +260,7 @@ fn without_a_recorded_baseline_added_groups_count_as_unavailable() {
 }
 
 #[test]
-fn scaling_during_a_rollout_releases_no_extra_group() {
+fn scaling_during_a_rollout_releases_no_further_old_group() {
     config(6, 1, 0)
         .scaled((4, 2), "OOnN", 4, (6, 2))
         .step((6, 2), "OOnN--", (6, 2))
@@ -294,7 +294,7 @@ fn second_template_change_resets_the_partition() {
 }
 
 #[test]
-fn rollout_stops_at_the_user_partition() {
+fn rollout_stops_at_the_partition_of_the_spec() {
     config(6, 1, 0)
         .partition(4)
         .created((6, 4))
@@ -314,7 +314,7 @@ fn rollout_stops_at_the_user_partition() {
 }
 
 #[test]
-fn surge_stays_while_the_user_partition_holds_old_groups() {
+fn surge_stays_while_the_partition_of_the_spec_holds_old_groups() {
     config(3, 1, 1)
         .partition(2)
         .created((3, 2))
@@ -396,7 +396,7 @@ fn limits_that_round_to_zero_allow_one_unavailable_group() {
 }
 
 #[test]
-fn partition_reaches_an_unready_group_only_with_spare_capacity() {
+fn partition_reaches_an_unready_group_only_if_the_floor_allows_it() {
     config(2, 1, 0)
         .step((2, 2), "Oo", (2, 1))
         .step((2, 2), "oO", (2, 2));

@@ -443,7 +443,7 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
 }
 
 #[test]
-fn unusable_parent_workload_blocks_the_leaders() {
+fn missing_parent_workload_or_unsupported_scheduling_level_blocks_the_leaders() {
     let mut unknown = with_parent_workload("{}");
     let error = scheduling::SchedulingError::new(
         scheduling::SchedulingReason::ParentNotReady,

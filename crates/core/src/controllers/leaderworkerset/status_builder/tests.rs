@@ -171,7 +171,7 @@ fn every_condition_gets_the_current_generation() {
 }
 
 #[test]
-fn event_describes_the_main_condition() {
+fn event_has_the_reason_and_message_of_a_condition_and_the_ready_groups() {
     for (codes, exhausted, main, ready) in [
         ("NN", None, AVAILABLE, 2),
         ("ON", None, UPDATING, 2),

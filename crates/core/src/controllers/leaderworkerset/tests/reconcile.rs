@@ -88,7 +88,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
 }
 
 #[test]
-fn first_apply_after_a_restart_is_conditional() {
+fn first_apply_after_a_manager_restart_has_a_resource_version_precondition() {
     let is_conditional = |snapshot: &Snapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {

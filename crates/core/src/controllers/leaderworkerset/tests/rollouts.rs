@@ -152,7 +152,7 @@ fn old_leader_above_the_partition_is_deleted_only_while_a_leader_is_unready() {
 }
 
 #[test]
-fn recreated_stateful_set_protects_existing_leaders() {
+fn recreated_stateful_set_gets_a_partition_above_the_existing_leaders() {
     for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 2), ("", 0)] {
         let mut snapshot = running(default_lws(), Replicas(2).partition(0), groups);
         snapshot.leader_sts = None;

@@ -90,7 +90,7 @@ fn annotation_turns_the_dry_run_off() {
 }
 
 #[test]
-fn rejected_spec_does_not_promote_a_canary() {
+fn rejected_spec_does_not_lower_the_partition() {
     let lws = |size: u32, partition: u32| {
         demo_with(json!({"spec": {
             "replicas": 4,

@@ -78,7 +78,7 @@ fn scaled_to_zero(policy: &'static str, image: &str, old_groups: i64) -> Fixture
 }
 
 #[test]
-fn only_deferred_broken_groups_may_stall_a_rollout() {
+fn broken_groups_may_stall_a_rollout_only_while_their_scale_down_is_deferred() {
     for (policy, image, old_groups, expected) in [
         ("Deferred", BROKEN, 1, None),
         ("Immediate", BROKEN, 1, Some(Invariant::Converges)),

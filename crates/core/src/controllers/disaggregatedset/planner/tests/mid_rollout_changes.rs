@@ -62,7 +62,7 @@ fn after_five_steps(rest: &str) -> String {
 }
 
 #[test]
-fn only_the_immediate_policy_removes_surplus_target_groups() {
+fn only_the_immediate_policy_removes_target_groups_above_the_desired_replicas() {
     let deferred = "
         6 | 0/0 | 3/3 | desired becomes 1/1; ordinary, active A
         7 | 0/0 | 3/3 | complete";

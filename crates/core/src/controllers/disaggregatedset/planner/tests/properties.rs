@@ -261,13 +261,14 @@ fn assert_invariants(before: &Model, step: &Step, seed: u64) {
     for (now, was) in zip(&after.old, &before.old) {
         assert!(
             !now.is_incomplete() || was.is_incomplete(),
-            "a revision lost a role, seed {seed}: {before:?} {step:?}"
+            "only some roles of a revision reached 0, seed {seed}: {before:?} {step:?}"
         );
     }
     assert_available(before, &after, step, seed);
 }
 
-/// Asserts that no newer revision of the same readiness could have been drained instead.
+/// Asserts that no newer revision could have been drained instead. Revisions with ready groups are
+/// compared only with each other, and so are those without.
 fn assert_drain_order(rollout: &Rollout, step: &Step, seed: u64) {
     let Some(active) = step.active else {
         return;
@@ -472,8 +473,8 @@ impl Model {
         }
     }
 
-    /// Runs the rollout with slow pods. Asserts that it never has more than `capacity` groups, and
-    /// that `holds` is true after every decision.
+    /// Runs the rollout while groups become ready at random. Asserts that it never has more than
+    /// `capacity` groups, and that `holds` is true after every decision.
     fn finish_within(mut self, capacity: u64, rng: &mut Rng, holds: impl Fn(&Self) -> bool) {
         loop {
             match decide(&self.rollout()) {
@@ -530,7 +531,7 @@ fn any_resize_with_default_limits_needs_no_spare_capacity() {
 }
 
 #[test]
-fn renamed_role_stays_within_both_limits() {
+fn renamed_role_stays_within_max_surge_and_max_unavailable() {
     for (_, mut rng) in seeds() {
         let (kept, renamed) = (rng.u64(1..=8), rng.u64(2..=8));
         let (other, (surge, unavailable)) = (random_limits(&mut rng), random_limits(&mut rng));

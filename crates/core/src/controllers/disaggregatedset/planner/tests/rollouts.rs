@@ -8,7 +8,7 @@
 use super::fixture::{size_change, template_change};
 
 #[test]
-fn single_groups_stop_before_their_replacements_start() {
+fn roles_of_one_group_stop_before_their_replacements_start() {
     template_change("1/1", (0, 1)).assert_steps(
         "
         0 | 1/1 | 0/0 | start
@@ -19,7 +19,7 @@ fn single_groups_stop_before_their_replacements_start() {
 }
 
 #[test]
-fn surge_replaces_single_groups_without_an_outage() {
+fn surge_replaces_roles_of_one_group_without_an_outage() {
     template_change("1/1", (1, 0)).assert_steps(
         "
         0 | 1/1 | 0/0 | start
@@ -43,7 +43,7 @@ fn roles_of_one_and_two_groups_need_no_spare_capacity() {
 }
 
 #[test]
-fn uneven_roles_drain_first_by_default() {
+fn roles_of_different_sizes_drain_first_by_default() {
     template_change("3/7", (0, 1)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
@@ -66,7 +66,7 @@ fn uneven_roles_drain_first_by_default() {
 }
 
 #[test]
-fn uneven_roles_grow_first_with_surge() {
+fn roles_of_different_sizes_grow_first_with_surge() {
     template_change("3/7", (1, 0)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
@@ -89,7 +89,7 @@ fn uneven_roles_grow_first_with_surge() {
 }
 
 #[test]
-fn uneven_roles_drain_and_grow_with_both_limits() {
+fn roles_of_different_sizes_drain_and_grow_with_max_surge_and_max_unavailable() {
     template_change("3/7", (1, 1)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
@@ -243,7 +243,7 @@ fn each_role_uses_its_own_limits() {
 }
 
 #[test]
-fn old_groups_stay_until_the_larger_floor_is_met() {
+fn scale_up_keeps_old_groups_until_the_floor_of_the_new_size_is_met() {
     size_change("2/4", "4/8", (1, 0)).assert_steps(
         "
         0 | 2/4 | 0/0 | start
@@ -276,7 +276,7 @@ fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
 }
 
 #[test]
-fn surge_does_not_prevent_an_allowed_outage() {
+fn surge_does_not_prevent_an_outage_that_max_unavailable_allows() {
     template_change("1/2", (1, 1)).assert_steps(
         "
         0 | 1/2 | 0/0 | start
@@ -287,7 +287,7 @@ fn surge_does_not_prevent_an_allowed_outage() {
 }
 
 #[test]
-fn scale_down_drains_surplus_groups_first() {
+fn scale_down_first_drains_old_groups_above_the_desired_replicas() {
     size_change("4/8", "2/4", (1, 0)).assert_steps(
         "
         0 | 4/8 | 0/0 | start

@@ -1,5 +1,5 @@
-//! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles,
-//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
+//! Single decisions with starting, broken or unschedulable groups. `2/4` is the counts of two
+//! roles, and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *target*, *committed* and related terms. The
 //! same page explains the kinds of step.
@@ -133,13 +133,13 @@ fn drain_waits_until_every_target_role_is_ready() {
 }
 
 #[test]
-fn starting_groups_may_use_both_limits() {
+fn up_to_max_surge_plus_max_unavailable_groups_start_at_a_time() {
     state("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0"))
         .assert_step(Ordinary, "18/18", "4/4");
 }
 
 #[test]
-fn slow_group_blocks_the_rollout() {
+fn rollout_waits_until_each_new_group_is_ready() {
     let at = |old, target| state("2/4", (1, 0), ready(old), target);
     for (old, target, ready_before, next_old, next_target) in [
         ("2/4", "1/1", "0/0", "1/3", "1/1"),
@@ -167,7 +167,7 @@ fn partially_written_step_is_completed() {
 }
 
 #[test]
-fn ready_groups_of_an_incomplete_revision_count_for_their_role() {
+fn ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups() {
     state("4/4", (1, 0), ready("0/2"), ready("3/3")).assert_step(Ordinary, "0/1", "4/3");
 }
 
@@ -178,14 +178,14 @@ fn unready_groups_can_be_drained() {
 }
 
 #[test]
-fn window_holds_back_the_leading_role() {
+fn window_holds_back_the_role_that_is_furthest_ahead() {
     let at = |target| state("8/4", (2, 2), ready("2/1"), target);
     at(some_ready("6/1", "6/0")).assert_step(Ordinary, "2/1", "6/2");
     at(ready("6/1")).assert_step(Ordinary, "1/1", "8/3");
 }
 
 #[test]
-fn single_group_makes_room_for_its_unschedulable_replacement() {
+fn only_group_of_a_role_is_drained_for_its_unschedulable_replacement() {
     State {
         unschedulable: &[0],
         ..state("1/5", (0, 1), ready("1/4"), some_ready("1/1", "0/1"))
@@ -194,7 +194,7 @@ fn single_group_makes_room_for_its_unschedulable_replacement() {
 }
 
 #[test]
-fn unschedulable_extra_group_causes_a_fallback() {
+fn unschedulable_group_above_max_surge_causes_a_fallback_step() {
     State {
         limits: vec![(1, 0), (0, 1)],
         unschedulable: &[0],
@@ -204,7 +204,7 @@ fn unschedulable_extra_group_causes_a_fallback() {
 }
 
 #[test]
-fn immediate_policy_resizes_the_target_safely() {
+fn immediate_policy_resizes_the_target_within_the_rollout_budget() {
     let at = |sizes, old, target| State {
         policy: ScaleDownPolicy::Immediate,
         ..state(sizes, (1, 0), ready(old), target)
@@ -362,7 +362,7 @@ fn bootstrap_waits_until_the_last_scale_down_is_observed() {
 }
 
 #[test]
-fn interrupted_revision_gives_up_its_starting_groups_first() {
+fn previous_target_loses_its_unready_groups_first_after_an_update_or_rollback() {
     let interrupted = |target| state("4/4", (1, 0), some_ready("3/3", "2/2"), ready(target));
     let second_update = with_older_revision(&interrupted("0/0"), "4/4", ready("2/2"));
     let rollback = interrupted("2/2").rollout();
@@ -375,7 +375,7 @@ fn interrupted_revision_gives_up_its_starting_groups_first() {
 }
 
 #[test]
-fn successor_can_override_the_limits_of_a_removed_role() {
+fn successor_can_override_max_unavailable_of_a_removed_role() {
     for (removed_max_unavailable, successor, old, target) in [
         (0, (1, 0), "0/6", "1/0"),
         (0, (1, 1), "0/6", "1/0"),
@@ -429,7 +429,7 @@ fn shrinking_successor_keeps_groups_that_justified_a_drain() {
 }
 
 #[test]
-fn rename_falls_back_when_its_extra_group_is_unschedulable() {
+fn rename_takes_a_fallback_step_if_a_group_above_max_surge_is_unschedulable() {
     let at = |sizes, baseline, old, target| State {
         baseline,
         unschedulable: &[1],
@@ -447,7 +447,7 @@ fn rename_falls_back_when_its_extra_group_is_unschedulable() {
 }
 
 #[test]
-fn replaced_role_keeps_a_ready_group_while_another_role_needs_the_revision() {
+fn role_whose_new_groups_meet_its_floor_keeps_a_ready_old_group_for_the_other_role() {
     state("4/4", (2, 1), some_ready("3/3", "3/2"), ready("1/3"))
         .assert_step(Ordinary, "2/2", "3/3");
 }
@@ -458,6 +458,6 @@ fn roles_added_and_removed_relative_to_different_revisions_are_not_a_rename() {
         .old("B", "4/4/4", "1/1/1")
         .old("A", "4/0/0", "3/0/0");
     assert_eq!(slice.reconcile(), "ordinary, active B");
-    // A rename would start the last role with one group instead of its whole surge.
+    // A rename would start the last role with one group instead of `maxSurge` groups.
     assert_eq!(slice.target, counts("1/0/2"));
 }

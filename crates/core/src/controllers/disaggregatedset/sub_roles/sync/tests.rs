@@ -194,7 +194,7 @@ fn relabels_before_scaling_down() {
 }
 
 #[test]
-fn all_surplus_groups_lose_their_label_before_a_scale_down() {
+fn all_groups_that_a_scale_down_removes_lose_their_label_first() {
     let mut state = with_sub_roles(r#"{"a":3}"#, "a a a");
     state.plan = Some(counts(r#"{"a":1}"#));
     let synced = sync(&state, &sync_request(r#"{"a":1}"#));
@@ -220,7 +220,7 @@ fn groups_of_a_removed_sub_role_are_reassigned() {
 }
 
 #[test]
-fn plan_moves_single_groups_and_is_dropped_on_failure() {
+fn sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost() {
     let mut state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
     state.plan = Some(counts(r#"{"a":0,"b":4}"#));
     let request = SyncRequest::default();
@@ -250,7 +250,7 @@ fn missing_and_mixed_labels_are_repaired_first() {
 }
 
 #[test]
-fn recreated_group_gets_the_vacant_sub_role() {
+fn recreated_group_gets_the_sub_role_that_lacks_a_group() {
     let mut state = with_sub_roles(r#"{"a":1,"b":2}"#, "- b b");
     state.groups.remove(&0);
     assert_eq!(
@@ -354,7 +354,7 @@ fn child_without_a_stateful_set_can_be_drained() {
 }
 
 #[test]
-fn adds_counts_to_an_empty_child_that_has_only_a_baseline() {
+fn adds_counts_to_a_child_of_zero_replicas_that_has_only_a_baseline() {
     let desired = r#"{"a":2,"b":1}"#;
     for (request, labels) in [
         (sync_request(desired), "a a b"),

@@ -195,7 +195,7 @@ fn admitted_leader_loses_its_gate_and_deletion_cost() {
 }
 
 #[test]
-fn deferred_leader_emits_an_event_and_requeues() {
+fn leader_that_waits_for_a_terminating_group_emits_an_event_and_requeues() {
     let pods = vec![admitted("a"), terminating("d"), gated("g", 10)];
     let result = reconcile(&running(hash_lws(json!({})), pods));
     assert_eq!(
@@ -208,7 +208,7 @@ fn deferred_leader_emits_an_event_and_requeues() {
 }
 
 #[test]
-fn held_leader_requeues_without_an_event() {
+fn leader_that_waits_for_a_slot_requeues_without_an_event() {
     let pods = vec![admitted("a"), admitted("b"), gated("g", 10)];
     let result = reconcile(&running(hash_lws(json!({})), pods));
     assert_eq!(
@@ -406,7 +406,8 @@ fn rejected_spec_does_not_raise_max_unavailable() {
     }
 }
 
-/// Returns a rollout with `minReadySeconds` whose new group is ready and available in `seconds`.
+/// Returns a rollout with `minReadySeconds` whose new group is ready now, and becomes available
+/// after `seconds`.
 fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapshot {
     let lws = hash_lws(json!({"spec": {"minReadySeconds": min_ready}}));
     let mut snapshot = running(lws, [vec![ready("new")], others].concat());

@@ -153,7 +153,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 }
 
 #[test]
-fn deferral_reports_the_number_of_blocking_groups() {
+fn gated_leader_reports_the_number_of_terminating_groups_it_waits_for() {
     let pods = [terminating("c"), worker("d", true), gated_leader()];
     let decision = decide_by_name(&pods, REVISION, 4, PostTermination);
     assert_eq!(
@@ -163,7 +163,7 @@ fn deferral_reports_the_number_of_blocking_groups() {
 }
 
 #[test]
-fn all_leaders_are_held_without_a_deployment() {
+fn all_leaders_stay_gated_without_a_deployment() {
     let hold = [("g1".to_owned(), GateDecision::Hold)];
     assert_eq!(decide_by_name(&[gated_leader()], "", 4, Immediate), hold);
     let unlabeled = labeled(gated_leader(), label::REVISION, "");
@@ -171,7 +171,7 @@ fn all_leaders_are_held_without_a_deployment() {
 }
 
 #[test]
-fn name_breaks_ties_in_age() {
+fn leaders_of_the_same_age_are_admitted_in_name_order() {
     let pods = [gated("b", 10), gated("a", 10), terminating("d")];
     assert_eq!(decisions(&pods, 4, PostTermination), "admit defer");
 }

@@ -54,7 +54,7 @@ fn limits(desired_replicas: u32, max_surge: u32) -> RolloutLimits {
 }
 
 #[test]
-fn pruning_keeps_one_count_per_open_slot() {
+fn pruning_keeps_one_count_per_free_slot() {
     for (replicas, surge, states, before, after) in [
         (
             3,

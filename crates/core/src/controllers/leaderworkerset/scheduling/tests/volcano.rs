@@ -143,7 +143,7 @@ fn pod_group_uses_the_size_of_its_revision() {
 }
 
 #[test]
-fn unusable_pod_group_blocks_the_leaders() {
+fn leftover_or_foreign_pod_group_blocks_the_leaders() {
     let key = key_of(&two_groups().lws);
     let name = format!("demo-1-{key}");
     let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
