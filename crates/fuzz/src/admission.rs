@@ -73,11 +73,23 @@ fn check(resource: &Value, old: Option<&Value>, validate: Validator) -> Result<(
             unchanged.iter().all(is_in_metadata),
             "an update that changes nothing is denied: {unchanged}"
         );
-        let is_accepted = old.is_none() && errors.is_empty();
+        let is_accepted = old.is_none() && errors.is_empty() && !has_unnamed_sub_role(resource);
         controllers::run(std::slice::from_ref(resource), capabilities, is_accepted)
             .with_context(|| format!("accepted: {is_accepted}, {capabilities:?}"))?;
     }
     Ok(())
+}
+
+/// Returns whether a sub-role lacks a name. The CRD schema rejects that, so the webhook does not.
+fn has_unnamed_sub_role(resource: &Value) -> bool {
+    fn items<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+        let list = value.pointer(pointer).and_then(Value::as_array);
+        list.into_iter().flatten()
+    }
+    items(resource, "/spec/roles")
+        .flat_map(|role| items(role, "/subRoles"))
+        .map(|sub_role| sub_role.get("name").and_then(Value::as_str))
+        .any(|name| name.is_none_or(str::is_empty))
 }
 
 /// Sets the name and namespace, which the API server guarantees.
