@@ -14,6 +14,7 @@ pub mod executor;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod history;
+pub(crate) mod metadata_patch;
 pub mod outcome;
 pub mod ownership;
 pub mod progress;

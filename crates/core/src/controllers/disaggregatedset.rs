@@ -9,7 +9,6 @@ mod claims;
 mod events;
 pub mod history;
 pub mod max_unavailable;
-mod metadata_patch;
 mod plan;
 pub mod planner;
 pub mod readiness;

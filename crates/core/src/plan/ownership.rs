@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::names::{annotation, label};
-use serde_json::json;
 
 use crate::model::identity::short_key;
 use crate::model::{CompactMap, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Reason, Step, Subresource};
 
 /// The controller reference that an owned object must have.
@@ -149,7 +149,7 @@ pub(crate) fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
 
 /// Builds the step that sets the owners of an orphan.
 pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
-    let body = json!({"metadata": {"ownerReferences": owners}});
+    let body = MetadataPatch::OwnerReferences(owners).body();
     let intent = Intent::patch_unchanged(kind, orphan, body);
     Step::new(Reason::OrphanAdopted, intent)
 }

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use lws_api::names::{annotation, ds_label};
 
 use super::children::{Child, Children};
-use super::metadata_patch::MetadataPatch;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
 use crate::model::{Ds, Kind, VolumeClaim};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Reason, Step};
 

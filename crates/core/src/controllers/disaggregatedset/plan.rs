@@ -22,13 +22,13 @@ use serde_json::Value;
 
 use super::children::Child;
 use super::max_unavailable::MaxUnavailable;
-use super::metadata_patch::{Changes, MetadataPatch};
 use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::{events, revision, scalers, targets, timing};
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
+use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
 use crate::resources;

@@ -13,6 +13,7 @@ use lws_api::names::annotation;
 use super::failure::{FailureKind, PodFailure};
 use super::{Group, due_or_requeue, steps};
 use crate::model::{Kind, Pod};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Plan, Reason, Step};
 
 /// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
@@ -81,8 +82,8 @@ pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
         && is_complete(group)
         && group.members().all(|pod| pod.containers_ready);
     is_due.then(|| {
-        let body =
-            steps::set_annotations([(annotation::GROUP_WAS_READY, leader.meta.uid.as_str())]);
+        let uid = leader.meta.uid.as_str().to_owned();
+        let body = MetadataPatch::annotation(annotation::GROUP_WAS_READY, Some(uid)).body();
         steps::patch(Kind::Pod, &leader.meta, body, Reason::StartupCompleted)
     })
 }

@@ -16,6 +16,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::{Group, steps};
 use crate::model::recent_failures::truncate;
 use crate::model::{Kind, Pod};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Cause, CauseEvent, Intent, Plan, Reason, Step, Subresource};
 
 /// The content of the leader's `group-failure` annotation.
@@ -55,7 +56,8 @@ pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp, 
         action: failed.action,
         cause: Cause::from_failure(failed),
     });
-    let body = steps::set_annotations([(annotation::GROUP_FAILURE, decision.to_string())]);
+    let body =
+        MetadataPatch::annotation(annotation::GROUP_FAILURE, Some(decision.to_string())).body();
     plan.steps.push(steps::patch_pod(
         group.leader,
         body,

@@ -13,6 +13,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::{Group, backoff, requeue, restart_budget, steps};
 use crate::model::Kind;
 use crate::plan::events::Action;
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// Adds the response to a failure to `plan`. Fails, adding nothing, if the stored restart counts
@@ -126,7 +127,7 @@ fn start_backoff(
     );
     let event = group.event("GroupRestartBackoff", Action::Update, note);
     let time = format!("{now:.0}");
-    let body = steps::set_annotations([(annotation::GROUP_RECREATE_PENDING, time)]);
+    let body = MetadataPatch::annotation(annotation::GROUP_RECREATE_PENDING, Some(time)).body();
     let leader = &group.leader.meta;
     let step = steps::patch(Kind::Pod, leader, body, Reason::BackoffStarted);
     Some(step.event_on_success(event).caused_by(cause))

@@ -6,6 +6,7 @@ use lws_api::names::annotation;
 use super::{Group, steps};
 use crate::model::{Pod, Restart};
 use crate::plan::events::{Action, Event};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Reason, Step};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
@@ -67,7 +68,8 @@ pub(super) fn record_ignored(group: &Group<'_>) -> Vec<Step> {
         }
         let mut entries = vec![pod.meta.uid.as_str().to_owned()];
         entries.extend(pod.restarts.iter().map(entry));
-        let body = steps::set_annotations([(annotation::IGNORED_RESTARTS, entries.join(","))]);
+        let body =
+            MetadataPatch::annotation(annotation::IGNORED_RESTARTS, Some(entries.join(","))).body();
         let note = format!(
             "Ignored a restart of container {} in pod {}",
             restart.container,

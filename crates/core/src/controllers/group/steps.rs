@@ -1,23 +1,10 @@
 //! Builders for the group controller's writes. All have a UID precondition, because a replacement
 //! can have the same name.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
-use crate::resources::string_map;
-
-/// Builds the merge patch that sets annotations.
-pub(super) fn set_annotations(
-    annotations: impl IntoIterator<Item = (&'static str, impl ToString)>,
-) -> Value {
-    let metadata = ObjectMeta {
-        annotations: Some(string_map(annotations)),
-        ..Default::default()
-    };
-    json!({"metadata": metadata})
-}
 
 /// Deletes a pod with foreground propagation.
 pub(super) fn delete_pod(pod: &Pod, reason: Reason) -> Step {

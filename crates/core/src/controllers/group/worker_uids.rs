@@ -9,6 +9,7 @@ use super::{Group, failure, steps};
 use crate::model::identity::sha256_hex;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::{Phase, Pod};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Reason, Step};
 
 /// The workers that a group had when it was first seen complete.
@@ -72,10 +73,14 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
     let revision = leader.meta.label(label::REVISION);
     let suffix = if started { ":started" } else { "" };
     let value = format!("{revision}|sha256:{}:{count}{suffix}", digest(&workers));
-    let body = steps::set_annotations([
-        (annotation::WORKER_UIDS, value.as_str()),
-        (annotation::WORKER_UIDS_LEADER, leader.meta.uid.as_str()),
-    ]);
+    let body = MetadataPatch::annotations([
+        (annotation::WORKER_UIDS, value),
+        (
+            annotation::WORKER_UIDS_LEADER,
+            leader.meta.uid.as_str().to_owned(),
+        ),
+    ])
+    .body();
     Some(steps::patch_pod(leader, body, Reason::WorkersRecorded))
 }
 

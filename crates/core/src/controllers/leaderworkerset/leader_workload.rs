@@ -5,6 +5,7 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
 
@@ -106,7 +107,7 @@ impl LeaderWorkload<'_> {
 /// Records the baseline of a rollout in the desired leader workload.
 pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     let baseline = baseline.map(|groups| groups.to_string());
-    let patch = json!({"metadata": {"annotations": {annotation::ROLLOUT_BASELINE: baseline}}});
+    let patch = MetadataPatch::annotation(annotation::ROLLOUT_BASELINE, baseline).body();
     json_patch::merge(workload, &patch);
 }
 

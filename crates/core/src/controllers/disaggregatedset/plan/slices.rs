@@ -18,7 +18,6 @@ use super::patches::Patches;
 use super::{IN_PROGRESS_REQUEUE, PlanBuilder, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::metadata_patch::MetadataPatch;
 use crate::controllers::disaggregatedset::slice::{
     Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
 };
@@ -27,6 +26,7 @@ use crate::controllers::disaggregatedset::{events, slice, timing};
 use crate::model::Kind;
 use crate::plan::batch::CreateBatch;
 use crate::plan::events::Event;
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{PlanError, Reason, Step};
 use crate::resources::child_lws::{ChildLws, budget_patch};
 use crate::resources::{child_lws, int32, spec_patch, to_json};

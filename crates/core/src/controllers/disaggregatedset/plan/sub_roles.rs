@@ -7,7 +7,6 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 
 use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::metadata_patch::{Changes, MetadataPatch};
 use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::slice::Scale;
@@ -17,6 +16,7 @@ use crate::controllers::disaggregatedset::sub_roles::{
 use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
+use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
 use crate::plan::{Intent, Reason, Step};
 

@@ -7,12 +7,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Changes to labels or annotations. `None` removes the key, which `ObjectMeta` cannot express.
-pub(super) type Changes = BTreeMap<&'static str, Option<String>>;
+pub(crate) type Changes = BTreeMap<&'static str, Option<String>>;
 
 /// A change to one field of `metadata`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum MetadataPatch {
+pub(crate) enum MetadataPatch {
     Labels(Changes),
     Annotations(Changes),
     OwnerReferences(Vec<OwnerReference>),
@@ -22,6 +22,12 @@ impl MetadataPatch {
     /// Sets or removes one annotation.
     pub fn annotation(key: &'static str, value: Option<String>) -> Self {
         Self::Annotations([(key, value)].into())
+    }
+
+    /// Sets several annotations.
+    pub fn annotations(entries: impl IntoIterator<Item = (&'static str, String)>) -> Self {
+        let changes = entries.into_iter().map(|(key, value)| (key, Some(value)));
+        Self::Annotations(changes.collect())
     }
 
     /// Returns the body of the request.
