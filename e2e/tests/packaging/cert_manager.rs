@@ -112,8 +112,15 @@ fn renew(target: &Target) -> Result<()> {
         "lastTransitionTime": jiff::Timestamp::now().to_string(),
     });
     let patch = json!([{"op": "add", "path": "/status/conditions/-", "value": condition}]);
-    let command = format!("patch {CERTIFICATE} --subresource=status --type=json --patch={patch}");
-    kubectl(target, &command.split(' ').collect::<Vec<_>>()).map(drop)
+    let patch = format!("--patch={patch}");
+    let arguments = [
+        "patch",
+        CERTIFICATE,
+        "--subresource=status",
+        "--type=json",
+        &patch,
+    ];
+    kubectl(target, &arguments).map(drop)
 }
 
 async fn install_and_renew(ctx: &TestContext, documents: &Documents) -> Result<()> {

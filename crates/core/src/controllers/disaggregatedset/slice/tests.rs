@@ -671,3 +671,14 @@ fn surge_is_added_to_the_size_before_the_rollout() {
     let actions = plan(&slice("2", &[("a", 2)], children)).actions;
     assert_eq!(actions, [scale("1-a", 3, 1), scale("2-a", 1, 2)]);
 }
+
+#[test]
+fn unknown_readiness_blocks_sub_role_changes() {
+    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 1)]);
+    converge_fully(&mut slice);
+    slice.child("1-a").readiness = None;
+    slice.roles[0].leaves[0].replicas = 5;
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.actions, []);
+    assert!(slice_plan.needs_requeue);
+}

@@ -235,6 +235,9 @@ fn group_whose_leader_and_workers_join_different_gangs_is_recreated() {
         split("n").reconcile("x-0").writes().is_empty(),
         "a worker is already scheduled"
     );
+    let mut same_gang = one_gang_per_group();
+    same_gang.reconcile("x-0");
+    assert!(same_gang.reconcile("x-0").writes().is_empty());
 }
 
 #[test]

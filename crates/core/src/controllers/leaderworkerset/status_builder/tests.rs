@@ -280,3 +280,41 @@ fn patch_removes_zero_and_empty_fields() {
     json_patch::merge(&mut stored, &lws_status_patch(&status));
     assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());
 }
+
+#[test]
+fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
+    for (before, new, after) in [
+        ("", AVAILABLE, "Available=True"),
+        (
+            "Progressing=True",
+            AVAILABLE,
+            "Available=True Progressing=False",
+        ),
+        (
+            "Available=True",
+            UPDATING,
+            "Available=False UpdateInProgress=True",
+        ),
+        (
+            "Progressing=True",
+            UPDATING,
+            "Progressing=True UpdateInProgress=True",
+        ),
+        ("Available=False", AVAILABLE, "Available=True"),
+        ("", NOT_DEGRADED, "Degraded=False"),
+        ("Available=True", DEGRADED, "Available=True Degraded=True"),
+    ] {
+        let mut conditions = stored(before);
+        assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
+        let current = match new {
+            UPDATING => vec![UPDATING, PROGRESSING],
+            _ => vec![AVAILABLE, new],
+        };
+        clear_others(&mut conditions, &current, NOW);
+        assert_eq!(format_conditions(&conditions), after);
+        assert!(
+            !set_condition(&mut conditions, new, 2, NOW),
+            "setting {new:?} twice changes nothing"
+        );
+    }
+}
