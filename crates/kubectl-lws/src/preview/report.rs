@@ -71,7 +71,7 @@ pub struct Report {
     pub preview_error: Option<String>,
 }
 
-/// What the manifest is compared with.
+/// The source of the object that the manifest is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Against {

@@ -25,7 +25,7 @@ use crate::actors::scheduler::{is_live, node_name};
 use crate::actors::{annotation, controller, is_leader, is_ready, label, number, restarts, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
 
-/// What the manager knew when it planned a write. It is empty for writes by other clients.
+/// The manager's state when it planned a write. It is empty for writes by other clients.
 #[derive(Clone, Debug, Default)]
 pub struct WriteContext {
     /// The reason that the manager gave for the write.
