@@ -50,6 +50,7 @@ impl Rollout {
             policy: Default::default(),
             old: vec![before.iter().map(ready).collect()],
             roles,
+            is_rollback: false,
         }
     }
 

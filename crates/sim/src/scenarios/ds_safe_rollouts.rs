@@ -2,7 +2,7 @@
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use lws_api::names::ds_label;
 
@@ -28,13 +28,15 @@ pub fn scenarios() -> Vec<Scenario> {
         role["leaderWorkerTemplate"]["size"] = json!(2);
         manifest
     };
-    vec![
-        fails_after_ready("roles", with_deadline(&two_roles), UNSTABLE, 1),
-        fails_after_ready("surge", with_deadline(&surging), UNSTABLE, 0),
-        fails_after_ready("slices", with_deadline(&slices), UNSTABLE, 1),
-        fails_after_ready("sub_roles", with_deadline(&sub_roles), UNSTABLE, 2),
-        fails_after_ready("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
-        fails_after_ready("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
+    let failed_rollouts = [
+        ("roles", with_deadline(&two_roles), UNSTABLE, 1),
+        ("surge", with_deadline(&surging), UNSTABLE, 0),
+        ("slices", with_deadline(&slices), UNSTABLE, 1),
+        ("sub_roles", with_deadline(&sub_roles), UNSTABLE, 2),
+        ("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
+        ("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
+    ];
+    let mut scenarios = vec![
         slow_rollout("roles", &two_roles),
         slow_rollout("sub_roles", &sub_roles),
         Scenario::random("history_under_faults", [12, 300], move |_| {
@@ -46,7 +48,12 @@ pub fn scenarios() -> Vec<Scenario> {
                 .faults(Faults::control_plane(), 1500)
                 .check(history(&["v4", "v3"]))
         }),
-    ]
+    ];
+    for (name, manifest, image, max_lost) in failed_rollouts {
+        scenarios.push(fails_after_ready(name, manifest.clone(), image, max_lost));
+        scenarios.push(old_groups_recover(name, manifest, image, max_lost));
+    }
+    scenarios
 }
 
 fn with_deadline(spec: &DsSpec) -> Value {
@@ -62,12 +69,7 @@ fn running(manifest: Value) -> Case {
 
 /// Rolls out an image that fails 20 seconds after it is ready, and undoes that. Each role may lose
 /// `max_lost` of its original groups per slice.
-fn fails_after_ready(
-    name: &str,
-    manifest: Value,
-    image: &'static str,
-    max_lost: usize,
-) -> Scenario {
+fn fails_after_ready(name: &str, manifest: Value, image: &'static str, max_lost: i64) -> Scenario {
     Scenario::random(&format!("fails_after_ready_{name}"), [3, 40], move |rng| {
         // A longer watch delay would hide the failure until the group appears to be available.
         let stall = StallWatch(rng.choose(&[Kind::Pod, Kind::LeaderWorkerSet]), 5);
@@ -79,6 +81,32 @@ fn fails_after_ready(
             .check(|world| ensure(was_stalled(world), "the deadline did not pass"))
             .check(loses_at_most(max_lost))
             .check(history(&["v1"]))
+    })
+}
+
+/// Deletes one leader after another while a rollout is stalled. Each role's original child may be
+/// scaled down by `max_lost` groups.
+fn old_groups_recover(name: &str, manifest: Value, image: &'static str, max_lost: i64) -> Scenario {
+    let case = running(manifest)
+        .then([images(image), Wait(10)])
+        .repeat(6, &[DisruptPod(0, 0, PodFault::Delete), Wait(10)])
+        .then([EditDs(DsEdit::Undo)])
+        .check(move |world| {
+            let mut largest = BTreeMap::new();
+            commits(world, Kind::LeaderWorkerSet).try_for_each(|commit| {
+                let (name, child) = (&commit.key.name, &commit.object);
+                let template = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+                let replicas = number(child, "/spec/replicas");
+                let largest = largest.entry(name).or_insert(0);
+                *largest = replicas.max(*largest);
+                if str_at(template, IMAGE) != Some("v1") {
+                    return Ok(());
+                }
+                at_most(name, *largest - replicas, max_lost)
+            })
+        });
+    Scenario::random(&format!("old_groups_recover_{name}"), [2, 10], move |_| {
+        case.clone()
     })
 }
 
@@ -99,19 +127,17 @@ fn was_stalled(world: &World) -> bool {
 }
 
 /// Checks that at most `max` groups with the original image were deleted from each child.
-fn loses_at_most(max: usize) -> impl Check {
+fn loses_at_most(max: i64) -> impl Check {
     move |world: &World| {
-        let mut lost: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        let mut lost = BTreeMap::new();
         for commit in commits(world, Kind::Pod).filter(|commit| commit.change == Change::Deleted) {
             let pod = &commit.object;
             if is_leader(pod) && str_at(pod, IMAGE) == Some("v1") {
-                lost.entry(label(pod, labels::NAME))
-                    .or_default()
-                    .insert(uid(pod));
+                *lost.entry(label(pod, labels::NAME)).or_insert(0) += 1;
             }
         }
         lost.iter()
-            .try_for_each(|(child, groups)| at_most(child, groups.len(), max))
+            .try_for_each(|(child, groups)| at_most(child, *groups, max))
     }
 }
 

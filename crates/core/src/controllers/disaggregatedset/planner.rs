@@ -113,6 +113,8 @@ pub struct Rollout {
     pub roles: Vec<Role>,
     /// Old revisions, newest first, each indexed like `roles`.
     pub old: Vec<Vec<OldRole>>,
+    /// The target was created before one of the old revisions.
+    pub is_rollback: bool,
 }
 
 /// Returns the desired replicas of an externally scaled role under the `Deferred` policy.

@@ -62,6 +62,21 @@ impl Rollout {
             groups: self.roles.iter().map(|role| role.target).collect(),
         }
     }
+
+    /// Checks whether unready old groups are more likely to serve again than their replacements.
+    fn keeps_unready(&self) -> bool {
+        let roles = || self.roles.iter();
+        let is_pending = roles().any(|role| role.target.committed < role.target.replicas);
+        let lacks_capacity = roles().any(|role| role.is_unschedulable);
+        let target = self.target_revision();
+        let serves = target
+            .serving(|groups| groups.committed)
+            .any(|count| count > 0);
+        // A target that has worked may need the capacity that the unready groups hold.
+        let is_starved = lacks_capacity && (serves || self.is_rollback);
+        let is_restored = self.is_rollback && serves;
+        is_pending && !is_starved && !is_restored
+    }
 }
 
 /// The part that a revision plays in a step.
@@ -135,6 +150,9 @@ pub(crate) struct Bounds {
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
     pub allows_outage: bool,
+    /// The active revision keeps the unready groups that a floor depends on, because they may
+    /// recover, whereas some groups of the target may never become available.
+    pub keeps_unready: bool,
     /// Replicas above a role's ceiling may drain ahead of the other roles.
     drains_excess_first: bool,
     /// Set while new roles replace removed ones.
@@ -156,6 +174,7 @@ impl Bounds {
             .rows
             .iter()
             .any(|row| row.baseline > 0 && row.role.allows_outage());
+        bounds.keeps_unready = rollout.keeps_unready();
         bounds.set_ceilings(rollout.policy);
         let old = parked.iter().chain([&active]);
         let renamed = old.filter(|revision| revision.is_renamed(&rollout.roles));
@@ -248,6 +267,7 @@ impl Bounds {
         Self {
             rows,
             allows_outage: false,
+            keeps_unready: false,
             drains_excess_first: false,
             rename: None,
         }

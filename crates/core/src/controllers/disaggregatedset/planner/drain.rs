@@ -8,6 +8,7 @@ use super::window::Window;
 /// Returns the next replicas of the active revision, never more than it has.
 pub(super) fn next_replicas(bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
+    keep_unready(bounds, &mut counts);
     keep_within_window(bounds, &mut counts);
     keep_complete(bounds, &mut counts);
     // Keeping a role's last group reduces its progress, which moves the window back.
@@ -101,6 +102,28 @@ fn min_replicas(row: &RoleBounds, ready: u64, needed: u64) -> u64 {
     // known to pick first, assume that each was ready.
     let removable = row.active.unready_tail + ready.saturating_sub(needed);
     row.active.replicas.saturating_sub(removable)
+}
+
+/// Keeps the replicas that each role needs for its floor, whether or not they are ready.
+///
+/// Draining an unready group costs nothing at that moment, but old revisions never grow again. A
+/// stalled rollout would therefore lose a group for good with every crash, eviction or failed probe.
+fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
+    if !bounds.keeps_unready {
+        return;
+    }
+    let has_groups = |row: &RoleBounds| row.baseline == 0 || row.active.replicas > 0;
+    let must_serve = !bounds.allows_outage && bounds.rows.iter().all(has_groups);
+    for (row, count) in bounds.rows.iter().zip(counts) {
+        let parked = row.old_replicas.saturating_sub(row.active.replicas);
+        let replaced = if must_serve {
+            row.target_serving
+        } else {
+            row.target.committed
+        };
+        let needed = row.floor.saturating_sub(parked + replaced);
+        *count = (*count).max(needed.min(row.active.replicas));
+    }
 }
 
 /// Keeps each role from draining far ahead of the others, except for replicas above its ceiling.

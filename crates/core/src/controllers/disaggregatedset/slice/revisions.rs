@@ -65,6 +65,13 @@ impl<'a> Revisions<'a> {
             old,
         }
     }
+
+    /// Checks whether the target was created before one of the old revisions.
+    pub fn is_rollback(&self) -> bool {
+        let target = self.target.values().filter_map(|child| child.created).max();
+        let mut old = self.old.iter().flat_map(|old| &old.children);
+        target.is_some() && old.any(|child| child.created > target)
+    }
 }
 
 /// Picks the newest child of each role, and the greatest name on ties. Duplicates exist only if a

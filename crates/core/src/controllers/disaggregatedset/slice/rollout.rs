@@ -250,6 +250,7 @@ impl<'a> SliceRollout<'a> {
             policy: self.slice.policy,
             roles: planned.collect::<Option<_>>()?,
             old: old.collect::<Option<_>>()?,
+            is_rollback: self.revisions.is_rollback(),
         })
     }
 

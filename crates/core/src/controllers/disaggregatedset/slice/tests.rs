@@ -409,6 +409,26 @@ fn blocked_rollout_names_the_unready_roles() {
 }
 
 #[test]
+fn role_below_its_floor_drains_only_its_unready_tail_and_only_in_a_rollback() {
+    for (old, unready_tail, expected) in [
+        ("1", 1, vec![]),
+        ("3", 0, vec![]),
+        ("3", 1, vec![scale("3-a", 4, 3)]),
+    ] {
+        let children = vec![child(old, "a", 4, 4), child("2", "a", 4, 1)];
+        let mut slice = slice("2", &[("a", 4)], children);
+        slice.child(&format!("{old}-a")).readiness = Some(Readiness {
+            unready: 2,
+            unready_tail,
+            ..ready_groups(2)
+        });
+        slice.child("2-a").readiness = Some(Readiness::default());
+        slice.child("2-a").has_unschedulable_pod = true;
+        assert_eq!(plan(&slice).actions, expected, "{old}: {unready_tail}");
+    }
+}
+
+#[test]
 fn exceeding_a_limit_emits_an_event() {
     let roles = [("a", 2), ("b", 5)];
     let children = vec![

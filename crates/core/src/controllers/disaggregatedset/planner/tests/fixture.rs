@@ -139,6 +139,7 @@ impl Slice {
             policy: self.policy,
             roles: (0..self.desired.len()).map(role).collect(),
             old: self.old.iter().flatten().map(old_roles).collect(),
+            is_rollback: false,
         }
     }
 

@@ -143,6 +143,7 @@ impl Model {
             policy: self.policy,
             old: self.old.iter().map(old_roles).collect(),
             roles: roles.clone().map(role).collect(),
+            is_rollback: false,
         }
     }
 
@@ -438,6 +439,36 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
         model.change_template();
         model.drop_drained();
         finish(&mut model, seed);
+    }
+}
+
+#[test]
+fn stalled_rollout_keeps_its_floors_while_old_groups_fail_and_recover() {
+    for (seed, mut rng) in seeds() {
+        let sizes = [(); 3].map(|()| rng.u64(1..=8));
+        let limits = [(); 3].map(|()| random_limits(&mut rng));
+        let mut model = Model::from_steady_state(&sizes, &sizes, &limits);
+        let mut is_stalled = false;
+        for _ in 0..30 {
+            let mut rollout = model.rollout();
+            for old_role in rollout.old[0].iter_mut().filter(|_| is_stalled) {
+                let groups = &mut old_role.groups;
+                let failed = rng.u64(..=groups.replicas);
+                (groups.unready, groups.unready_tail) = (failed, failed);
+                groups.ready -= failed;
+                groups.committed -= failed;
+            }
+            match decide(&rollout) {
+                Decision::Step(step) => model.apply(&step),
+                _ => is_stalled = true,
+            }
+        }
+        for (role, (size, (_, unavailable))) in zip(sizes, limits).enumerate() {
+            assert!(
+                model.ready(role) + unavailable >= size,
+                "seed {seed}: {model:?}"
+            );
+        }
     }
 }
 

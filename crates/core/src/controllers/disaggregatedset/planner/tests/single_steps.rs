@@ -88,6 +88,7 @@ impl State {
             policy: self.policy,
             roles: roles.collect(),
             old: vec![old_roles.collect()],
+            is_rollback: false,
         }
     }
 
@@ -175,6 +176,58 @@ fn ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups()
 fn unready_groups_can_be_drained() {
     state("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0"))
         .assert_step(Ordinary, "2/2", "1/1");
+}
+
+#[test]
+fn unready_old_groups_are_kept_while_new_groups_are_unavailable() {
+    for (sizes, limits, old, target) in [
+        ("4", (0, 1), some_ready("3", "2"), some_ready("1", "0")),
+        ("4", (1, 0), some_ready("4", "0"), some_ready("1", "0")),
+        // The new groups of the second role cannot serve without those of the first.
+        (
+            "2/2",
+            (0, 1),
+            some_ready("1/1", "0/1"),
+            some_ready("1/1", "0/1"),
+        ),
+        // The first role's maxUnavailable has allowed an outage.
+        (
+            "1/4",
+            (0, 1),
+            some_ready("0/3", "0/2"),
+            some_ready("1/1", "0/0"),
+        ),
+    ] {
+        let mut rollout = state(sizes, limits, old, target).rollout();
+        for old_role in &mut rollout.old[0] {
+            old_role.groups.unready_tail = old_role.groups.unready;
+        }
+        assert_eq!(decide(&rollout), Decision::Blocked, "{old:?}");
+    }
+}
+
+#[test]
+fn unready_old_groups_make_way_for_a_target_that_has_worked() {
+    for (available, is_rollback, is_unschedulable, remaining) in [
+        ("0", false, true, 4),
+        ("0", true, false, 4),
+        ("0", true, true, 0),
+        // Each available new group replaces an old one.
+        ("1", false, false, 3),
+        ("1", false, true, 0),
+        ("1", true, false, 0),
+    ] {
+        let (old, target) = (some_ready("4", "0"), some_ready("2", available));
+        let mut rollout = state("4", (2, 0), old, target).rollout();
+        rollout.old[0][0].groups.unready_tail = 4;
+        rollout.roles[0].is_unschedulable = is_unschedulable;
+        rollout.is_rollback = is_rollback;
+        let actual = match decide(&rollout) {
+            Decision::Step(step) => step.old,
+            _ => vec![4],
+        };
+        assert_eq!(actual, [remaining], "{rollout:?}");
+    }
 }
 
 #[test]
@@ -402,6 +455,31 @@ fn successor_starts_once_any_removed_role_has_freed_capacity() {
 }
 
 #[test]
+fn successor_grows_like_any_added_role_once_the_removed_role_is_drained() {
+    State {
+        baseline: "4/0/4",
+        ..state("4/4/0", (0, 1), ready("2/0/0"), ready("2/0/0"))
+    }
+    .assert_step(Ordinary, "1/0/0", "2/3/0");
+}
+
+#[test]
+fn role_that_keeps_its_name_does_not_drain_ahead_for_a_successor() {
+    // The first role is above its floor, but only the removed role makes room for the successor.
+    State {
+        baseline: "4/0/4",
+        limits: vec![(0, 2), (0, 1), (0, 1)],
+        ..state(
+            "4/4/0",
+            (0, 1),
+            some_ready("3/0/4", "3/0/3"),
+            ready("1/0/0"),
+        )
+    }
+    .assert_step(Bootstrap, "3/0/4", "1/1/0");
+}
+
+#[test]
 fn rename_shrinks_successors_only_if_none_of_their_pods_is_scheduled() {
     let at = |is_unscheduled| State {
         baseline: "0/0/4/4",
@@ -415,6 +493,21 @@ fn rename_shrinks_successors_only_if_none_of_their_pods_is_scheduled() {
     };
     at(true).assert_step(Ordinary, "0/0/3/3", "1/1/0/0");
     at(false).assert_blocked();
+}
+
+#[test]
+fn rename_does_not_shrink_successors_if_another_role_keeps_its_name() {
+    State {
+        baseline: "4/0/4",
+        is_unscheduled: true,
+        ..state(
+            "4/4/0",
+            (0, 1),
+            ready("3/0/3"),
+            some_ready("1/4/0", "0/0/0"),
+        )
+    }
+    .assert_blocked();
 }
 
 #[test]

@@ -22,6 +22,7 @@ fn rollout(surge: u64, old: u64, target: u64) -> Rollout {
         policy: ScaleDownPolicy::Deferred,
         roles: vec![role; 2],
         old: vec![vec![old_role; 2]],
+        is_rollback: false,
     }
 }
 

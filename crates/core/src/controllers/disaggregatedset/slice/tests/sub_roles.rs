@@ -29,6 +29,23 @@ fn count_groups(child: &mut Child) {
     });
 }
 
+/// Builds a slice in which sub-roles `x` and `y` each have `size` of their 2 groups, and the lowest
+/// `unready` ordinals are not ready.
+fn running(revision: &str, size: u64, unready: u64) -> Slice {
+    let mut slice = slice(revision, &[("a", 2 * size)], Vec::new())
+        .with_sub_roles("a", &[("x", size), ("y", size)]);
+    converge_fully(&mut slice);
+    let child = &mut slice.children[0];
+    let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+    state.initial = Some(4);
+    state.baseline = Counts::parse(r#"{"x":2,"y":2}"#).ok();
+    for (ordinal, group) in &mut state.groups {
+        group.is_ready = *ordinal >= unready;
+    }
+    count_groups(child);
+    slice
+}
+
 /// Finishes a rollout, calling `check` after every reconcile.
 fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
     slice.revision = "2".into();
@@ -89,21 +106,6 @@ fn rollout_respects_max_unavailable_whichever_old_groups_are_broken() {
 
 #[test]
 fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
-    // Each sub-role has `size` of its 2 groups, and the lowest `unready` ordinals are not ready.
-    let running = |revision: &str, size: u64, unready: u64| {
-        let mut slice = slice(revision, &[("a", 2 * size)], Vec::new())
-            .with_sub_roles("a", &[("x", size), ("y", size)]);
-        converge_fully(&mut slice);
-        let child = &mut slice.children[0];
-        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
-        state.initial = Some(4);
-        state.baseline = Counts::parse(r#"{"x":2,"y":2}"#).ok();
-        for (ordinal, group) in &mut state.groups {
-            group.is_ready = *ordinal >= unready;
-        }
-        count_groups(child);
-        slice
-    };
     for (surge, expected) in [(1, false), (2, true)] {
         // The old groups of `x` are broken, but the StatefulSet removes those of `y` first.
         let mut slice = running("1", 2, 2);
@@ -112,7 +114,42 @@ fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedu
         slice.child("2-a").has_unschedulable_pod = true;
         let events = plan(&slice).events;
         let falls_back = matches!(events[..], [SliceEvent::AvailabilityFallback { .. }]);
-        assert_eq!(falls_back, expected, "{events:?}");
+        // Otherwise the drain waits, because the groups that are starting may make it safe.
+        let waits = matches!(events[..], [SliceEvent::DrainBlocked { .. }]);
+        assert_eq!((falls_back, waits), (expected, !expected), "{events:?}");
+    }
+}
+
+#[test]
+fn safe_part_of_a_drain_proceeds_without_exceeding_max_surge() {
+    // The new group of `y` replaces one old group. Draining `x` too would remove the other one.
+    let mut slice = running("1", 2, 2);
+    slice.revision = "2".into();
+    slice.children.extend(running("2", 1, 0).children);
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.events, []);
+    slice.apply(&slice_plan);
+    let old = slice.child("1-a").valid_sub_role_state().unwrap();
+    assert_eq!(old.plan, Counts::parse(r#"{"x":2,"y":1}"#).ok());
+}
+
+#[test]
+fn unready_tail_is_split_among_the_sub_roles() {
+    // Ordinals 0 and 1 belong to `x`, and ordinals 2 and 3 to `y`.
+    for (unready, expected) in [([2, 3], [0, 2]), ([0, 2], [0, 0])] {
+        let mut slice =
+            slice("1", &[("a", 4)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 2)]);
+        converge_fully(&mut slice);
+        let child = &mut slice.children[0];
+        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+        for (ordinal, group) in &mut state.groups {
+            group.is_ready = !unready.contains(ordinal);
+        }
+        count_groups(child);
+        slice.revision = "2".into();
+        let rollout = planner_input(&slice).1.unwrap();
+        let tails = Vec::from_iter(rollout.old[0].iter().map(|role| role.groups.unready_tail));
+        assert_eq!(tails, expected, "unready {unready:?}");
     }
 }
 
