@@ -146,8 +146,22 @@ fn rollouts() -> Vec<Scenario> {
         running(2, 2)
             .then([pause(true), image("v2"), Wait(300), pause(false)])
             .check(rolled_out(2, 1))
+            .check(no_pod_changes_while_paused)
             .named("paused_deployment"),
     ]
+}
+
+/// Checks that no pod was created, changed or deleted while the leader Deployment was paused.
+fn no_pod_changes_while_paused(world: &World) -> Result<(), String> {
+    let mut is_paused = false;
+    for commit in world.store.log() {
+        match commit.key.kind {
+            Kind::Deployment => is_paused = commit.object["spec"]["paused"] == true,
+            Kind::Pod => ensure(!is_paused, format!("{:?} changed while paused", commit.key))?,
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn failures() -> Vec<Scenario> {
