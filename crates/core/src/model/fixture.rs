@@ -6,6 +6,12 @@ use serde_json::{Value, json};
 
 use super::{Capabilities, Ds, Pod, SchedulerProvider, ServedKinds, wire};
 
+/// Returns `object` with a merge patch applied.
+pub(crate) fn merged(mut object: Value, patch: Value) -> Value {
+    json_patch::merge(&mut object, &patch);
+    object
+}
+
 /// Builds a DisaggregatedSet that is annotated with the current version of the revision hash
 /// algorithm.
 pub(crate) fn ds(name: &str, spec: Value) -> Ds {

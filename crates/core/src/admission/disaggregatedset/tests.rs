@@ -6,8 +6,8 @@ use lws_api::names::ds_label::SUBROLE;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::admission::fixture::{merged, summaries};
-use crate::model::fixture::native;
+use crate::admission::fixture::summaries;
+use crate::model::fixture::{merged, native};
 
 /// Builds a DisaggregatedSet with the role `decode` and applies the merge patches `patch` to the
 /// object and `role` to the role.
@@ -580,14 +580,14 @@ fn invalid_stored_object_stays_editable() {
         json!({"spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}}}),
     );
     let labeled = merged(
-        &broken,
+        broken.clone(),
         json!({"metadata": {"labels": {"a": "b"}, "finalizers": ["x/y"]}}),
     );
     assert!(update(&broken, &labeled).is_empty());
     let terminating =
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"slices": 3}});
-    assert!(update(&broken, &merged(&broken, terminating)).is_empty());
-    let scaled = merged(&broken, json!({"spec": {"slices": 3}}));
+    assert!(update(&broken, &merged(broken.clone(), terminating)).is_empty());
+    let scaled = merged(broken.clone(), json!({"spec": {"slices": 3}}));
     assert_eq!(
         update(&broken, &scaled),
         ["spec.roles[0].spec.rolloutStrategy.type: Unsupported value"],
@@ -602,7 +602,7 @@ fn invalid_stored_object_stays_editable() {
     external["scaling"] = json!({"mode": "External"});
     let stored = role(external);
     assert_eq!(create(&stored).len(), 1);
-    let edited = merged(&stored, json!({"spec": {"scalingPolicy": {}}}));
+    let edited = merged(stored.clone(), json!({"spec": {"scalingPolicy": {}}}));
     assert!(update(&stored, &edited).is_empty());
 }
 

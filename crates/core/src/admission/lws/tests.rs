@@ -13,9 +13,9 @@ mod updates;
 use serde_json::{Value, json};
 
 use super::{default, validate};
-use crate::admission::fixture::{merged, summaries};
+use crate::admission::fixture::summaries;
 use crate::model::Capabilities;
-use crate::model::fixture::native;
+use crate::model::fixture::{merged, native};
 
 /// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
 fn lws(patch: Value) -> Value {

@@ -30,7 +30,7 @@ fn applies_each_default_and_adds_no_optional_field() {
         json!({"networkConfig": {}}),
         json!({"networkConfig": {"subdomainPolicy": null}}),
     ] {
-        let spec = merged(&unset, json!({"leaderWorkerTemplate": {}}));
+        let spec = merged(unset.clone(), json!({"leaderWorkerTemplate": {}}));
         assert_eq!(defaulted(spec), expected, "{unset}");
     }
 }
@@ -38,7 +38,7 @@ fn applies_each_default_and_adds_no_optional_field() {
 #[test]
 fn keeps_explicit_values() {
     let surge = json!({"rollingUpdateConfiguration": {"maxSurge": 2}});
-    let expected = merged(&surge, json!({"type": "RollingUpdate"}));
+    let expected = merged(surge.clone(), json!({"type": "RollingUpdate"}));
     let actual = defaulted(json!({"rolloutStrategy": surge}));
     assert_eq!(actual["rolloutStrategy"], expected);
     for (field, value) in [

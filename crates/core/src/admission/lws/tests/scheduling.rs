@@ -19,7 +19,7 @@ fn gang(scheduling: Value) -> Value {
 /// Builds the same object as [`gang`] and applies the merge patch `rest`.
 fn gang_with(scheduling: Value, rest: Value) -> Value {
     let object = spec(json!({"leaderWorkerTemplate": {"size": 3}, "scheduling": scheduling}));
-    merged(&object, rest)
+    merged(object, rest)
 }
 
 fn create(object: &Value) -> Vec<String> {

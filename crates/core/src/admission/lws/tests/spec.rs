@@ -219,7 +219,7 @@ fn explains_invalid_restart_settings() {
 
 #[test]
 fn validates_identity_and_its_policies() {
-    let hash = |rest: Value| spec(merged(&rest, json!({"groupIdentity": "Hash"})));
+    let hash = |rest: Value| spec(merged(rest, json!({"groupIdentity": "Hash"})));
     let named = |length: usize, size: i64| {
         let mut object = hash(json!({"leaderWorkerTemplate": {"size": size}}));
         object["metadata"]["name"] = "n".repeat(length).into();

@@ -20,7 +20,7 @@ fn with_image(mut object: Value, image: &str) -> Value {
 
 /// Builds a LeaderWorkerSet with a spec field that bypasses defaulting.
 fn stored_with(field: &str, value: &str) -> Value {
-    merged(&spec(json!({})), json!({"spec": {field: value}}))
+    merged(spec(json!({})), json!({"spec": {field: value}}))
 }
 
 fn update_message(old: &Value, new: &Value) -> String {
@@ -110,7 +110,7 @@ fn denies_removing_the_subdomain_policy() {
     let mut new = old.clone();
     new["spec"]["networkConfig"] = json!({});
     new["spec"]["replicas"] = 5.into();
-    let old = merged(&old, json!({"spec": {"networkConfig": null}}));
+    let old = merged(old, json!({"spec": {"networkConfig": null}}));
     assert_eq!(
         update(&old, &new),
         ["spec.networkConfig.subdomainPolicy: Invalid value"]
@@ -138,7 +138,7 @@ fn invalid_stored_object_stays_editable() {
     relabeled["metadata"]["finalizers"] = json!(["example.com/hold"]);
     assert!(update(&broken, &relabeled).is_empty(), "spec unchanged");
 
-    let older = merged(&broken, json!({"spec": {"groupIdentity": null}}));
+    let older = merged(broken.clone(), json!({"spec": {"groupIdentity": null}}));
     assert!(
         update(&older, &relabeled).is_empty(),
         "spec unchanged after defaulting"

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::{LwsPlan, Snapshot, StatusPlan, plan, plan_status};
-pub(crate) use crate::model::fixture::leader;
+pub(crate) use crate::model::fixture::{leader, merged};
 use crate::model::{CompactMap, Lws, Revision, Service, StatefulSet, wire};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
@@ -56,12 +56,6 @@ pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
 pub(crate) fn describe_conditions(conditions: &[Condition]) -> Vec<String> {
     let describe = |c: &Condition| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message);
     conditions.iter().map(describe).collect()
-}
-
-/// Returns `object` with a merge patch applied.
-pub(crate) fn merged(mut object: Value, patch: Value) -> Value {
-    json_patch::merge(&mut object, &patch);
-    object
 }
 
 /// Returns metadata that consists of a controller reference.
