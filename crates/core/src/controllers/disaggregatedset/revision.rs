@@ -327,6 +327,24 @@ mod tests {
     }
 
     #[test]
+    fn pod_annotation_removed_after_this_controller_wrote_a_status_is_rolled_out() {
+        let running = with_pods(&annotated("note", "x"));
+        for (kind, needs_adoption) in [
+            ("Progressing", true),
+            (RECONCILING, false),
+            (STALLED, false),
+        ] {
+            let condition = json!({
+                "type": kind, "status": "True", "reason": "", "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            });
+            let mut ds = default_ds();
+            ds.status.conditions = vec![serde_json::from_value(condition).unwrap()];
+            assert_eq!(adopts(&ds, &running), needs_adoption, "{kind}");
+        }
+    }
+
+    #[test]
     fn changing_the_users_app_label_starts_a_rollout() {
         let with = |app: &str| with_pods(&json!({"metadata": {"labels": {"app": app}}}));
         let children =

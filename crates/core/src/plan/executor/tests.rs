@@ -322,6 +322,29 @@ fn apply_after_a_crash_upgrades_managed_fields_first() {
 }
 
 #[test]
+fn upgrade_takes_over_the_fields_of_a_restored_workload_only_if_it_has_no_controller() {
+    let entry = |manager: &str, operation: &str, field: &str| {
+        let fields = json!({"f:spec": {field: {}}});
+        json!({"manager": manager, "operation": operation, "fieldsV1": fields})
+    };
+    let restored = entry("velero", "Update", "f:selector");
+    let edited = entry("kubectl", "Update", "f:minReadySeconds");
+    let mut object = owned_by("lws-uid");
+    object["metadata"]["managedFields"] =
+        json!([edited, restored, entry("lws", "Update", "f:replicas")]);
+    assert_eq!(
+        managed_fields_patch(&object)["metadata"]["managedFields"],
+        json!([edited, restored, entry("lws", "Apply", "f:replicas")])
+    );
+
+    object["metadata"]["ownerReferences"] = json!([]);
+    assert_eq!(
+        managed_fields_patch(&object)["metadata"]["managedFields"],
+        json!([edited, entry("lws", "Apply", "f:selector")])
+    );
+}
+
+#[test]
 fn managed_fields_upgrade_aborts_on_a_stale_version() {
     for (version, is_stale) in [("6", true), ("7", false)] {
         let mut executor = Executor::new(vec![apply(Some(version))]);

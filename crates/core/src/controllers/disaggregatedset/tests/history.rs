@@ -130,6 +130,14 @@ fn prunes_the_oldest_unused_revisions() {
 }
 
 #[test]
+fn keeps_a_revision_whose_children_have_no_content_hash() {
+    let old = ["prefill", "decode"].map(|role| upstream_child(&version(1), 0, "old", role));
+    let observed = snapshot(with_available(version(2), "True", 0), old.to_vec());
+    assert_eq!(observed.revisions.len(), 2);
+    assert!(writes(&observed).is_empty());
+}
+
+#[test]
 fn adopts_orphans_and_ignores_revisions_with_another_owner() {
     for (has_owners, expected) in [(false, vec![Reason::OrphanAdopted; 2]), (true, vec![])] {
         let mut observed = recorded(version(2), vec![], &[1, 2].map(version));

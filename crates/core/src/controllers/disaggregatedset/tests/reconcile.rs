@@ -322,10 +322,32 @@ fn restart_and_replacement_settings_are_patched_in_place() {
     let bodies = patches(&nginx(immediate, json!({})), &running);
     assert!(bodies.iter().any(sets_policy));
     let policy = json!({"failurePolicy": {"startupDeadlineSeconds": 60}});
+    let with_deadline = nginx(policy, json!({}));
     assert_eq!(
-        patches(&without, &nginx(policy, json!({}))),
+        patches(&without, &with_deadline),
         [json!({"spec": {"failurePolicy": null}})]
     );
+    assert!(
+        patches(&with_deadline, &never_recreates).is_empty(),
+        "admission rejects a deadline with restartPolicy None"
+    );
+}
+
+#[test]
+fn disruption_policy_is_patched_in_place_unless_it_adds_a_readiness_gate() {
+    // Only the leader of a group with workers gets the gate.
+    for (size, expected) in [(1, true), (2, false)] {
+        let mut fields = json!({"leaderWorkerTemplate": {"size": size}});
+        let running = nginx(fields.clone(), json!({}));
+        let revision = snapshot(running.clone(), vec![]).target.hash;
+        fields["disruptionPolicy"] = json!({"maxUnavailable": 1});
+        let observed = snapshot(nginx(fields, json!({})), children_at(&running, &revision));
+        let is_patched = planned(&observed).plan.steps.iter().any(|step| {
+            matches!(step.intent, Intent::Patch { .. })
+                && body(step)["spec"]["disruptionPolicy"]["maxUnavailable"] == 1
+        });
+        assert_eq!(is_patched, expected, "size {size}");
+    }
 }
 
 /// Builds a rollout with `(old, new)` ready groups per role.
@@ -639,6 +661,21 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
         let observed = observe(&key, &cache).expect("a snapshot");
         assert_eq!(observed.name_conflicts.len(), conflicts, "slice {slice}");
     }
+}
+
+#[test]
+fn snapshot_contains_the_groups_of_only_the_slices_in_a_rollout() {
+    let ds = external();
+    let key = ds.key().clone();
+    let mut cache = Cache::default();
+    cache.apply_disaggregated_sets(Change::Applied(ds));
+    for (slice, revision) in [(0, "new"), (0, "old"), (1, "new")] {
+        let lws = child("pd", slice, revision, "a", json!({})).lws;
+        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(lws)));
+    }
+    let observed = observe(&key, &cache).expect("a snapshot");
+    let names: Vec<&str> = observed.observations.keys().map(|name| &**name).collect();
+    assert_eq!(names, ["pd-0-new-a", "pd-0-old-a"]);
 }
 
 #[test]

@@ -328,6 +328,39 @@ fn converged_sub_roles_cause_no_requests() {
 }
 
 #[test]
+fn status_counts_the_groups_of_each_sub_role() {
+    let ds = sample_ds(sub_role_specs(3, 1), json!({}));
+    let child = current(&ds, 4, count_annotations(r#"{"x":3,"y":1}"#));
+    let mut observed = with_groups(ds, child, &["x", "x", "x", "y"]);
+    for observation in observed.observations.values_mut().flatten() {
+        observation.groups[0].is_ready = false;
+    }
+    let status = status_steps(&observed);
+    let sub_roles = &body(&status[0])["status"]["roleStatuses"][0]["subRoleStatuses"];
+    for (field, expected) in [
+        ("replicas", [3, 1]),
+        ("updatedReplicas", [3, 1]),
+        ("readyReplicas", [2, 1]),
+        ("availableReplicas", [2, 1]),
+    ] {
+        let actual = [0, 1].map(|index| sub_roles[index][field].clone());
+        assert_eq!(actual, expected.map(|count| json!(count)), "{field}");
+    }
+}
+
+#[test]
+fn old_group_is_assigned_only_if_its_child_records_replicas_for_its_sub_role() {
+    for (counts, expected) in [(r#"{"x":1,"y":1}"#, "True"), (r#"{"x":2,"y":0}"#, "False")] {
+        let status = status_steps(&rolling(count_annotations(counts)));
+        let conditions = body(&status[0])["status"]["conditions"].as_array();
+        let mut conditions = conditions.into_iter().flatten();
+        let assigned = conditions.find(|found| found["type"] == "SubRolesAssigned");
+        let assigned = assigned.expect("a condition");
+        assert_eq!(assigned["status"], expected, "{counts}");
+    }
+}
+
+#[test]
 fn old_group_without_a_sub_role_still_counts_for_its_role() {
     let mut observed = rolling(count_annotations(r#"{"x":1,"y":1}"#));
     let old = Arc::make_mut(&mut observed.children.list[0].lws);

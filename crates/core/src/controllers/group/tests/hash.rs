@@ -373,14 +373,18 @@ fn policy_none_leaves_a_deleted_worker_to_its_sts() {
 /// The ReplicaSet replaces such a leader but never deletes it.
 #[test]
 fn leader_in_phase_failed_is_deleted_without_using_the_restart_budget() {
-    for policy in ["None", "RecreateGroupOnPodRestart"] {
+    for (policy, reason, cause) in [
+        ("None", Some("Evicted"), "Evicted"),
+        ("RecreateGroupOnPodRestart", Some("Evicted"), "Evicted"),
+        ("RecreateGroupOnPodRestart", None, "Failed"),
+    ] {
         let template = match policy {
             "None" => json!({"restartPolicy": policy}),
             _ => json!({"restartPolicy": policy, "maxGroupRestarts": 0}),
         };
         let mut fixture = serving(json!({"leaderWorkerTemplate": template}));
-        let evicted = json!({"status": {"phase": "Failed", "reason": "Evicted"}});
-        fixture.edit_pod(LEADER, evicted);
+        let failed = json!({"status": {"phase": "Failed", "reason": reason}});
+        fixture.edit_pod(LEADER, failed);
         let result = fixture.reconcile(LEADER);
         assert_eq!(
             result.writes(),
@@ -388,7 +392,7 @@ fn leader_in_phase_failed_is_deleted_without_using_the_restart_budget() {
             "{policy}"
         );
         let expected =
-            format!("deleted leader pod {LEADER} to recreate group {KEY}: Evicted on node n");
+            format!("deleted leader pod {LEADER} to recreate group {KEY}: {cause} on node n");
         assert!(
             result.events()[0].contains(&expected),
             "{:?}",

@@ -314,6 +314,14 @@ fn rollout_stops_at_the_partition_of_the_spec() {
 }
 
 #[test]
+fn partition_of_the_spec_applies_while_scaling() {
+    config(6, 1, 0)
+        .partition(4)
+        .template_changed((2, 0), "OO", (6, 4))
+        .scaled((4, 2), "OONN", 4, (6, 4));
+}
+
+#[test]
 fn surge_stays_while_the_partition_of_the_spec_holds_old_groups() {
     config(3, 1, 1)
         .partition(2)

@@ -14,6 +14,7 @@ use super::fixture::{
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
+use crate::model::fixture::ds_with;
 use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim, wire};
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
@@ -83,6 +84,10 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
         Kind::VolcanoPodGroup => {
             cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(&meta)))
         }
+        Kind::Pod => {
+            let pod: wire::Pod = serde_json::from_value(object.clone()).unwrap();
+            cache.apply_pods(Change::Applied(pod.into()))
+        }
         _ => cache.apply_claims(Change::Applied(VolumeClaim::new(&meta))),
     };
     let steps = plan(&observe(lws.key(), &cache).unwrap(), NOW).plan.steps;
@@ -139,6 +144,30 @@ fn adopts_or_deletes_only_orphans_of_this_lws() {
 }
 
 #[test]
+fn deletes_only_orphaned_workers_that_cannot_join_a_leader() {
+    let deleted = Some(Reason::OrphanObsolete);
+    for (name, index, labels, expected) in [
+        ("demo-0-2", "0", json!({}), None),
+        ("demo-0-2", "0", json!({label::REVISION: "old"}), deleted),
+        ("demo-0-2", "0", json!({label::GROUP_KEY: "other"}), deleted),
+        ("demo-1-2", "1", json!({}), deleted),
+        // These pods do not belong to the LWS.
+        ("demo-1-2", "1", json!({label::REVISION: null}), None),
+        ("demo-1-2", "1", json!({label::GROUP_KEY: null}), None),
+        ("copy-1-2", "1", json!({}), None),
+    ] {
+        let worker = json!({
+            "metadata": {"labels": {label::WORKER_INDEX: "1", label::GROUP_KEY: "key"}},
+            "spec": {"containers": []},
+        });
+        let pod = merged(labeled(name, index), worker);
+        let pod = merged(pod, json!({"metadata": {"labels": labels}}));
+        let step = step_for(Kind::Pod, &pod);
+        assert_eq!(step.map(|step| step.reason), expected, "{pod}");
+    }
+}
+
+#[test]
 fn leader_without_a_worker_stateful_set_is_reported_as_lacking_one() {
     let mut snapshot = running(default_lws(), Replicas(2).partition(0), "NN");
     snapshot.stateful_sets.remove("demo-1");
@@ -157,7 +186,8 @@ fn replica_set_with_too_few_leaders_is_reported_as_lacking_pods() {
         let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
         cache.apply_deployments(Change::Applied(deployment.into()));
         let object = owned_by(labeled("demo-r", "0"), json!([owner]));
-        let object = merged(object, json!({"spec": {"replicas": replicas}}));
+        let patch = json!({"metadata": {"uid": "demo-r-uid"}, "spec": {"replicas": replicas}});
+        let object = merged(object, patch);
         let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
         cache.apply_replica_sets(Change::Applied(replica_set.into()));
         let snapshot = observe(lws.key(), &cache).unwrap();
@@ -203,6 +233,27 @@ fn adopts_and_deletes_only_claims_that_this_lws_used() {
     ] {
         let step = step_for(Kind::PersistentVolumeClaim, &claim);
         assert_eq!(step.map(|step| step.reason), expected, "{claim}");
+    }
+}
+
+#[test]
+fn child_has_no_retention_policy_while_its_parent_is_terminating_or_replaced() {
+    let parent = owner("DisaggregatedSet", "llm", true);
+    let lws = demo_with(json!({"metadata": {"ownerReferences": [parent]}}));
+    for (metadata, has_policy) in [
+        (json!({"uid": parent["uid"]}), true),
+        (json!({"uid": "recreated"}), false),
+        (
+            json!({"uid": parent["uid"], "deletionTimestamp": "2026-01-01T00:00:00Z"}),
+            false,
+        ),
+    ] {
+        let ds = ds_with("llm", json!({"roles": []}), json!({"metadata": metadata}));
+        let mut cache = Cache::default();
+        cache.apply_disaggregated_sets(Change::Applied(ds));
+        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
+        let retention = observe(lws.key(), &cache).unwrap().retention;
+        assert_eq!(retention.is_some(), has_policy, "{metadata}");
     }
 }
 

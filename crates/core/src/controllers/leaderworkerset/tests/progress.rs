@@ -52,6 +52,30 @@ fn rollout_is_incomplete_until_its_last_group_is_available() {
 }
 
 #[test]
+fn reconciling_counts_available_groups_only_if_a_ready_group_is_not_available() {
+    let lws = demo_with(json!({"spec": {"minReadySeconds": 30}}));
+    for (groups, seconds, counts) in [("NN", 1, "2 ready, 1 available"), ("Nn", 0, "1 ready")] {
+        let snapshot = running(lws.clone(), Replicas(2).partition(0), groups);
+        let conditions = reconcile(&available_in(snapshot, 0, seconds)).conditions();
+        let reconciling = conditions.iter().find(|c| c.type_ == "Reconciling");
+        assert_eq!(
+            reconciling.unwrap().message,
+            format!("Groups: 2 desired, 2 updated, {counts}")
+        );
+    }
+}
+
+/// A new group scores 1 each for being updated, ready and available. An old group scores -1.
+#[test]
+fn only_new_groups_raise_the_progress_score() {
+    let lws = demo_with(json!({"spec": {"progressDeadlineSeconds": 60}}));
+    for (groups, score) in [("OO", -2), ("oo", -2), ("ON", 2), ("nN", 4)] {
+        let status = reconcile(&running(lws.clone(), Replicas(2).partition(0), groups)).status();
+        assert_eq!(status["rolloutProgress"]["score"], score, "{groups}");
+    }
+}
+
+#[test]
 fn missed_deadline_is_reported_once_and_cleared_by_progress() {
     let lws = demo_with(json!({"spec": {"progressDeadlineSeconds": 60}}));
     let mut snapshot = converged(running(lws, Replicas(2).partition(1), "On"));

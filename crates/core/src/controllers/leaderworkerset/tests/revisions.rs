@@ -68,6 +68,25 @@ fn deleted_revision_is_recreated_without_a_rollout() {
 }
 
 #[test]
+fn orphaned_revision_is_adopted_only_with_a_key_and_the_name_of_the_lws() {
+    let adoption = "patch ControllerRevision orphan_adopted";
+    for (name, key, expected) in [
+        ("demo-old-0", "old", vec![adoption]),
+        ("demo-old-0", "", vec![]),
+        ("other-old-0", "old", vec![]),
+    ] {
+        let mut snapshot = two_ready_groups(default_lws());
+        let mut orphan = (*revision(&snapshot.lws, key, 0)).clone();
+        orphan.meta.key.name = name.into();
+        orphan.meta.controller_ref = None;
+        orphan.meta.has_owners = false;
+        snapshot.revisions.push(Arc::new(orphan));
+        let writes = reconcile(&snapshot).writes_to("ControllerRevision");
+        assert_eq!(writes, expected, "{name} {key:?}");
+    }
+}
+
+#[test]
 fn duplicate_revision_keys_are_logged() {
     let mut snapshot = steady_state();
     let mut second = (*snapshot.revisions[0]).clone();

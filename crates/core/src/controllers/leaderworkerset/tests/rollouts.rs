@@ -102,6 +102,15 @@ fn terminating_group_counts_as_unavailable() {
     );
 }
 
+#[test]
+fn group_with_a_terminating_worker_stateful_set_counts_as_unavailable() {
+    let lws = demo_with(json!({"spec": {"replicas": 4}}));
+    let mut snapshot = running(lws, Replicas(4).partition(3), "OOON");
+    let workers = Arc::make_mut(snapshot.stateful_sets.get_mut("demo-0").unwrap());
+    workers.meta.deletion_timestamp = Some(NOW);
+    assert_eq!(reconcile(&snapshot).written_sts(), Replicas(4).partition(3));
+}
+
 /// Makes the leader StatefulSet own the leaders, and records its last server-side apply so that the
 /// next reconcile skips it.
 fn applied(mut snapshot: Snapshot) -> Snapshot {

@@ -342,6 +342,28 @@ fn unready_groups_do_not_block_a_change_of_counts() {
 }
 
 #[test]
+fn shrinking_sub_role_keeps_a_ready_group_if_no_other_revision_serves() {
+    for (labels, desired, is_only_revision, floor) in [
+        ("A a b b", r#"{"a":1,"b":3}"#, true, r#"{"a":1,"b":2}"#),
+        ("A a b b", r#"{"a":1,"b":3}"#, false, r#"{"a":0,"b":2}"#),
+        ("A A b b", r#"{"a":1,"b":3}"#, true, r#"{"a":0,"b":2}"#),
+        ("A a b b", r#"{"a":0,"b":4}"#, true, r#"{"a":0,"b":2}"#),
+    ] {
+        let state = with_sub_roles(r#"{"a":2,"b":2}"#, labels);
+        let request = SyncRequest {
+            is_only_revision,
+            ..sync_request(desired)
+        };
+        let planned = written(sync(&state, &request).unwrap());
+        assert_eq!(
+            planned.ready_floor,
+            Some(counts(floor)),
+            "{labels} to {desired}, only revision: {is_only_revision}"
+        );
+    }
+}
+
+#[test]
 fn child_without_a_stateful_set_can_be_drained() {
     let mut state = with_sub_roles(r#"{"a":1}"#, "");
     state.is_observed = false;
@@ -356,9 +378,9 @@ fn child_without_a_stateful_set_can_be_drained() {
 #[test]
 fn adds_counts_to_a_child_of_zero_replicas_that_has_only_a_baseline() {
     let desired = r#"{"a":2,"b":1}"#;
-    for (request, labels) in [
-        (sync_request(desired), "a a b"),
-        (SyncRequest::default(), ""),
+    for (request, current_counts, labels) in [
+        (sync_request(desired), desired, "a a b"),
+        (SyncRequest::default(), r#"{"a":0,"b":0}"#, ""),
     ] {
         let mut state = SubRoleState {
             baseline: Some(counts(desired)),
@@ -367,6 +389,7 @@ fn adds_counts_to_a_child_of_zero_replicas_that_has_only_a_baseline() {
         };
         state.converge_fully(&request);
         assert_eq!(state.labels(), labels);
+        assert_eq!(state.current_counts, Some(counts(current_counts)));
         assert_eq!(state.baseline, Some(counts(desired)));
     }
 }

@@ -170,6 +170,21 @@ fn exhausted_leader_does_not_count_as_ready() {
 }
 
 #[test]
+fn counts_come_from_the_deployment() {
+    let leaders = vec![old("a"), old("b"), admitted("c")];
+    let snapshot = snapshot(2, Some(deployment("3/2/1", true)), leaders);
+    let group_input = HashStatusInput {
+        replicas: 2,
+        owns_deployment: true,
+    };
+    let summary = summarize(&snapshot, &group_input, REVISION, None, NOW);
+    assert_eq!(
+        (summary.replicas, summary.ready, summary.updated),
+        (3, 2, 1)
+    );
+}
+
+#[test]
 fn counts_are_zero_without_an_owned_deployment() {
     let group_input = |owns_deployment| HashStatusInput {
         replicas: 2,
