@@ -274,6 +274,11 @@ impl Cluster {
         self.running_state()?.process(component)?.kill()
     }
 
+    /// Returns whether the process of a component is running.
+    pub fn is_component_running(&self, component: Component) -> Result<bool> {
+        Ok(self.running_state()?.process(component)?.id.is_running())
+    }
+
     /// Restarts a stopped component with its original arguments and waits until it is ready.
     pub fn start_component(&self, component: Component) -> Result<()> {
         let _lock = self.lock()?;

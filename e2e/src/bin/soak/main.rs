@@ -204,8 +204,8 @@ impl Soak {
         Ok(())
     }
 
-    /// Sleeps for [`TICK`], then samples the manager's memory. If the manager has exited, restarts
-    /// it as a kubelet would.
+    /// Sleeps for [`TICK`], then samples the manager's memory. If the manager or the scheduler has
+    /// exited, restarts it as a kubelet would.
     fn tick(&mut self) -> Result<()> {
         self.env.cluster().interrupt().check()?;
         thread::sleep(TICK);
@@ -214,6 +214,13 @@ impl Soak {
             let operations: u64 = self.users.stats().succeeded.values().sum();
             let faults: u64 = self.proxy.faults().injected.values().sum();
             progress(&format!("{operations} operations, {faults} faults"));
+        }
+        // kube-scheduler exits with "cache is corrupted" if the API server was killed between
+        // storing a binding and confirming it, and the pod was then assigned to another node.
+        let cluster = self.env.cluster();
+        if !cluster.is_component_running(Component::Scheduler)? {
+            *self.restarts.entry("scheduler exited").or_default() += 1;
+            cluster.start_component(Component::Scheduler)?;
         }
         if let Err(exit) = self.env.with_manager(Manager::check_running) {
             if exit.to_string().contains("leader election lost") {
