@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as lws_labels};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::history::{self, History};
 use crate::actors::kubelet::{BROKEN, is_condition_true};
@@ -293,6 +293,10 @@ impl Converged<'_> {
             if self.has_ready_group(revision_and_slice) {
                 continue;
             }
+            // So does an unready group until its replacement is ready.
+            if has_replicas && self.has_unready_replacement(&child) {
+                continue;
+            }
             states.insert((revision_and_slice, has_replicas));
             if states.contains(&(revision_and_slice, !has_replicas)) {
                 return Invariant::WholeRevisions
@@ -300,6 +304,17 @@ impl Converged<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the target revision has an unready group in the role and slice of `old`.
+    fn has_unready_replacement(&self, old: &Child<'_>) -> bool {
+        let role = json!({"name": label(old.object, labels::ROLE)});
+        let children = self.children_of(label(old.object, labels::SLICE), &role);
+        children.iter().any(|child| {
+            let count = |path| number(child.object, path);
+            self.has_target_revision(child)
+                && count("/status/readyReplicas") < count("/spec/replicas")
+        })
     }
 
     fn has_ready_group(&self, revision_and_slice: (&str, &str)) -> bool {
