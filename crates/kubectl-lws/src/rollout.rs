@@ -170,7 +170,7 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
         return Progress::Waiting(text);
     }
     if surge > 0 && partition == 0 {
-        return Progress::Waiting(format!("{surge} groups of {name} are pending removal"));
+        return Progress::Waiting(format!("{name}: {} pending removal", groups_are(surge)));
     }
     let (available, min_ready) = (status.available_replicas, object.spec.min_ready_seconds());
     if min_ready > 0 && ready >= desired && available < desired {
@@ -188,10 +188,16 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
         0 => String::new(),
         _ => format!(" down to partition {partition}"),
     };
-    Progress::Done(format!(
-        "{name} is rolled out{extent}: {} groups are ready",
-        status.ready_replicas
-    ))
+    let ready = groups_are(status.ready_replicas);
+    Progress::Done(format!("{name} is rolled out{extent}: {ready} ready"))
+}
+
+/// Formats a number of groups as the subject and verb of a sentence.
+fn groups_are(count: i32) -> String {
+    match count {
+        1 => "1 group is".to_owned(),
+        _ => format!("{count} groups are"),
+    }
 }
 
 /// Derives the rollout state of a DisaggregatedSet from its status.

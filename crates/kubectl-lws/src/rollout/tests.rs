@@ -71,7 +71,7 @@ fn reports_lws_progress() {
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 5}}),
-            waiting("1 groups of llm are pending removal"),
+            waiting("llm: 1 group is pending removal"),
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 2}, "spec": partition(3)}),
