@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as lws_labels};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::history::{self, History};
 use crate::actors::kubelet::{BROKEN, is_condition_true};
@@ -128,10 +128,9 @@ impl Converged<'_> {
             .map(|(key, object)| Child { key, object })
     }
 
-    fn children_of(&self, slice: &str, role: &Value) -> Vec<Child<'_>> {
-        let name = str_at(role, "/name").unwrap_or_default();
+    fn children_of(&self, slice: &str, role: &str) -> Vec<Child<'_>> {
         let is_of_role = |child: &Child<'_>| {
-            label(child.object, labels::ROLE) == name && label(child.object, labels::SLICE) == slice
+            label(child.object, labels::ROLE) == role && label(child.object, labels::SLICE) == slice
         };
         self.children().filter(is_of_role).collect()
     }
@@ -164,7 +163,7 @@ impl Converged<'_> {
             return desired;
         }
         let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
-        let role_children = self.children_of(slice, role);
+        let role_children = self.children_of(slice, str_at(role, "/name").unwrap_or_default());
         let (new, old): (Vec<_>, Vec<_>) = role_children
             .iter()
             .partition(|child| self.has_target_revision(child));
@@ -203,7 +202,7 @@ impl Converged<'_> {
     fn check_role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
         let name = str_at(role, "/name").unwrap_or_default();
         let desired = self.desired_replicas(role);
-        let role_children = self.children_of(slice, role);
+        let role_children = self.children_of(slice, name);
         let [child] = role_children.as_slice() else {
             return Invariant::Converges.fail(format!(
                 "{} children of {name} in slice {slice}",
@@ -308,8 +307,8 @@ impl Converged<'_> {
 
     /// Returns whether the target revision has an unready group in the role and slice of `old`.
     fn has_unready_replacement(&self, old: &Child<'_>) -> bool {
-        let role = json!({"name": label(old.object, labels::ROLE)});
-        let children = self.children_of(label(old.object, labels::SLICE), &role);
+        let role = label(old.object, labels::ROLE);
+        let children = self.children_of(label(old.object, labels::SLICE), role);
         children.iter().any(|child| {
             let count = |path| number(child.object, path);
             self.has_target_revision(child)
