@@ -42,6 +42,10 @@ spec:
       name: Progressing
       priority: 1
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Progressing")].reason
+      name: Reason
+      priority: 1
+      type: string
     name: v1
     schema:
       openAPIV3Schema:

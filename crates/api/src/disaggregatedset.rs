@@ -66,6 +66,12 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Progressing")].status"#,
         priority = 1
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Progressing")].reason"#,
+        priority = 1
     )
 )]
 #[serde(rename_all = "camelCase", default)]

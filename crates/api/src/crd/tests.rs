@@ -129,6 +129,7 @@ fn ds_and_scaler_declare_names_columns_and_subresources() {
             {"name": "Slices", "type": "integer", "jsonPath": ".spec.slices", "priority": 1},
             {"name": "Available", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Available\")].status", "priority": 1},
             {"name": "Progressing", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Progressing\")].status", "priority": 1},
+            {"name": "Reason", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Progressing\")].reason", "priority": 1},
         ])
     );
     let scaler = crd(SCALER);
