@@ -109,6 +109,12 @@ async fn check_failed_rollout(
     let remaining = good_pods(ctx);
     assert!(remaining.is_subset(&original));
     assert_eq!(remaining.len(), 4 * roles, "each role loses one group");
+    if kind == Kind::DisaggregatedSet {
+        let table = ctx.kubectl(&["get", "dset", "-owide"]).await?;
+        assert!(table.contains(DEADLINE_EXCEEDED), "{table}");
+    }
+    fail_old_group(ctx).await?;
+    let remaining = good_pods(ctx);
 
     let undo = ctx.plugin(&["rollout", "undo", "demo"]).await?;
     assert!(undo.success, "{undo:?}");
@@ -158,6 +164,24 @@ async fn fail_new_groups(ctx: &TestContext, groups: usize) -> Result<()> {
         ctx.make_unready(worker.name()).await?;
     }
     ctx.restart_manager()
+}
+
+/// Deletes a worker of the last old group, which a scale-down would remove first, and waits until
+/// the group has been recreated with the original image.
+async fn fail_old_group(ctx: &TestContext) -> Result<()> {
+    let before = good_pods(ctx);
+    let worker = pods(&ctx.state(), "good")
+        .filter(|pod| !pod.is_leader())
+        .map(|pod| pod.name().to_owned())
+        .max()
+        .expect("an old group");
+    ctx.delete(Kind::Pod, &worker).await?;
+    ctx.wait_for("the old group is recreated", |state| {
+        let ready = || pods(state, "good").filter(|pod| pod.is_ready());
+        let recreated = ready().filter(|pod| !before.contains(pod.uid()));
+        ready().count() == before.len() && recreated.count() == 2
+    })
+    .await
 }
 
 #[tokio::test]

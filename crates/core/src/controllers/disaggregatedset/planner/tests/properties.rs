@@ -442,32 +442,45 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
     }
 }
 
+/// Several revisions in a row each have a role that never becomes ready.
 #[test]
-fn stalled_rollout_keeps_its_floors_while_old_groups_fail_and_recover() {
+fn stalled_rollouts_keep_their_floors_while_original_groups_fail_and_recover() {
     for (seed, mut rng) in seeds() {
         let sizes = [(); 3].map(|()| rng.u64(1..=8));
         let limits = [(); 3].map(|()| random_limits(&mut rng));
         let mut model = Model::from_steady_state(&sizes, &sizes, &limits);
-        let mut is_stalled = false;
-        for _ in 0..30 {
-            let mut rollout = model.rollout();
-            for old_role in rollout.old[0].iter_mut().filter(|_| is_stalled) {
-                let groups = &mut old_role.groups;
-                let failed = rng.u64(..=groups.replicas);
-                (groups.unready, groups.unready_tail) = (failed, failed);
-                groups.ready -= failed;
-                groups.committed -= failed;
+        // If maxUnavailable allows an outage, the working roles of a broken revision replace
+        // original groups. That revision then stays, and its unready groups count toward the floors.
+        let allows_outage = Bounds::new(&model.rollout(), Some(0)).allows_outage;
+        let revisions = if allows_outage { 1 } else { 3 };
+        for _ in 0..revisions {
+            let mut works = [(); 3].map(|()| rng.bool());
+            works[rng.usize(..3)] = false;
+            while let Decision::Step(step) = decide(&model.rollout()) {
+                model.apply(&step);
+                for role in (0..3).filter(|role| works[*role]) {
+                    model.target.ready[role] = model.target.replicas[role];
+                }
             }
-            match decide(&rollout) {
-                Decision::Step(step) => model.apply(&step),
-                _ => is_stalled = true,
+            for _ in 0..20 {
+                let mut rollout = model.rollout();
+                for OldRole { groups, .. } in rollout.old.last_mut().unwrap() {
+                    let failed = rng.u64(..=groups.replicas);
+                    (groups.unready, groups.unready_tail) = (failed, failed);
+                    groups.ready -= failed;
+                    groups.committed -= failed;
+                }
+                if let Decision::Step(step) = decide(&rollout) {
+                    model.apply(&step);
+                }
             }
-        }
-        for (role, (size, (_, unavailable))) in zip(sizes, limits).enumerate() {
-            assert!(
-                model.ready(role) + unavailable >= size,
-                "seed {seed}: {model:?}"
-            );
+            for (role, (size, (_, unavailable))) in zip(sizes, limits).enumerate() {
+                assert!(
+                    model.ready(role) + unavailable >= size,
+                    "seed {seed}: {model:?}"
+                );
+            }
+            model.change_template();
         }
     }
 }
