@@ -116,8 +116,16 @@ async fn check_failed_rollout(
     fail_old_group(ctx).await?;
     let remaining = good_pods(ctx);
 
+    // An unready group of the restored revision must not block the rollback.
+    let unready = last_good_worker(ctx);
+    ctx.make_unready(&unready).await?;
     let undo = ctx.plugin(&["rollout", "undo", "demo"]).await?;
     assert!(undo.success, "{undo:?}");
+    ctx.wait_for("the failed groups are removed", |state| {
+        pods(state, "bad").count() == 0
+    })
+    .await?;
+    ctx.make_ready(&unready).await?;
     ctx.wait_for("all pods have the original image again", |state| {
         is_available(state) && pods(state, "good").count() == original.len()
     })
@@ -166,16 +174,19 @@ async fn fail_new_groups(ctx: &TestContext, groups: usize) -> Result<()> {
     ctx.restart_manager()
 }
 
-/// Deletes a worker of the last old group, which a scale-down would remove first, and waits until
-/// the group has been recreated with the original image.
-async fn fail_old_group(ctx: &TestContext) -> Result<()> {
-    let before = good_pods(ctx);
-    let worker = pods(&ctx.state(), "good")
+/// Returns a worker of the last old group, which a scale-down would remove first.
+fn last_good_worker(ctx: &TestContext) -> String {
+    pods(&ctx.state(), "good")
         .filter(|pod| !pod.is_leader())
         .map(|pod| pod.name().to_owned())
         .max()
-        .expect("an old group");
-    ctx.delete(Kind::Pod, &worker).await?;
+        .expect("an old group")
+}
+
+/// Fails an old group and waits until it has been recreated with the original image.
+async fn fail_old_group(ctx: &TestContext) -> Result<()> {
+    let before = good_pods(ctx);
+    ctx.delete(Kind::Pod, &last_good_worker(ctx)).await?;
     ctx.wait_for("the old group is recreated", |state| {
         let ready = || pods(state, "good").filter(|pod| pod.is_ready());
         let recreated = ready().filter(|pod| !before.contains(pod.uid()));

@@ -23,6 +23,7 @@ mod plan;
 pub(crate) mod plan_builder;
 mod progress;
 pub mod revision;
+mod rollback;
 pub mod rollout;
 mod scheduling;
 mod snapshot;

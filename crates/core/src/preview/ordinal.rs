@@ -232,6 +232,7 @@ impl Simulation {
             partition: next.partition,
             desired_replicas: self.limits.desired_replicas,
             baseline: next.baseline,
+            is_rollback: self.current.is_some_and(|current| current.is_rollback),
             ..StsState::default()
         };
         let steps = self.steps.len();

@@ -26,6 +26,14 @@ pub fn scenarios() -> Vec<Scenario> {
         Scenario::random("hash_groups_fail_before_min_ready_seconds", SEEDS, |rng| {
             unstable(spec().hash(), rng)
         }),
+        Scenario::random(
+            "ordinal_undo_with_an_unready_original_group",
+            [8, 80],
+            |rng| undo_with_unready_group(spec(), rng),
+        ),
+        Scenario::random("hash_undo_with_an_unready_original_group", [8, 80], |rng| {
+            undo_with_unready_group(spec().hash(), rng)
+        }),
         healthy(spec()).named("healthy_ordinal"),
         healthy(spec().hash()).named("healthy_hash"),
         Case::running(spec())
@@ -89,6 +97,25 @@ fn unstable(spec: LwsSpec, rng: &mut Rng) -> Case {
         })
         .check(completed)
         .check(history(&[(3, "v1")]))
+}
+
+/// Reverts a stalled rollout after an original group has become unready. That group is repaired
+/// much later, and the failed groups must not wait for it.
+fn undo_with_unready_group(spec: LwsSpec, rng: &mut Rng) -> Case {
+    let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2)]);
+    let failing = rng.choose(&[BROKEN, UNSTABLE]);
+    let unready = DisruptPod(0, rng.choose(&[0, 1]), PodFault::StayUnready);
+    Case::running(spec.budget(surge, unavailable))
+        .then([image(failing), Wait(200), unready, Wait(10)])
+        .then([image("v1"), Wait(600), DisruptPod(0, 0, PodFault::Delete)])
+        .check(move |world| {
+            let failed = commits(world, Kind::Pod)
+                .filter(|commit| str_at(&commit.object, IMAGE) == Some(failing));
+            let removed = failed.map(|commit| commit.at).max().unwrap_or_default();
+            let seconds = removed.duration_since(first_edit(world)).as_secs();
+            ensure(seconds < 400, format!("failed groups ran for {seconds}s"))
+        })
+        .check(completed)
 }
 
 /// Starts the rollout while watches may still be unreliable.

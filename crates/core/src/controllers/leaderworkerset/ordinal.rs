@@ -14,7 +14,7 @@ use super::plan_builder::{PlanBuilder, write_restart_counts};
 use super::rollout::{GroupStates, RolloutLimits, RolloutStep};
 use super::scheduling::GangReadiness;
 use super::snapshot::Snapshot;
-use super::{claims, events, groups, rollout};
+use super::{claims, events, groups, rollback, rollout};
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
@@ -275,5 +275,6 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: groups::is_edited(snapshot, revision_key),
+        is_rollback: rollback::is_rollback(snapshot, revision_key),
     }
 }

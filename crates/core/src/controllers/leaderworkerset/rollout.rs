@@ -161,6 +161,8 @@ pub struct StsState {
     pub is_unobserved: bool,
     /// Its template changed without a new revision, as in `kubectl rollout restart`.
     pub is_edited: bool,
+    /// Its template was restored, and the old groups have later revisions.
+    pub is_rollback: bool,
 }
 
 /// The settings to apply to the leader StatefulSet next.
@@ -369,7 +371,7 @@ impl Rollout<'_> {
         // same write removes.
         let replicas = self.next_replicas(partition);
         let next = self.limited_to(replicas);
-        let partition = next.next_partition(partition.min(replicas));
+        let partition = next.next_partition(partition.min(replicas), current.is_rollback);
         RolloutStep {
             partition,
             replicas,
@@ -422,11 +424,17 @@ impl Rollout<'_> {
     /// Lowers the partition as far as the serving and kept counts allow.
     ///
     /// It does not rise, because updated leaders below it would restart on the old template.
-    fn next_partition(self, current: u32) -> u32 {
+    fn next_partition(self, current: u32, is_rollback: bool) -> u32 {
+        // The groups of a failed revision do not wait for unready groups of the restored one.
+        let all = 0..self.replicas;
+        let is_old_down = count(self.groups, all.clone(), GroupState::is_old_and_ready) == 0;
+        let restored = count(self.groups, all, |group| {
+            is_rollback && is_old_down && group.is_updated && !group.is_ready
+        });
         // Failures can push a count below the floor. Steps that do not lower it further are still
         // allowed, so that a broken revision can be replaced.
         let serving = self.floor.min(self.serving(current));
-        let kept = self.floor.min(self.kept(current));
+        let kept = self.floor.saturating_sub(restored).min(self.kept(current));
         first_accepted(self.limits.user_partition..current, |partition| {
             self.serving(partition) >= serving && self.kept(partition) >= kept
         })

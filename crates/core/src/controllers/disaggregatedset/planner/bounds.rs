@@ -74,7 +74,8 @@ impl Rollout {
             .any(|count| count > 0);
         // A target that has worked may need the capacity that the unready groups hold.
         let is_starved = lacks_capacity && (serves || self.is_rollback);
-        let is_restored = self.is_rollback && serves;
+        let is_old_down = (self.old.iter().flatten()).all(|role| role.groups.ready == 0);
+        let is_restored = self.is_rollback && (serves || is_old_down);
         is_pending && !is_starved && !is_restored
     }
 }

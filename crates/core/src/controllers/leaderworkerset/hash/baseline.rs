@@ -9,9 +9,9 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, record_baseline};
-use crate::controllers::leaderworkerset::revision;
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
+use crate::controllers::leaderworkerset::{revision, rollback};
 use crate::model::Pod;
 
 /// Returns the number of groups before the rollout; `None` without a rollout.
@@ -45,13 +45,31 @@ pub(crate) fn baseline(
     })
 }
 
-/// Records the baseline in the desired Deployment, and lets the added groups be unavailable.
-pub(super) fn apply_baseline(deployment: &mut Value, limits: RolloutLimits, baseline: Option<u32>) {
+/// Returns the number of unready groups of a restored revision if no old group is ready, else 0.
+///
+/// The Deployment would keep one old group for each of them. See [`rollback`] for why it must not.
+pub(super) fn unready_restored(snapshot: &Snapshot, revision_key: &str) -> u32 {
+    let (restored, old): (Vec<_>, Vec<_>) = (snapshot.leaders.iter())
+        .filter(|leader| !leader.meta.is_terminating())
+        .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
+    if old.iter().any(|leader| leader.ready) || !rollback::is_rollback(snapshot, revision_key) {
+        return 0;
+    }
+    let unready = restored.iter().filter(|leader| !leader.ready);
+    u32::try_from(unready.count()).unwrap_or(u32::MAX)
+}
+
+/// Records the baseline in the desired Deployment, and lets the groups above `floor` be unavailable.
+pub(super) fn apply_baseline(
+    deployment: &mut Value,
+    limits: RolloutLimits,
+    baseline: Option<u32>,
+    floor: u32,
+) {
     record_baseline(deployment, baseline);
-    if baseline.is_some_and(|groups| groups < limits.desired_replicas) {
-        let unavailable = limits
-            .desired_replicas
-            .saturating_sub(limits.floor(baseline));
+    let has_grown = baseline.is_some_and(|groups| groups < limits.desired_replicas);
+    if has_grown || floor < limits.floor(baseline) {
+        let unavailable = limits.desired_replicas.saturating_sub(floor);
         let strategy = json!({"rollingUpdate": {"maxUnavailable": unavailable}});
         json_patch::merge(deployment, &json!({"spec": {"strategy": strategy}}));
     }

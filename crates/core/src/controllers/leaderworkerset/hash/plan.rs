@@ -13,7 +13,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::names::{annotation, label};
 
-use super::baseline::{apply_baseline, baseline};
+use super::baseline::{apply_baseline, baseline, unready_restored};
 use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide};
 use super::restart_counts::{inherit, prune};
@@ -53,8 +53,11 @@ pub(in crate::controllers::leaderworkerset) fn plan(
     let found = WorkloadOwnership::classify(&snapshot.lws, deployment).ok_or(Blocked::Leftover)?;
     let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
     let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
+    let baseline = baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline());
+    let restored = unready_restored(snapshot, &builder.revision.key);
     let hash = HashPlanner {
-        baseline: baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline()),
+        baseline,
+        floor: limits.floor(baseline).saturating_sub(restored),
         unconfirmed: min_ready::unconfirmed(snapshot, &builder.revision.key, now),
         builder,
         limits,
@@ -67,6 +70,8 @@ struct HashPlanner<'a> {
     limits: RolloutLimits,
     /// The number of groups before the rollout; `None` without a rollout.
     baseline: Option<u32>,
+    /// The number of groups that the Deployment must keep available.
+    floor: u32,
     /// The ready leaders of new groups that are not available yet.
     unconfirmed: Vec<&'a Pod>,
 }
@@ -106,7 +111,7 @@ impl<'a> HashPlanner<'a> {
     fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>, now: Timestamp) -> WorkloadWrite {
         let leaders = self.builder.leader_template(pod_group);
         let mut desired = leader_deployment(&leaders, self.limits.desired_replicas);
-        apply_baseline(&mut desired, self.limits, self.baseline);
+        apply_baseline(&mut desired, self.limits, self.baseline, self.floor);
         // A higher `minReadySeconds` is needed only during a rollout.
         let unconfirmed: &[&Pod] = match self.baseline {
             Some(_) => &self.unconfirmed,
@@ -131,8 +136,7 @@ impl<'a> HashPlanner<'a> {
             max_groups: groups(self.limits.max_replicas()),
             // The Deployment does not count new groups that are ready but not yet available, so it
             // keeps one more old group for each.
-            min_ready: groups(self.limits.floor(self.baseline))
-                .saturating_add(self.unconfirmed.len()),
+            min_ready: groups(self.floor).saturating_add(self.unconfirmed.len()),
             policy: lws.spec.group_replacement_policy(),
         });
         let mut admitted = Vec::new();

@@ -512,6 +512,28 @@ fn added_groups_do_not_count_against_max_unavailable() {
 }
 
 #[test]
+fn rollback_replaces_a_failed_revision_despite_unready_restored_groups() {
+    for (groups, is_rollback, partition) in [
+        ("nNNo", true, 0),
+        ("nNNo", false, 4),
+        ("nNoo", true, 3),
+        // An old revision that serves may only be loading its unready groups.
+        ("nNOo", true, 4),
+    ] {
+        let current = StsState {
+            replicas: 4,
+            partition: 4,
+            desired_replicas: 4,
+            is_rollback,
+            ..StsState::default()
+        };
+        let limits = config(4, 1, 0).limits();
+        let next = next_step(limits, Some(current), false, &states(groups));
+        assert_eq!(next.partition, partition, "{groups} {is_rollback}");
+    }
+}
+
+#[test]
 fn baseline_is_recorded_raised_and_removed() {
     let changed = |baseline, desired_replicas, groups: &str| {
         let replicas = u32::try_from(groups.len()).unwrap();

@@ -208,18 +208,22 @@ fn unready_old_groups_are_kept_while_new_groups_are_unavailable() {
 
 #[test]
 fn unready_old_groups_make_way_for_a_target_that_has_worked() {
-    for (available, is_rollback, is_unschedulable, remaining) in [
-        ("0", false, true, 4),
-        ("0", true, false, 4),
-        ("0", true, true, 0),
+    for (old_ready, available, is_rollback, is_unschedulable, remaining) in [
+        ("1", "0", false, true, 4),
+        ("1", "0", true, false, 4),
+        ("1", "0", true, true, 1),
         // Each available new group replaces an old one.
-        ("1", false, false, 3),
-        ("1", false, true, 0),
-        ("1", true, false, 0),
+        ("1", "1", false, false, 3),
+        ("1", "1", false, true, 1),
+        ("1", "1", true, false, 1),
+        // A rollback does not keep a revision that has no ready group.
+        ("0", "0", false, false, 4),
+        ("0", "0", true, false, 0),
     ] {
-        let (old, target) = (some_ready("4", "0"), some_ready("2", available));
+        let (old, target) = (some_ready("4", old_ready), some_ready("2", available));
         let mut rollout = state("4", (2, 0), old, target).rollout();
-        rollout.old[0][0].groups.unready_tail = 4;
+        let groups = &mut rollout.old[0][0].groups;
+        groups.unready_tail = groups.unready;
         rollout.roles[0].is_unschedulable = is_unschedulable;
         rollout.is_rollback = is_rollback;
         let actual = match decide(&rollout) {
