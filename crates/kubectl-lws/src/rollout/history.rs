@@ -15,7 +15,7 @@ use crate::output::{self, Colors, Format, Style, Table};
 use crate::update::Update;
 
 const LIMIT_HINT: &str =
-    "set spec.revisionHistoryLimit to keep revisions that are no longer in use";
+    "revisions that are no longer in use are kept only up to spec.revisionHistoryLimit";
 
 /// Arguments of `kubectl lws rollout history`.
 #[derive(clap::Args)]

@@ -367,6 +367,9 @@ fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
         };
         return Some(format!("waiting for the {others} to be ready"));
     }
+    if are_containers_ready(status) {
+        return Some("containers are ready, but the pod's Ready condition is not True".to_owned());
+    }
     let unready = status
         .container_statuses
         .iter()

@@ -134,6 +134,10 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (gate("example.com/a"), "gated by example.com/a"),
         (
+            json!({"status": {"conditions": [condition("ContainersReady", "True")]}}),
+            "containers are ready, but the pod's Ready condition is not True",
+        ),
+        (
             waiting("ImagePullBackOff", "not found"),
             "container c: image registry/engine:1 cannot be pulled (ImagePullBackOff): not found",
         ),
