@@ -32,11 +32,11 @@ pub fn check_decision(
             ds_history.record_snapshot(snapshot);
             ds::check_decision(snapshot, steps, *now)
         }
-        Decision::Lws(snapshot, steps) => {
+        Decision::Lws(snapshot, steps, now) => {
             let is_terminating = snapshot.lws.meta.is_terminating();
             check_creates(steps, snapshot.lws.meta.uid.as_str(), is_terminating)?;
             if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
-                return hash::check_lws_plan(snapshot, steps);
+                return hash::check_lws_plan(snapshot, steps, *now);
             }
             let bodies = steps.iter().filter_map(leader_workload);
             for body in bodies {

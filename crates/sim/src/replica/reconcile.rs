@@ -105,7 +105,7 @@ impl RunningReconcile {
             _ => mutation.mutate_plan(&planned),
         };
         check(match (&self.snapshot, phase) {
-            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Lws(lws, &steps),
+            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Lws(lws, &steps, at),
             (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::LwsStatus(lws, &steps),
             (Snapshot::Group(group), _) => Decision::Group(group, &steps),
             (Snapshot::DisaggregatedSet(ds), _) => Decision::Ds(ds, &steps, at),
@@ -117,7 +117,7 @@ impl RunningReconcile {
 /// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
     /// A plan for a LeaderWorkerSet.
-    Lws(&'a leaderworkerset::Snapshot, &'a [Step]),
+    Lws(&'a leaderworkerset::Snapshot, &'a [Step], Timestamp),
     /// The status writes of a LeaderWorkerSet.
     LwsStatus(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// A plan for a group.

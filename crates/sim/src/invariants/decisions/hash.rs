@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
@@ -19,7 +20,11 @@ use super::{Invariant, Violation, leader_workload};
 use crate::actors::number;
 
 /// Checks a LeaderWorkerSet plan.
-pub(super) fn check_lws_plan(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+pub(super) fn check_lws_plan(
+    snapshot: &Snapshot,
+    steps: &[Step],
+    now: Timestamp,
+) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
     for body in steps.iter().filter_map(leader_workload) {
         let replicas = number(body, "/spec/replicas");
@@ -50,7 +55,7 @@ pub(super) fn check_lws_plan(snapshot: &Snapshot, steps: &[Step]) -> Result<(), 
     if ungated.is_empty() {
         return Ok(());
     }
-    check_ungating(snapshot, &ungated)?;
+    check_ungating(snapshot, &ungated, now)?;
     check_count_inherited(snapshot, steps, &ungated)
 }
 
@@ -66,7 +71,11 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
 
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
-fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
+fn check_ungating(
+    snapshot: &Snapshot,
+    ungated: &[&Arc<Pod>],
+    now: Timestamp,
+) -> Result<(), Violation> {
     let desired_replicas = snapshot.lws.spec.replicas();
     let reject = |message: String| Invariant::ReplacementGate.fail(message);
     let desired = snapshot.deployment.as_ref();
@@ -81,7 +90,7 @@ fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Viol
     for pod in ungated {
         let name = &pod.key().name;
         let is_desired = pod.meta.label(label::REVISION) == desired;
-        if desired.is_empty() || !is_desired && is_old_revision_shrinking(snapshot, desired) {
+        if desired.is_empty() || !is_desired && is_old_revision_shrinking(snapshot, desired, now) {
             return reject(format!(
                 "{name} is ungated but does not have revision {desired:?}"
             ));
@@ -114,12 +123,18 @@ fn check_ungating(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Viol
 
 /// Returns whether the Deployment is about to scale old groups down. It removes unready ones first,
 /// so starting an old replacement would be wasted.
-fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str) -> bool {
+fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str, now: Timestamp) -> bool {
     let spec = &snapshot.lws.spec;
     let limits = RolloutLimits::from_spec(spec).ok();
     let max_unavailable = limits.map_or(0, |limits| i64::from(limits.max_unavailable));
     let live = || snapshot.pods.iter().filter(|pod| is_live(pod));
-    let starts = |pod: &&Arc<Pod>| pod.meta.label(label::REVISION) == desired && !pod.ready;
+    // The Deployment counts a new group only once it has been ready for `minReadySeconds`.
+    let min_ready = i64::from(spec.min_ready_seconds());
+    let is_recent = |since| min_ready > 0 && now.duration_since(since).as_secs() <= min_ready;
+    let starts = |pod: &&Arc<Pod>| {
+        pod.meta.label(label::REVISION) == desired
+            && (!pod.ready || pod.ready_transition.is_some_and(is_recent))
+    };
     let (all, starting) = (live().count(), live().filter(starts).count());
     (all - starting) as i64 > (i64::from(spec.replicas()) - max_unavailable).max(0)
 }
