@@ -105,6 +105,11 @@ fn undo_with_unready_group(spec: LwsSpec, rng: &mut Rng) -> Case {
     let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2)]);
     let failing = rng.choose(&[BROKEN, UNSTABLE]);
     let unready = DisruptPod(0, rng.choose(&[0, 1]), PodFault::StayUnready);
+    let spec = if rng.random_bool(0.5) {
+        spec.max_restarts(1)
+    } else {
+        spec
+    };
     Case::running(spec.budget(surge, unavailable))
         .then([image(failing), Wait(200), unready, Wait(10)])
         .then([image("v1"), Wait(600), DisruptPod(0, 0, PodFault::Delete)])

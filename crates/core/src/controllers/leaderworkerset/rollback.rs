@@ -3,7 +3,8 @@
 //! A rollout waits for unready updated groups before it replaces further old ones, because the new
 //! revision may be broken. After a failed rollout is undone, the old groups are the broken ones.
 //! They would stay for as long as a restored group is unready, and that group may be waiting for
-//! their resources. If none of them is ready, removing them costs nothing, so they do not wait.
+//! their resources. So they do not wait if only the restored revision has ready groups. It needs at
+//! least one: otherwise it may be the broken revision, and the old groups may only be restarting.
 
 use lws_api::names::label;
 
@@ -20,7 +21,7 @@ pub(super) fn is_rollback(snapshot: &Snapshot, revision_key: &str) -> bool {
         return false;
     };
     let mut old = (snapshot.leaders.iter())
-        .filter(|leader| !leader.meta.is_terminating())
+        .filter(|leader| !leader.meta.is_terminating() || leader.is_exhausted())
         .map(|leader| leader.meta.label(label::REVISION))
         .filter(|key| *key != revision_key)
         .peekable();

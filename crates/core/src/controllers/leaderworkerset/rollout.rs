@@ -425,16 +425,16 @@ impl Rollout<'_> {
     ///
     /// It does not rise, because updated leaders below it would restart on the old template.
     fn next_partition(self, current: u32, is_rollback: bool) -> u32 {
-        // The groups of a failed revision do not wait for unready groups of the restored one.
-        let all = 0..self.replicas;
-        let is_old_down = count(self.groups, all.clone(), GroupState::is_old_and_ready) == 0;
-        let restored = count(self.groups, all, |group| {
-            is_rollback && is_old_down && group.is_updated && !group.is_ready
-        });
         // Failures can push a count below the floor. Steps that do not lower it further are still
         // allowed, so that a broken revision can be replaced.
         let serving = self.floor.min(self.serving(current));
-        let kept = self.floor.saturating_sub(restored).min(self.kept(current));
+        // Failed groups are not kept once only the restored revision serves; see `rollback`.
+        let is_restored = is_rollback && self.done() > 0 && self.serving(current) == self.done();
+        let kept = if is_restored {
+            0
+        } else {
+            self.floor.min(self.kept(current))
+        };
         first_accepted(self.limits.user_partition..current, |partition| {
             self.serving(partition) >= serving && self.kept(partition) >= kept
         })

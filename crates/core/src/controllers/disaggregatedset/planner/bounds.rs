@@ -75,7 +75,8 @@ impl Rollout {
         // A target that has worked may need the capacity that the unready groups hold.
         let is_starved = lacks_capacity && (serves || self.is_rollback);
         let is_old_down = (self.old.iter().flatten()).all(|role| role.groups.ready == 0);
-        let is_restored = self.is_rollback && (serves || is_old_down);
+        let has_available = roles().any(|role| role.target.committed > 0);
+        let is_restored = self.is_rollback && (serves || is_old_down && has_available);
         is_pending && !is_starved && !is_restored
     }
 }

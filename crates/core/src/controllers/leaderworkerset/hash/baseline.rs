@@ -1,9 +1,9 @@
-//! Keeps a scale-up from blocking a rollout with `groupIdentity: Hash`.
+//! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 //!
 //! A Deployment subtracts `maxUnavailable` from its new replica count. On a full cluster the added
 //! groups stay pending, so it would never delete the old groups whose resources they need. The
 //! controller therefore records the *baseline*, the number of groups before the rollout, and raises
-//! `maxUnavailable` by the number of groups that were added since.
+//! `maxUnavailable` by the number of groups that were added since. A [`rollback`] can raise it too.
 
 use lws_api::names::label;
 use serde_json::{Value, json};
@@ -45,18 +45,23 @@ pub(crate) fn baseline(
     })
 }
 
-/// Returns the number of unready groups of a restored revision if no old group is ready, else 0.
+/// Returns the number of available groups of a restored revision, if it has any and no other
+/// revision has a ready group. `unconfirmed` of the ready groups are not available yet.
 ///
-/// The Deployment would keep one old group for each of them. See [`rollback`] for why it must not.
-pub(super) fn unready_restored(snapshot: &Snapshot, revision_key: &str) -> u32 {
-    let (restored, old): (Vec<_>, Vec<_>) = (snapshot.leaders.iter())
-        .filter(|leader| !leader.meta.is_terminating())
-        .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
-    if old.iter().any(|leader| leader.ready) || !rollback::is_rollback(snapshot, revision_key) {
-        return 0;
-    }
-    let unready = restored.iter().filter(|leader| !leader.ready);
-    u32::try_from(unready.count()).unwrap_or(u32::MAX)
+/// With a floor above that number, the Deployment would keep failed groups. See [`rollback`].
+pub(super) fn restored_groups(
+    snapshot: &Snapshot,
+    revision_key: &str,
+    unconfirmed: usize,
+) -> Option<u32> {
+    let ready =
+        (snapshot.leaders.iter()).filter(|leader| leader.ready && !leader.meta.is_terminating());
+    let is_restored = rollback::is_rollback(snapshot, revision_key)
+        && (ready.clone()).all(|leader| leader.meta.label(label::REVISION) == revision_key);
+    let available = ready.count().saturating_sub(unconfirmed);
+    u32::try_from(available)
+        .ok()
+        .filter(|count| is_restored && *count > 0)
 }
 
 /// Records the baseline in the desired Deployment, and lets the groups above `floor` be unavailable.

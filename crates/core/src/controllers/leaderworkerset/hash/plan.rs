@@ -13,7 +13,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::names::{annotation, label};
 
-use super::baseline::{apply_baseline, baseline, unready_restored};
+use super::baseline::{apply_baseline, baseline, restored_groups};
 use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide};
 use super::restart_counts::{inherit, prune};
@@ -54,11 +54,12 @@ pub(in crate::controllers::leaderworkerset) fn plan(
     let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
     let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
     let baseline = baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline());
-    let restored = unready_restored(snapshot, &builder.revision.key);
+    let unconfirmed = min_ready::unconfirmed(snapshot, &builder.revision.key, now);
+    let restored = restored_groups(snapshot, &builder.revision.key, unconfirmed.len());
     let hash = HashPlanner {
         baseline,
-        floor: limits.floor(baseline).saturating_sub(restored),
-        unconfirmed: min_ready::unconfirmed(snapshot, &builder.revision.key, now),
+        floor: limits.floor(baseline).min(restored.unwrap_or(u32::MAX)),
+        unconfirmed,
         builder,
         limits,
     };

@@ -516,13 +516,15 @@ fn rollback_replaces_a_failed_revision_despite_unready_restored_groups() {
     for (groups, is_rollback, partition) in [
         ("nNNo", true, 0),
         ("nNNo", false, 4),
-        ("nNoo", true, 3),
+        ("nNoo", true, 0),
+        // The restored revision may be the broken one.
+        ("ooon", true, 3),
         // An old revision that serves may only be loading its unready groups.
         ("nNOo", true, 4),
     ] {
         let current = StsState {
             replicas: 4,
-            partition: 4,
+            partition: if groups.ends_with('n') { 3 } else { 4 },
             desired_replicas: 4,
             is_rollback,
             ..StsState::default()

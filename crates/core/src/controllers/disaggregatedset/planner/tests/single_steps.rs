@@ -216,9 +216,8 @@ fn unready_old_groups_make_way_for_a_target_that_has_worked() {
         ("1", "1", false, false, 3),
         ("1", "1", false, true, 1),
         ("1", "1", true, false, 1),
-        // A rollback does not keep a revision that has no ready group.
-        ("0", "0", false, false, 4),
-        ("0", "0", true, false, 0),
+        // The restored revision may be the broken one.
+        ("0", "0", true, false, 4),
     ] {
         let (old, target) = (some_ready("4", old_ready), some_ready("2", available));
         let mut rollout = state("4", (2, 0), old, target).rollout();
@@ -232,6 +231,22 @@ fn unready_old_groups_make_way_for_a_target_that_has_worked() {
         };
         assert_eq!(actual, [remaining], "{rollout:?}");
     }
+}
+
+#[test]
+fn rollback_drains_a_failed_revision_while_a_restored_role_is_unready() {
+    let (old, target) = (some_ready("1/1", "0/0"), some_ready("1/2", "0/2"));
+    let mut rollout = state("2/3", (0, 1), old, target).rollout();
+    for old_role in &mut rollout.old[0] {
+        old_role.groups.unready_tail = 1;
+    }
+    assert_eq!(decide(&rollout), Decision::Blocked);
+    rollout.is_rollback = true;
+    let decision = decide(&rollout);
+    assert!(
+        matches!(&decision, Decision::Step(step) if step.old == [0, 0]),
+        "{decision:?}"
+    );
 }
 
 #[test]
