@@ -218,6 +218,12 @@ fn unready_old_groups_make_way_for_a_target_that_has_worked() {
         ("1", "1", true, false, 1),
         // The restored revision may be the broken one.
         ("0", "0", true, false, 4),
+        // Without a ready old group, a drain can remove the whole revision.
+        ("0", "0", false, true, 4),
+        ("0", "0", true, true, 0),
+        ("0", "1", false, false, 3),
+        ("0", "1", false, true, 0),
+        ("0", "1", true, false, 0),
     ] {
         let (old, target) = (some_ready("4", old_ready), some_ready("2", available));
         let mut rollout = state("4", (2, 0), old, target).rollout();
