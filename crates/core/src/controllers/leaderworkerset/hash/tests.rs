@@ -103,21 +103,26 @@ fn ready(group: &str) -> Arc<Pod> {
 }
 
 /// Parses a list such as `2 ready, 1 gated` into pods, oldest first, in the groups `g0`, `g1` and
-/// so on. All but `leaderless-worker` are leaders.
+/// so on. All but `leaderless-worker` are leaders. The suffix `-outdated` selects revision `r0`.
 fn pods_from(list: &str) -> Vec<Arc<Pod>> {
     let pod = |(state, age): (&str, i64)| {
         let group = format!("g{age}");
-        match state {
+        let outdated = state.strip_suffix("-outdated");
+        let pod = match outdated.unwrap_or(state) {
             "ready" => ready(&group),
+            "unready" => admitted(&group),
             "terminating" => terminating(&group),
             "exhausted" => exhausted(&group, age),
             "leaderless-worker" => worker(&group, true),
             "gated" => gated(&group, age),
-            "gated-outdated" => labeled(gated(&group, age), label::REVISION, "r0"),
             "gated-in-other-replicaset" => {
                 labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2")
             }
             _ => panic!("unknown pod state {state}"),
+        };
+        match outdated {
+            Some(_) => labeled(pod, label::REVISION, "r0"),
+            None => pod,
         }
     };
     let states = list.split(", ").flat_map(|item| {

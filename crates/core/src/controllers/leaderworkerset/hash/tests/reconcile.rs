@@ -470,3 +470,65 @@ fn only_ready_groups_raise_the_baseline() {
     let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
     assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "3");
 }
+
+#[test]
+fn baseline_is_kept_while_old_groups_may_exist() {
+    // The Deployment has generation 1 and 4 replicas.
+    for (recorded, pods, observed_generation, updated, expected) in [
+        (Some("2"), "4 ready", 1, 4, None),
+        // The pod cache may be missing an old leader.
+        (Some("2"), "4 ready", 0, 4, Some("2")),
+        (Some("2"), "3 ready", 1, 3, Some("2")),
+        // The Deployment's status alone does not start a rollout.
+        (None, "4 ready", 0, 3, None),
+        // Only old groups raise the baseline during a rollout.
+        (Some("2"), "3 ready-outdated, 1 ready", 1, 1, Some("3")),
+    ] {
+        let mut snapshot = running(hash_lws(json!({"spec": {"replicas": 4}})), pods_from(pods));
+        let status = json!({"observedGeneration": observed_generation, "replicas": 4, "updatedReplicas": updated});
+        let metadata = json!({"annotations": {annotation::ROLLOUT_BASELINE: recorded}});
+        let patch = json!({"metadata": metadata, "status": status});
+        let deployment = merged(stored_deployment(&snapshot.lws), patch);
+        snapshot.deployment = Some(Arc::new(parsed_deployment(deployment)));
+        let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
+        let baseline = metadata["annotations"][annotation::ROLLOUT_BASELINE].as_str();
+        assert_eq!(baseline, expected, "{recorded:?}, {pods}, {status}");
+    }
+}
+
+/// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
+/// The current revision was created at second 1, and `r0` at second `outdated_created`.
+fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
+    let strategy = json!({"rollingUpdateConfiguration": {"maxUnavailable": "25%"}});
+    let lws = hash_lws(json!({"spec": {"replicas": 4, "rolloutStrategy": strategy}}));
+    let mut snapshot = running(lws, pods_from(pods));
+    snapshot.revisions.push(revision(&snapshot.lws, "r0", 0));
+    for (revision, second) in snapshot.revisions.iter_mut().zip([1, outdated_created]) {
+        Arc::make_mut(revision).meta.creation_timestamp = Some(time(second).parse().unwrap());
+    }
+    let deployment = reconcile(&snapshot).body("Deployment");
+    deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"].clone()
+}
+
+#[test]
+fn return_to_an_earlier_revision_is_a_rollback() {
+    for (outdated_created, expected) in [(0, json!("25%")), (1, json!("25%")), (2, json!(3))] {
+        let actual = max_unavailable_with("1 ready, 3 unready-outdated", outdated_created);
+        assert_eq!(actual, expected, "r0 created at second {outdated_created}");
+    }
+}
+
+#[test]
+fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
+    for (pods, expected) in [
+        ("2 ready, 1 unready, 1 unready-outdated", json!(2)),
+        ("1 ready, 2 unready, 1 exhausted-outdated", json!(3)),
+        ("1 ready, 2 unready, 1 ready-outdated", json!("25%")),
+        ("1 unready, 3 unready-outdated", json!("25%")),
+        // No failed group is left to replace.
+        ("1 ready, 3 unready, 1 terminating-outdated", json!("25%")),
+        ("1 ready, 3 unready", json!("25%")),
+    ] {
+        assert_eq!(max_unavailable_with(pods, 2), expected, "{pods}");
+    }
+}
