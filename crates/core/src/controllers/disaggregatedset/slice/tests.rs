@@ -412,6 +412,8 @@ fn blocked_rollout_names_the_unready_roles() {
 fn role_below_its_floor_drains_only_its_unready_tail_and_only_in_a_rollback() {
     for (old, unready_tail, expected) in [
         ("1", 1, vec![]),
+        // Created in the same second as the target.
+        ("02", 1, vec![]),
         ("3", 0, vec![]),
         ("3", 1, vec![scale("3-a", 4, 3)]),
     ] {

@@ -326,6 +326,19 @@ fn nests_sub_roles_in_spec_order() {
 }
 
 #[test]
+fn previous_counts_are_kept_while_the_groups_cannot_be_read() {
+    let sub_roles = json!([{"name": "x", "replicas": 2}, {"name": "y", "replicas": 1}]);
+    let spec = json!({"roles": [role("a", json!({"subRoles": sub_roles}))]});
+    let before = json!({"roleStatuses": [{"name": "a", "replicas": 3, "subRoleStatuses": [
+        {"name": "x", "replicas": 2},
+        {"name": "y", "replicas": 1},
+    ]}]});
+    let status = status(spec, before, vec![ready("new", "a", 4)]);
+    let replicas = Vec::from_iter(status.entries().iter().map(|entry| entry.replicas));
+    assert_eq!(replicas, [3, 2, 1]);
+}
+
+#[test]
 fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
     let kinds = ["Available", RECONCILING, STALLED, REPLICA_FAILURE];
     for (revision, ready, on_child, expected) in [

@@ -56,18 +56,19 @@ fn limit_on_creates_does_not_delay_other_changes_in_later_slices() {
 fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
     let ds = huge(1, "a");
     let revision = snapshot(ds.clone(), vec![]).target.revision;
-    let current = ds
-        .spec
-        .roles
-        .iter()
-        .map(|role| built_child(&ds, 0, &revision, &role.name));
-    let old = (0..200).map(|index| format!("f{index}"));
-    let old = old.map(|name| child("pd", 0, &name, &name, json!({})));
-    let snapshot = snapshot(ds.clone(), current.chain(old).collect());
-    let status = status_steps(&snapshot);
-    let status = body(&status[0]).to_string();
-    assert!(
-        status.contains("InvalidChildren") && status.contains("200 old revisions"),
-        "{status}"
-    );
+    // Each old revision adds a role. With 128 of them, only revisions times roles is too large.
+    for count in [128, 200] {
+        let roles = ds.spec.roles.iter();
+        let current = roles.map(|role| built_child(&ds, 0, &revision, &role.name));
+        let old = (0..count).map(|index| format!("f{index}"));
+        let old = old.map(|name| child("pd", 0, &name, &name, json!({})));
+        let snapshot = snapshot(ds.clone(), current.chain(old).collect());
+        let status = status_steps(&snapshot);
+        let status = body(&status[0]).to_string();
+        assert!(
+            status.contains("InvalidChildren")
+                && status.contains(&format!("{count} old revisions")),
+            "{status}"
+        );
+    }
 }

@@ -413,6 +413,21 @@ fn rollout_starts_with_children_of_zero_replicas() {
 }
 
 #[test]
+fn rejected_template_is_neither_polled_nor_announced_again() {
+    let mut ds = nginx(json!({}), json!({}));
+    let stalled = json!({
+        "type": "Stalled", "status": "True", "reason": "TemplateRejected",
+        "message": format!("Dry run of revision {HASH} failed: denied"),
+        "observedGeneration": ds.meta.generation, "lastTransitionTime": "1970-01-01T00:00:00Z",
+    });
+    ds.status.conditions = vec![serde_json::from_value(stalled).expect("a condition")];
+    let old = children_at(&with_template(json!({"size": 2})), "old");
+    let plan = planned(&snapshot(ds, old));
+    assert_eq!(plan.plan.steps[0].reason, Reason::TemplateChanged);
+    assert_eq!((reasons(&plan), plan.plan.requeue_after), (vec![], None));
+}
+
+#[test]
 fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     let ds = nginx(json!({}), json!({"replicas": 2}));
     let plan = planned(&rolling(&ds, [(1, 0), (2, 0)]));
@@ -543,6 +558,21 @@ fn scaler_with_another_owner_blocks_all_children() {
     assert!(plan.plan.events[0].note.contains("pd-a already exists"));
     assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
     assert!(plan.status_input.is_some());
+}
+
+#[test]
+fn obsolete_scaler_with_a_needed_name_is_deleted_without_a_conflict() {
+    let mut observed = snapshot(external(), vec![]);
+    let other_role = json!({"metadata": {"labels": {ds_label::ROLE: "removed"}}});
+    let obsolete = patched_scaler("pd", "a", "", other_role);
+    observed.scalers = vec![obsolete.clone()];
+    observed.scalers_by_name.insert("pd-a".into(), obsolete);
+    let plan = planned(&observed);
+    assert_eq!(
+        format_steps(&plan.plan.steps),
+        ["delete DisaggregatedSetRoleScaler pd-a"]
+    );
+    assert_eq!((reasons(&plan), plan.plan.requeue_after), (vec![], None));
 }
 
 #[test]

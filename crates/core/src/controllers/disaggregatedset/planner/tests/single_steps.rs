@@ -282,6 +282,17 @@ fn unschedulable_group_above_max_surge_causes_a_fallback_step() {
 }
 
 #[test]
+fn outage_releases_the_last_ready_group_for_an_unschedulable_group_above_max_surge() {
+    // Neither revision has a ready group of both roles.
+    let at = |target| State {
+        unschedulable: &[1],
+        ..state("1/2", (0, 1), ready("0/1"), some_ready(target, "1/0"))
+    };
+    at("1/1").assert_blocked();
+    at("1/2").assert_step(Fallback, "0/0", "1/2");
+}
+
+#[test]
 fn immediate_policy_resizes_the_target_within_the_rollout_budget() {
     let at = |sizes, old, target| State {
         policy: ScaleDownPolicy::Immediate,
@@ -413,6 +424,18 @@ fn unready_revision_drains_before_newer_ones() {
     assert_eq!(chosen(&unready), (Some(1), vec![0], vec![1]));
     let both_ready = with_older_revision(&newest, "4", ready("2"));
     assert_eq!(chosen(&both_ready), (Some(0), vec![1], vec![1]));
+}
+
+#[test]
+fn drained_revision_does_not_affect_the_step() {
+    // The second role grows, although not beyond its size in the drained revision.
+    let newest = State {
+        baseline: "8/4",
+        ..state("2/8", (0, 1), ready("8/4"), ready("0/0"))
+    };
+    let with_drained = with_older_revision(&newest, "8/8", ready("0/0"));
+    assert_eq!(chosen(&with_drained), chosen(&newest.rollout()));
+    assert_eq!(chosen(&with_drained).1, [2, 4]);
 }
 
 #[test]

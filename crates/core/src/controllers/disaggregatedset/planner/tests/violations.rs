@@ -48,3 +48,16 @@ fn unsafe_steps_are_rejected() {
         assert_eq!(check(rollout, &step), expected, "{step:?}");
     }
 }
+
+#[test]
+fn step_without_a_count_for_every_role_is_rejected() {
+    for (old, target) in [(vec![4], vec![1, 1]), (vec![4, 4], vec![1])] {
+        let step = Step {
+            kind: Ordinary,
+            active: Some(0),
+            old,
+            target,
+        };
+        assert_eq!(check(&rollout(1, 4, 0), &step), Err(Direction), "{step:?}");
+    }
+}

@@ -106,9 +106,15 @@ fn rollout_respects_max_unavailable_whichever_old_groups_are_broken() {
 
 #[test]
 fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
-    for (surge, expected) in [(1, false), (2, true)] {
+    // Replacing revision 3 is a rollback, which does not keep unready old groups.
+    for (old, surge, expected) in [
+        ("1", 1, false),
+        ("1", 2, true),
+        ("3", 1, false),
+        ("3", 2, true),
+    ] {
         // The old groups of `x` are broken, but the StatefulSet removes those of `y` first.
-        let mut slice = running("1", 2, 2);
+        let mut slice = running(old, 2, 2);
         slice.revision = "2".into();
         slice.children.extend(running("2", surge, 4).children);
         slice.child("2-a").has_unschedulable_pod = true;
@@ -118,6 +124,31 @@ fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedu
         let waits = matches!(events[..], [SliceEvent::DrainBlocked { .. }]);
         assert_eq!((falls_back, waits), (expected, !expected), "{events:?}");
     }
+}
+
+#[test]
+fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
+    // Draining a broken group of `x` would remove the only ready group of `y`.
+    let mut slice = running("1", 2, 3);
+    for leaf in &mut slice.roles[0].leaves {
+        leaf.limits = RoleLimits::DEFAULT;
+    }
+    slice.revision = "2".into();
+    slice.children.extend(running("2", 0, 0).children);
+    slice.roles.push(role("b", 0));
+    slice.children.push(child("2", "b", 0, 0));
+    let roles = vec!["a/x".to_owned(), "a/y".to_owned()];
+    assert_eq!(plan(&slice).events, [SliceEvent::BootstrapSurge { roles }]);
+}
+
+#[test]
+fn sub_role_whose_groups_are_all_ready_is_not_unschedulable() {
+    // Only the group of `x` is unready.
+    let mut slice = running("2", 1, 1);
+    slice.child("2-a").has_unschedulable_pod = true;
+    let rollout = planner_input(&slice).1.unwrap();
+    let actual = Vec::from_iter(rollout.roles.iter().map(|role| role.is_unschedulable));
+    assert_eq!(actual, [true, false]);
 }
 
 #[test]
