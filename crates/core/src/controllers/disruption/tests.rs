@@ -17,15 +17,19 @@ fn lws(policy: Value) -> Arc<Lws> {
     Arc::new(lws)
 }
 
-/// Reconciles 10 groups, and returns the steps and the reason of the condition.
-fn reconcile(policy: Value, pdbs: &[Value]) -> (Vec<Step>, String) {
+fn observe(policy: Value, pdbs: &[Value]) -> Option<Budgets> {
     let (lws, mut cache) = (lws(policy), Cache::default());
     for pdb in pdbs {
         let mut pdb: PodDisruptionBudget = serde_json::from_value(pdb.clone()).unwrap();
         pdb.metadata.namespace = Some(lws.key().namespace.to_string());
         cache.apply_pdbs(Change::Applied(pdb.into()));
     }
-    let (budgets, mut conditions) = (Budgets::for_lws(&lws, &cache), Vec::new());
+    Budgets::for_lws(&lws, &cache)
+}
+
+/// Reconciles 10 groups, and returns the steps and the reason of the condition.
+fn reconcile(policy: Value, pdbs: &[Value]) -> (Vec<Step>, String) {
+    let (budgets, mut conditions) = (observe(policy, pdbs), Vec::new());
     update_condition(budgets.as_ref(), &mut conditions, Timestamp::UNIX_EPOCH);
     let steps = budgets.map(|budgets| budgets.plan(|_| Some(10)));
     (
@@ -104,6 +108,26 @@ fn pdb_is_deleted_with_the_policy_but_kept_for_a_malformed_policy() {
     assert_eq!((reasons(&steps), &*reason), (vec![Reason::PdbObsolete], ""));
     let (steps, reason) = reconcile(json!({"minAvailable": "x"}), &[owned(json!({}))]);
     assert_eq!((reasons(&steps), &*reason), (vec![], "InvalidPolicy"));
+}
+
+#[test]
+fn condition_is_true_only_while_a_pdb_selects_the_leaders() {
+    let pdb = |name: &str, selector: Value| json!({"metadata": {"name": name}, "spec": {"selector": selector}});
+    for (pdbs, status, message) in [
+        (vec![owned(json!({}))], "True", "Evictions are limited"),
+        (vec![pdb("mine", json!({}))], "True", "mine selects leaders"),
+        (vec![], "False", "demo-groups is not created yet"),
+        (
+            vec![pdb("demo-groups", Value::Null)],
+            "False",
+            "demo-groups already exists",
+        ),
+    ] {
+        let (budgets, mut conditions) = (observe(one_at_a_time(), &pdbs), Vec::new());
+        update_condition(budgets.as_ref(), &mut conditions, Timestamp::UNIX_EPOCH);
+        assert_eq!(conditions[0].status, status, "{message}");
+        assert!(conditions[0].message.contains(message), "{conditions:?}");
+    }
 }
 
 #[test]

@@ -116,6 +116,14 @@ fn create_records_its_event_and_version() {
 }
 
 #[test]
+fn create_requests_the_whole_object_only_to_upgrade_managed_fields() {
+    for (upgrade, is_metadata_only) in [(false, true), (true, false)] {
+        let request = Executor::new(vec![create("x", upgrade)]).next_request();
+        assert_eq!(request.unwrap().reads_metadata_only(), is_metadata_only);
+    }
+}
+
+#[test]
 fn existing_owned_object_is_accepted_without_an_event() {
     let steps = vec![create("x", false), create("y", false)];
     let mut executor = fail_first(steps, ErrorKind::AlreadyExists);

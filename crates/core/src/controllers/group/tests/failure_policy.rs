@@ -280,6 +280,18 @@ fn status_names_the_first_crash_without_a_policy() {
 }
 
 #[test]
+fn failure_is_not_reported_again_when_its_backoff_ends() {
+    let mut fixture = running(Value::Null);
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 30}}}));
+    fixture.restart("x-0-1");
+    assert_eq!(fixture.reconcile("x-0").plan.failure.unwrap().pod, "x-0-1");
+    fixture.now_seconds = 30;
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.writes(), COUNT_AND_DELETE);
+    assert_eq!(result.plan.failure, None);
+}
+
+#[test]
 fn deleted_leader_is_a_recent_failure_only_if_it_was_disrupted() {
     let mut fixture = running(Value::Null);
     fixture.terminate(Kind::Pod, "x-0");

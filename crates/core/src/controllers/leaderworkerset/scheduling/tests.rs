@@ -12,9 +12,11 @@ use k8s_openapi::api::scheduling::v1beta1 as api;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
+use crate::cache::{Cache, Change};
+use crate::controllers::leaderworkerset::adoption::Orphans;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, cached_map, default_lws, demo_with, reconcile, reconcile_with, rejecting,
-    two_ready_groups, without_children,
+    NOW, Reconciled, cached_map, default_lws, demo_with, leader, reconcile, reconcile_with,
+    rejecting, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::native;
@@ -461,5 +463,29 @@ fn missing_parent_workload_or_unsupported_scheduling_level_blocks_the_leaders() 
             ["create ControllerRevision revision_missing"]
         );
         assert_eq!(reason(&result), expected);
+    }
+}
+
+#[test]
+fn workload_name_is_inherited_only_from_a_restored_leader_that_is_not_terminating() {
+    let earlier = workload_name(&demo_with(json!({"metadata": {"uid": "earlier-uid"}})));
+    for (name, worker_index, deleted, is_inherited) in [
+        ("demo-0", "0", None, true),
+        ("demo-0", "0", Some(NOW), false),
+        ("demo-0-1", "1", None, false),
+    ] {
+        let labels = json!({label::NAME: "demo", label::WORKER_INDEX: worker_index});
+        let mut pod = leader(name, labels, true);
+        pod.meta.annotations = cached_map(json!({annotation::WORKLOAD_NAME: earlier}));
+        pod.meta.deletion_timestamp = deleted;
+        let (mut snapshot, mut cache) = (new_lws("{}"), Cache::default());
+        cache.apply_pods(Change::Applied(pod));
+        snapshot.orphans = Orphans::observe(snapshot.lws.key(), &cache);
+        let created = reconcile(&snapshot).body("Workload");
+        assert_eq!(
+            created["metadata"]["name"] == earlier,
+            is_inherited,
+            "{name} {deleted:?}"
+        );
     }
 }

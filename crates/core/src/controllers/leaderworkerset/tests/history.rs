@@ -10,8 +10,8 @@ use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, add_group, body, converged, demo_with, key_of, merged, reconcile, revision, running,
-    two_ready_groups,
+    Replicas, add_group, body, cached_map, converged, demo_with, key_of, merged, reconcile,
+    revision, running, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
 use crate::model::Lws;
@@ -69,6 +69,30 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
             steps.first().map(|step| body(&step.intent)),
             expected.map(|number| json!({"revision": number, "metadata": metadata}))
         );
+    }
+}
+
+/// Version 0.1.0 stored `&` unescaped, so a patch would change the immutable data. Its revisions
+/// lack the annotation that records placement.
+#[test]
+fn revision_is_not_renumbered_if_its_data_may_be_unescaped() {
+    for (command, is_legacy, is_renumbered) in [
+        ("a && b", false, true),
+        ("a", true, true),
+        ("a && b", true, false),
+    ] {
+        let worker = json!({"spec": {"containers": [{"name": "worker", "args": [command]}]}});
+        let lws = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": worker}}}));
+        let mut snapshot = converged(two_ready_groups(lws));
+        if is_legacy {
+            Arc::make_mut(&mut snapshot.revisions[0]).meta.annotations = cached_map(json!({}));
+        }
+        snapshot.revisions.push(revision(&with_size(9), "old", 4));
+        let steps = reconcile(&snapshot).status_plan.steps;
+        let is_patched = steps
+            .iter()
+            .any(|step| step.reason == Reason::RevisionDiffers);
+        assert_eq!(is_patched, is_renumbered, "{command} {is_legacy}");
     }
 }
 

@@ -5,12 +5,14 @@
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
-use lws_api::names::{annotation, label};
+use std::sync::Arc;
+
+use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, body, default_lws, demo_with, leader, leader_sts, merged, reconcile, running,
-    service, stateful_set,
+    NOW, Replicas, body, cached_map, default_lws, demo_with, leader, leader_sts, merged, reconcile,
+    running, service, stateful_set,
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
@@ -177,6 +179,26 @@ fn leader_without_a_worker_stateful_set_is_reported_as_lacking_one() {
 }
 
 #[test]
+fn leader_whose_workers_wait_for_it_is_not_reported_as_lacking_them() {
+    for (gate, topology, node, expected) in [
+        (Some(REPLACEMENT_GATE), "", "", None),
+        (None, "rack", "", None),
+        (None, "rack", "n", Some(Kind::StatefulSet)),
+    ] {
+        let mut snapshot = running(default_lws(), Replicas(2).partition(0), "n");
+        snapshot.stateful_sets.clear();
+        let pod = Arc::make_mut(&mut snapshot.leaders[0]);
+        pod.gates = gate.into_iter().map(Into::into).collect();
+        pod.node = node.into();
+        pod.meta.annotations =
+            cached_map(json!({annotation::SIZE: "3", annotation::EXCLUSIVE_TOPOLOGY: topology}));
+        let mut owners = incomplete_owners(&snapshot, &Cache::default());
+        let missing = owners.remove(&snapshot.leaders[0].meta.uid);
+        assert_eq!(missing, expected, "{gate:?} {topology:?} {node:?}");
+    }
+}
+
+#[test]
 fn replica_set_with_too_few_leaders_is_reported_as_lacking_pods() {
     for (replicas, expected) in [(0, None), (1, Some(Kind::Pod))] {
         let (lws, mut cache) = (default_lws(), Cache::default());
@@ -230,9 +252,35 @@ fn adopts_and_deletes_only_claims_that_this_lws_used() {
             owned_by(scaled_down(), json!([owner("StatefulSet", "db", true)])),
             None,
         ),
+        // The garbage collector is about to delete the claim of an earlier LWS with this name.
+        (
+            owned_by(
+                scaled_down(),
+                json!([owner("LeaderWorkerSet", "demo", true)]),
+            ),
+            None,
+        ),
     ] {
         let step = step_for(Kind::PersistentVolumeClaim, &claim);
         assert_eq!(step.map(|step| step.reason), expected, "{claim}");
+    }
+}
+
+#[test]
+fn only_claims_of_desired_groups_are_marked_for_deletion_on_scale_down() {
+    for (index, expected) in [("1", json!("demo-uid")), ("2", Value::Null)] {
+        let sts = owner("StatefulSet", &format!("demo-{index}"), true);
+        let claim = owned_by(
+            labeled(&format!("data-demo-{index}-1"), index),
+            json!([sts]),
+        );
+        let patch = body(
+            &step_for(Kind::PersistentVolumeClaim, &claim)
+                .unwrap()
+                .intent,
+        );
+        let annotations = &patch["metadata"]["annotations"];
+        assert_eq!(annotations[annotation::DELETE_WHEN_SCALED], expected);
     }
 }
 
