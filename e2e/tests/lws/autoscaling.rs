@@ -116,7 +116,9 @@ async fn check_scaling_by_leader_cpu(ctx: &TestContext, set: LwsBuilder) -> Resu
     ctx.create(autoscaler).await?;
     wait_for_replicas(ctx, 3).await?;
 
-    report_usage(ctx, "demo", 10).await?;
+    // The autoscaler can read the metrics before the first leader's 150m is replaced. The average
+    // must then stay within its 10% tolerance of the target, or it would add a fourth group.
+    report_usage(ctx, "demo", 2).await?;
     wait_for_replicas(ctx, 1).await?;
     let state = ctx.state();
     let versions = state.versions(Kind::Lws);
