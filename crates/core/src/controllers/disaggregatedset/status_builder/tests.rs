@@ -374,6 +374,16 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
 }
 
 #[test]
+fn child_of_a_removed_slice_does_not_stall_the_set() {
+    let conditions = [condition(STALLED, "True", "ChildReason", 1)];
+    let reported = json!({"status": {"observedGeneration": 1, "conditions": conditions}});
+    let removed = patched(&sized(1, "new", "a", (2, 1, 2)), reported);
+    let spec = json!({"roles": [role("a", json!({}))]});
+    let status = status(spec, json!({}), vec![ready("new", "a", 2), removed]);
+    assert!(find_true(&status.conditions, STALLED).is_none());
+}
+
+#[test]
 fn reports_why_a_child_or_scaler_cannot_be_created() {
     for (mode, is_name_taken, expected) in [
         ("Static", false, "-a: exceeded quota"),
