@@ -135,13 +135,15 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use lws_api::names::{REPLACEMENT_GATE, annotation, label};
     use serde_json::json;
 
     use super::*;
     use crate::cache::Change;
     use crate::controllers::leaderworkerset::tests::fixture::{
-        default_lws, leader, service, two_ready_groups,
+        NOW, cached_map, default_lws, demo_with, leader, service, two_ready_groups,
     };
+    use crate::model::wire;
     use crate::resources::service::replica_service;
 
     #[test]
@@ -182,6 +184,42 @@ mod tests {
             Arc::make_mut(sts).status.available = 0;
         }
         assert_eq!(observed, expected);
+    }
+
+    #[test]
+    fn pods_are_listed_only_for_a_gated_leader_and_exclude_foreign_and_stuck_ones() {
+        let lws = demo_with(json!({"spec": {"groupIdentity": "Hash"}}));
+        let mut cache = Cache::default();
+        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
+        let status = json!({"conditions": [{"type": "Ready", "status": "Unknown"}]});
+        let node = json!({"metadata": {"name": "lost"}, "status": status});
+        let node: wire::Node = serde_json::from_value(node).unwrap();
+        cache.apply_nodes(Change::Applied(node.into()));
+        let [running, foreign, mut stuck, mut gated] = [
+            "demo-running",
+            "foreign",
+            "demo-stuck",
+            "demo-gated",
+        ]
+        .map(|name| {
+            let labels =
+                json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: name});
+            let mut pod = leader(name, labels, false);
+            pod.meta.annotations = cached_map(json!({annotation::GROUP_IDENTITY: "Hash"}));
+            pod
+        });
+        stuck.node = "lost".into();
+        stuck.meta.deletion_timestamp = Some(NOW);
+        gated.gates = [REPLACEMENT_GATE.into()].into();
+        for pod in [running, foreign, stuck] {
+            cache.apply_pods(Change::Applied(pod));
+        }
+        assert_eq!(observe(lws.key(), &cache).unwrap().pods, []);
+
+        cache.apply_pods(Change::Applied(gated));
+        let pods = observe(lws.key(), &cache).unwrap().pods;
+        let names: BTreeSet<_> = pods.iter().map(|pod| &*pod.key().name).collect();
+        assert_eq!(names, ["demo-gated", "demo-running"].into());
     }
 
     #[test]

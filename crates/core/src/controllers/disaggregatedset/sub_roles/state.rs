@@ -275,6 +275,21 @@ mod tests {
     }
 
     #[test]
+    fn scale_down_costs_a_ready_group_unless_the_highest_ordinal_is_unready() {
+        let child = with_sub_roles(json!({ds_annotation::SUBROLE_REPLICAS: r#"{"x":3}"#}));
+        for (unready, expected) in [(0, 1), (1, 1), (2, 2)] {
+            let groups = (0..3).map(|ordinal| Group {
+                is_ready: ordinal != unready,
+                ..labeled_group("c", ordinal, &["x"])
+            });
+            let observation = current_observation(3, groups.collect());
+            let state = SubRoleState::new(&child, &observation).expect("valid annotations");
+            let floor = state.floor_at(&counts(r#"{"x":2}"#).expect("counts"));
+            assert_eq!(floor.get("x"), expected, "ordinal {unready} is unready");
+        }
+    }
+
+    #[test]
     fn only_ready_groups_with_consistent_labels_count() {
         let broken = Group {
             is_ready: false,
