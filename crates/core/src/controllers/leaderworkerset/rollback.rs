@@ -8,14 +8,16 @@
 
 use lws_api::names::label;
 
+use super::revision;
 use super::snapshot::Snapshot;
 
 /// Returns whether old leaders exist and all of them have a revision that was created after the
 /// current one. A restored revision keeps its creation time, unlike its number.
 pub(super) fn is_rollback(snapshot: &Snapshot, revision_key: &str) -> bool {
     let created = |key: &str| {
-        let revision = snapshot.revisions.iter().find(|found| found.key() == key)?;
-        revision.meta.creation_timestamp
+        // The revisions of StatefulSets have the same key, but are created with each group.
+        let found = revision::by_key(&snapshot.revisions, &snapshot.lws.meta.uid, key)?;
+        found.meta.creation_timestamp
     };
     let Some(restored) = created(revision_key) else {
         return false;

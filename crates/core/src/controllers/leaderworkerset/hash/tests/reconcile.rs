@@ -506,6 +506,12 @@ fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
     for (revision, second) in snapshot.revisions.iter_mut().zip([1, outdated_created]) {
         Arc::make_mut(revision).meta.creation_timestamp = Some(time(second).parse().unwrap());
     }
+    // The revision of a worker StatefulSet has its group's key, but must not date that revision.
+    let mut of_workers = revision(&snapshot.lws, "r0", 1);
+    let meta = &mut Arc::make_mut(&mut of_workers).meta;
+    meta.controller_ref.as_mut().unwrap().uid = "workers-uid".into();
+    meta.creation_timestamp = Some(time(9).parse().unwrap());
+    snapshot.revisions.insert(0, of_workers);
     let deployment = reconcile(&snapshot).body("Deployment");
     deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"].clone()
 }
