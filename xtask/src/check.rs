@@ -75,6 +75,6 @@ fn rustdoc() -> Result<()> {
 }
 
 fn run_tool(tool: Tool, arguments: &[&str]) -> Result<()> {
-    let mut command = Command::new(Tools::ensure_one(tool, Progress::stderr())?);
+    let mut command = Command::new(Tools::ensure_one(tool, Progress::Lines)?);
     repository::run(command.args(arguments).current_dir(repository::root()))
 }

@@ -118,7 +118,7 @@ fn parse_version(name: &str) -> Result<Kubernetes, String> {
 }
 
 fn up(mut options: Options) -> Result<()> {
-    options.progress = Progress::stderr();
+    options.progress = Progress::Lines;
     options.interrupt = Interrupt::on_signal()?;
     let cluster = Cluster::up(&options)?;
     let (name, kubeconfig) = (cluster.name(), cluster.kubeconfig().display());

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use lws_api::names::label::GROUP_INDEX;
 use lws_testenv::{
-    Cluster, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions, Options,
-    Progress, Target, Tools,
+    Cache, Cluster, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions, Options,
+    Progress, Target, Tools, run_logged,
 };
 
 use crate::demo::uids::Uids;
@@ -33,6 +33,7 @@ it: see --webhook-host.";
 
 /// Name of the local cluster.
 const CLUSTER: &str = "demo";
+const STEPS: usize = 5;
 const EXAMPLE: &str = "examples/nginx/lws.yaml";
 const LWS_NAME: &str = "leaderworkerset-sample";
 const DELETED_WORKER: &str = "leaderworkerset-sample-0-1";
@@ -87,30 +88,49 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 
 /// Runs the demo on a temporary cluster.
 fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
-    heading("1. A control plane on this machine");
-    let mut options = Options::new(CLUSTER);
-    options.kubernetes = Tools::prebuilt_version()?;
-    // Print whole lines, because Cargo's progress bar redraws the last line at the same time.
-    options.progress = Progress::Lines;
-    options.interrupt = interrupt.clone();
-    let starting = thread::spawn(move || Cluster::temporary(&options));
-    let manager = repository::build_manager();
-    let cluster = starting
+    let progress = step(
+        1,
+        "The manager, the plugin and a control plane on this machine",
+    );
+    let kubernetes = Tools::prebuilt_version()?;
+    let cache = Cache::from_env()?;
+    let installing = thread::spawn(move || Tools::ensure(&cache, kubernetes, progress));
+    let manager = build(progress);
+    installing
         .join()
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-    run_steps(&cluster, &manager?, arguments, interrupt)?;
+    let manager = manager?;
+    let cluster = Cluster::temporary(&Options {
+        kubernetes,
+        progress,
+        interrupt: interrupt.clone(),
+        ..Options::new(CLUSTER)
+    })?;
+    run_steps(&cluster, &manager, arguments, interrupt)?;
     println!("\nStopping the cluster.");
     cluster.down()?;
     Ok(())
 }
 
+/// Builds the manager and the plugin, and returns the path of the manager.
+fn build(progress: Progress) -> Result<PathBuf> {
+    let target = repository::target_dir()?;
+    run_logged(
+        &mut lws_testenv::build_binaries(),
+        "building the manager and the plugin".to_owned(),
+        &target.join("demo-build.log"),
+        progress,
+    )?;
+    Ok(target.join("debug/lws-manager"))
+}
+
 /// Runs the demo on the user's cluster and removes everything that it installed.
 fn on_existing_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
-    heading("1. Your cluster");
+    let progress = step(1, "Your cluster, the manager and the plugin");
     let target = Target::external(
         arguments.kubeconfig.as_deref(),
         arguments.context.as_deref(),
-        Progress::stderr(),
+        progress,
     )?;
     // A demo that was killed may have left its manager running.
     Manager::stop_all(&target)?;
@@ -121,7 +141,7 @@ fn on_existing_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<(
         "jsonpath={.clusters[0].cluster.server}",
     ])?;
     println!("API server: {server}");
-    let outcome = run_steps(&target, &repository::build_manager()?, arguments, interrupt);
+    let outcome = run_steps(&target, &build(progress)?, arguments, interrupt);
     println!("\nRemoving the demo's objects from your cluster.");
     let removed = Installation::remove_from(&target);
     outcome?;
@@ -134,7 +154,7 @@ fn run_steps(
     arguments: &Arguments,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    heading("2. CRDs, webhooks and the manager");
+    step(2, "CRDs, webhooks and the manager");
     let options = InstallationOptions {
         webhook_host: arguments.webhook_host.clone(),
         ..InstallationOptions::default()
@@ -151,7 +171,7 @@ fn run_steps(
         manager.log().display()
     );
 
-    heading("3. A LeaderWorkerSet of two groups of three pods");
+    step(3, "A LeaderWorkerSet of two groups of three pods");
     let example = repository::root().join(EXAMPLE).display().to_string();
     print!("{}", target.kubectl(&["apply", "-f", &example])?);
     wait_until(&manager, interrupt, &format!("{LWS_NAME} is ready"), || {
@@ -159,7 +179,10 @@ fn run_steps(
     })?;
     show(target, "lws,sts,pods,svc")?;
 
-    heading("4. One worker is deleted: its group is recreated, and the other group keeps running");
+    step(
+        4,
+        "One worker is deleted: its group is recreated, and the other group keeps running",
+    );
     let before = Uids::read(target, LWS_NAME)?;
     println!("$ kubectl delete pod {DELETED_WORKER}");
     print!("{}", target.kubectl(&["delete", "pod", DELETED_WORKER])?);
@@ -172,7 +195,10 @@ fn run_steps(
     let plugin = binary.with_file_name("kubectl-lws");
     show_status(target, &plugin, LWS_NAME)?;
 
-    heading("5. A DisaggregatedSet rolls out a new image to both of its roles");
+    step(
+        5,
+        "A DisaggregatedSet rolls out a new image to both of its roles",
+    );
     rollout::show(target, &plugin, &manager, interrupt)?;
 
     if !arguments.exit {
@@ -241,7 +267,7 @@ fn wait_for_interrupt(
     interrupt: &Interrupt,
     commands: &[&str],
 ) -> Result<()> {
-    heading("6. Your turn");
+    println!("\n== Your turn");
     println!("In another terminal:\n");
     for line in shell_setup(target) {
         println!("  {line}");
@@ -275,6 +301,11 @@ fn shell_setup(target: &Target) -> Vec<String> {
     ]
 }
 
-fn heading(text: &str) {
-    println!("\n== {text}");
+/// Prints the heading of a step and returns the style of its progress lines.
+fn step(number: usize, title: &str) -> Progress {
+    println!("\n== {number}. {title}");
+    Progress::Step {
+        number,
+        total: STEPS,
+    }
 }

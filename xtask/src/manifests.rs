@@ -45,7 +45,7 @@ pub fn check_committed() -> Result<()> {
 }
 
 fn render() -> Result<Files> {
-    let kubectl = Tools::ensure_one(Tool::Kubectl, Progress::stderr())?;
+    let kubectl = Tools::ensure_one(Tool::Kubectl, Progress::Lines)?;
     let mut command = Command::new(kubectl);
     command
         .arg("kustomize")

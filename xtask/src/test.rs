@@ -137,11 +137,11 @@ impl Suite {
                 });
             }
             Self::RealNode => report.step("real node", |report| {
-                prepare_real_node(Progress::stderr())?;
+                prepare_real_node(Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "real_node::"])
             }),
             Self::Vllm => report.step("vLLM", |report| {
-                Vllm::prepare(Progress::stderr())?;
+                Vllm::prepare(Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "vllm::"])
             }),
             Self::Failover => report.step("failover", |report| {
@@ -161,16 +161,16 @@ impl Suite {
                 }
             }
             Self::Kueue => report.step("Kueue", |report| {
-                Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
+                Tools::ensure_one(Tool::Kueue, Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "kueue::"])
             }),
             Self::CertManager => report.step("cert-manager", |report| {
-                Tools::ensure(&Cache::from_env()?, newest, Progress::stderr())?;
-                Tools::ensure_one(Tool::CertManager, Progress::stderr())?;
+                Tools::ensure(&Cache::from_env()?, newest, Progress::Lines)?;
+                Tools::ensure_one(Tool::CertManager, Progress::Lines)?;
                 report.tests(e2e(&["packaging"])?.args(["--ignored", "cert_manager::"]))
             }),
             Self::Monitoring => report.step("monitoring", |report| {
-                Tools::ensure_one(Tool::Promtool, Progress::stderr())?;
+                Tools::ensure_one(Tool::Promtool, Progress::Lines)?;
                 report.tests(e2e(&["packaging"])?.args(["--ignored", "monitoring::"]))
             }),
             Self::Simulation => {
@@ -212,7 +212,7 @@ fn on_dedicated_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
     Tools::ensure(
         &Cache::from_env()?,
         Kubernetes::default(),
-        Progress::stderr(),
+        Progress::Lines,
     )?;
     report.tests(e2e(&["own_cluster"])?.args(filter))
 }
@@ -220,7 +220,7 @@ fn on_dedicated_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
 fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Command) -> Result<()> {
     let mut options = Options::new(&name_in_checkout(CLUSTER));
     options.kubernetes = version;
-    options.progress = Progress::stderr();
+    options.progress = Progress::Lines;
     options.interrupt = report.interrupt.clone();
     stop_stale_cluster(&options.name)?;
     let cluster = Cluster::temporary(&options)?;

@@ -183,7 +183,7 @@ impl Cluster {
             Health::Broken(reason) if !cluster.is_in_use() => {
                 options
                     .progress
-                    .step(&format!("cluster {name}: cleaning up ({reason})"));
+                    .report(&format!("cluster {name}: cleaning up ({reason})"));
                 cluster.tear_down()?;
             }
             Health::Healthy if owner.is_none() => {

@@ -87,11 +87,11 @@ pub(crate) fn lock(path: &Path) -> Result<File> {
 /// Creates `dir` unless it exists. `populate` fills a temporary directory, which is renamed only
 /// on success.
 pub(crate) fn create_once(dir: &Path, populate: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
-    let _lock = lock(&dir.with_extension("lock"))?;
+    let _lock = lock(&dir.with_added_extension("lock"))?;
     if dir.is_dir() {
         return Ok(());
     }
-    let partial = dir.with_extension("partial");
+    let partial = dir.with_added_extension("partial");
     remove(&partial)?;
     populate(&partial)?;
     rename(&partial, dir)

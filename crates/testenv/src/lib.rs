@@ -52,6 +52,6 @@ pub use process::ResourceUsage;
 pub use progress::Progress;
 pub use release::ReleaseBuild;
 pub use target::Target;
-pub use tools::{Tool, Tools};
+pub use tools::{Tool, Tools, run_logged};
 pub use vllm::{Recovery, Stream, Vllm};
 pub use workspace::{build_binaries, cargo, clear_package_env, name_in_checkout, workspace_root};

@@ -1,10 +1,11 @@
 //! Reports the progress of slow operations on stderr.
+//!
+//! Tasks run concurrently, so each report is a whole line that names its task.
 
-use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-const LINE_INTERVAL: Duration = Duration::from_secs(15);
-const LIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a long task reports that it is still running.
+const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The style of progress output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,40 +13,35 @@ pub enum Progress {
     /// No output.
     #[default]
     Quiet,
-    /// One line per step, repeated periodically for long tasks.
+    /// One line per report.
     Lines,
-    /// One line per step, updated in place for long tasks.
-    Live,
+    /// One line per report, starting with the number of the command's current step.
+    Step {
+        /// The current step, counted from 1.
+        number: usize,
+        /// The number of steps.
+        total: usize,
+    },
 }
 
 impl Progress {
-    /// Returns `Live` on a terminal outside CI, and `Lines` otherwise.
-    pub fn stderr() -> Self {
-        let ci = std::env::var("CI").is_ok_and(|value| value == "true");
-        if io::stderr().is_terminal() && !ci {
-            Self::Live
-        } else {
-            Self::Lines
-        }
-    }
-
-    /// Reports a step.
-    pub fn step(self, message: &str) {
-        if self != Self::Quiet {
-            eprintln!("  {message}");
+    /// Prints one line.
+    pub fn report(self, message: &str) {
+        match self {
+            Self::Quiet => {}
+            Self::Lines => eprintln!("  {message}"),
+            Self::Step { number, total } => eprintln!("  [{number}/{total}] {message}"),
         }
     }
 
     /// Starts reporting a long task.
     pub(crate) fn start_task(self, message: String) -> Task {
-        if self == Self::Lines {
-            eprintln!("  {message}");
-        }
+        self.report(&message);
         Task {
             progress: self,
             message,
             start: Instant::now(),
-            last_printed: None,
+            last_report: Instant::now(),
         }
     }
 }
@@ -55,47 +51,27 @@ pub(crate) struct Task {
     progress: Progress,
     message: String,
     start: Instant,
-    last_printed: Option<Instant>,
+    last_report: Instant,
 }
 
 impl Task {
-    /// Prints the elapsed time, at most once per interval.
-    pub(crate) fn tick(&mut self) {
-        let interval = match self.progress {
-            Progress::Quiet => return,
-            Progress::Lines => LINE_INTERVAL,
-            Progress::Live => LIVE_INTERVAL,
-        };
-        if self.last_printed.unwrap_or(self.start).elapsed() < interval {
+    /// Prints the elapsed time and what the task is doing, at most once per interval.
+    pub(crate) fn tick(&mut self, detail: impl FnOnce() -> Option<String>) {
+        if self.last_report.elapsed() < INTERVAL {
             return;
         }
-        self.last_printed = Some(Instant::now());
-        let seconds = self.start.elapsed().as_secs();
-        match self.progress {
-            Progress::Quiet => {}
-            Progress::Lines => eprintln!("  {} ({seconds} s so far)", self.message),
-            Progress::Live => self.overwrite(&format!("{} ({seconds} s)", self.message)),
-        }
+        self.last_report = Instant::now();
+        let (message, seconds) = (&self.message, self.start.elapsed().as_secs());
+        self.progress.report(&match detail() {
+            Some(detail) => format!("{message} ({seconds} s so far): {detail}"),
+            None => format!("{message} ({seconds} s so far)"),
+        });
     }
 
     /// Prints the total time.
     pub(crate) fn done(self) {
-        let seconds = self.start.elapsed().as_secs();
-        let line = format!("{}: done in {seconds} s", self.message);
-        match self.progress {
-            Progress::Quiet => {}
-            Progress::Lines => eprintln!("  {line}"),
-            Progress::Live => {
-                self.overwrite(&line);
-                eprintln!();
-            }
-        }
-    }
-
-    fn overwrite(&self, line: &str) {
-        let mut stderr = io::stderr().lock();
-        // A closed stderr must not fail the task.
-        let _ = write!(stderr, "\r\x1b[2K  {line}");
-        let _ = stderr.flush();
+        let (message, seconds) = (&self.message, self.start.elapsed().as_secs());
+        self.progress
+            .report(&format!("{message}: done in {seconds} s"));
     }
 }

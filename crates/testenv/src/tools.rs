@@ -13,6 +13,7 @@ mod go;
 
 use std::env;
 use std::fs::File;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -285,35 +286,35 @@ impl Tools {
         Ok(format!("{:?}", paths?))
     }
 
+    /// Downloads all packages concurrently, while it builds the Go tools one after another.
     fn install(&self, tools: &[Tool], progress: Progress) -> Result<()> {
+        let mut packages = Vec::new();
+        let mut modules = Vec::new();
         for tool in tools {
-            let path = self.path(*tool)?;
-            if path.is_file() {
-                continue;
-            }
-            let _lock = self.lock(progress)?;
-            // Another process may have installed it while this one waited.
-            if path.is_file() {
+            if self.path(*tool)?.is_file() {
                 continue;
             }
             match tool.package(self.version) {
-                Some(package) => package.install(&self.cache, progress)?,
-                None => tool
-                    .module(self.version)?
-                    .build(&self.cache, tool.name(), progress)?,
+                Some(package) if packages.contains(&package) => {}
+                Some(package) => packages.push(package),
+                None => modules.push((tool.module(self.version)?, tool.name())),
             }
         }
-        Ok(())
-    }
-
-    fn lock(&self, progress: Progress) -> Result<File> {
-        let path = self.cache.binaries("lock");
-        let lock = files::lock_file(&path)?;
-        if lock.try_lock().is_err() {
-            progress.step("waiting for another process that is installing tools");
-            lock.lock().map_err(files::error("lock", &path))?;
-        }
-        Ok(lock)
+        thread::scope(|scope| {
+            let downloads: Vec<_> = packages
+                .iter()
+                .map(|package| scope.spawn(|| package.install(&self.cache, progress)))
+                .collect();
+            for (module, name) in modules {
+                module.build(&self.cache, name, progress)?;
+            }
+            for download in downloads {
+                download
+                    .join()
+                    .unwrap_or_else(|panic| resume_unwind(panic))?;
+            }
+            Ok(())
+        })
     }
 }
 
@@ -326,8 +327,12 @@ fn is_on_path(program: &str) -> bool {
     env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
-/// Runs a long command and reports its progress. The log is kept only if the command fails.
-pub(crate) fn run_logged(
+/// Runs a long command and reports the latest line of its output as progress. The log is kept only
+/// if the command fails.
+///
+/// # Errors
+/// When the command cannot start or fails. The error includes the end of the log.
+pub fn run_logged(
     command: &mut Command,
     task: String,
     log: &Path,
@@ -347,12 +352,19 @@ pub(crate) fn run_logged(
         match child.try_wait()? {
             Some(status) if status.success() => break,
             Some(_) => return Err(process::error_with_log(&format!("{task} failed"), log)),
-            None => report.tick(),
+            None => report.tick(|| last_line(log)),
         }
         thread::sleep(Duration::from_millis(200));
     }
     report.done();
     files::remove(log)
+}
+
+/// Returns the last line of a log, shortened to fit a progress line.
+fn last_line(log: &Path) -> Option<String> {
+    let tail = process::tail(log);
+    let line = tail.lines().last()?.trim();
+    Some(line.chars().take(60).collect())
 }
 
 #[cfg(test)]

@@ -191,7 +191,7 @@ impl Vllm {
         let start = Instant::now();
         let report = |stage: &str| {
             let elapsed = start.elapsed();
-            progress.step(&format!("{:5.1} s  {stage}", elapsed.as_secs_f64()));
+            progress.report(&format!("{:5.1} s  {stage}", elapsed.as_secs_f64()));
             elapsed
         };
         let wait_for = |stage, condition: &dyn Fn() -> Result<bool>| {

@@ -33,7 +33,7 @@ fn health(target: &Target, kind: Kind, object: &Object) -> Result<String> {
     let script = format!(
         "obj = {object}\nlocal health = (function()\n{check}\nend)()\nio.write(health.status)"
     );
-    let interpreter = Tools::ensure_one(Tool::Glua, Progress::Quiet)?;
+    let interpreter = Tools::ensure_one(Tool::Glua, Progress::Lines)?;
     let output = Command::new(interpreter).args(["-e", &script]).output()?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success() && error.is_empty(), "{error}");

@@ -20,7 +20,7 @@ impl TestContext {
             "apiVersion: v2\nname: demo\nversion: 0.1.0\n",
         )?;
         fs::write(chart.join("templates/set.yaml"), object.into().to_string())?;
-        let output = Command::new(Tools::ensure_one(Tool::Helm, Progress::stderr())?)
+        let output = Command::new(Tools::ensure_one(Tool::Helm, Progress::Lines)?)
             .args(["upgrade", "--install", "demo", "-n", self.namespace()])
             .arg(&chart)
             .args(flags)

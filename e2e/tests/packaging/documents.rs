@@ -129,7 +129,7 @@ pub fn default_chart() -> &'static Documents {
 
 /// Returns the path of a tool, installing it if necessary.
 pub fn tool(tool: Tool) -> PathBuf {
-    Tools::ensure_one(tool, Progress::stderr()).unwrap_or_else(|error| panic!("{error}"))
+    Tools::ensure_one(tool, Progress::Lines).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs a command and returns its stdout. Panics if it fails.

@@ -4,10 +4,9 @@
 use std::io::{self, Write};
 
 use anyhow::Result;
-use lws_testenv::{Interrupt, ManagerOptions, Options, Progress, Vllm};
+use lws_testenv::{Interrupt, ManagerOptions, Options, Vllm};
 
-use super::{Arguments, CLUSTER, heading, show, show_status, wait_for_interrupt};
-use crate::repository;
+use super::{Arguments, CLUSTER, build, show, show_status, step, wait_for_interrupt};
 
 const SUGGESTIONS: [&str; 3] = [
     "kubectl logs vllm-0",
@@ -17,15 +16,14 @@ const SUGGESTIONS: [&str; 3] = [
 
 /// Runs the demo on a temporary cluster with a real node.
 pub fn run(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
-    heading("1. vLLM, a small model and a container runtime");
-    let progress = Progress::stderr();
+    let progress = step(1, "vLLM, a small model and a container runtime");
     println!(
         "vLLM is installed in {}.",
         Vllm::prepare(progress)?.display()
     );
 
-    heading("2. A control plane, a real node and the manager");
-    let binary = repository::build_manager()?;
+    let progress = step(2, "A control plane, a real node and the manager");
+    let binary = build(progress)?;
     let options = Options {
         progress,
         interrupt: interrupt.clone(),
@@ -34,18 +32,18 @@ pub fn run(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     let vllm = Vllm::start(options, ManagerOptions::new(&binary))?;
     let target = vllm.env().target();
 
-    heading("3. One group of examples/vllm/production.yaml, on CPUs");
+    step(3, "One group of examples/vllm/production.yaml, on CPUs");
     target.apply(&vllm.example("production.yaml", 1)?)?;
     println!("Each of the two pods loads half of the model. This takes about a minute.");
     vllm.wait_for_endpoint()?;
     show(target, "lws,pods")?;
     ask(&vllm, "What is the capital of France?")?;
 
-    heading("4. The worker's rank is killed during a request");
+    let progress = step(4, "The worker's rank is killed during a request");
     vllm.fail_rank("SIGKILL", progress)?;
     ask(&vllm, "What is the capital of Italy?")?;
 
-    heading("5. The status names the cause");
+    step(5, "The status names the cause");
     show_status(target, &binary.with_file_name("kubectl-lws"), "vllm")?;
     if !arguments.exit {
         vllm.env()

@@ -17,7 +17,7 @@ const CHECKSUMS: &str = "checksums.txt";
 
 /// Packages the chart as `lws-chart-<version>.tgz`.
 pub fn package_chart(dir: &Path, version: &Version) -> Result<()> {
-    let helm = Tools::ensure_one(Tool::Helm, Progress::stderr())?;
+    let helm = Tools::ensure_one(Tool::Helm, Progress::Lines)?;
     let mut command = Command::new(helm);
     command
         .args(["package", "charts/lws", "--destination"])

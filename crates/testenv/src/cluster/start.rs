@@ -65,7 +65,7 @@ impl Cluster {
             attempt += 1;
             options
                 .progress
-                .step("a port is already in use; retrying with other ports");
+                .report("a port is already in use; retrying with other ports");
         }
     }
 
@@ -83,7 +83,7 @@ impl Cluster {
         state: &mut State,
     ) -> Result<()> {
         let progress = options.progress;
-        progress.step(&format!("cluster {}: starting", self.name));
+        progress.report(&format!("cluster {}: starting", self.name));
         self.prepare(state)?;
         let kubectl = self.layout.kubectl();
         symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(files::error("link", &kubectl))?;
@@ -119,12 +119,12 @@ impl Cluster {
             });
             self.save(state)?;
             self.wait_for_component(component, state)?;
-            progress.step(&format!("{} is running", component.name()));
+            progress.report(&format!("{} is running", component.name()));
         }
         self.add_nodes(options.nodes, state)?;
         state.complete = true;
         self.save(state)?;
-        progress.step(&format!("cluster {}: ready", self.name));
+        progress.report(&format!("cluster {}: ready", self.name));
         Ok(())
     }
 

@@ -69,7 +69,7 @@ impl Packages {
         let dir = self.dir(cache);
         files::create_once(&dir, |partial| {
             let names = self.names.join(", ");
-            progress.step(&format!("fetching Debian packages {names}"));
+            progress.report(&format!("fetching Debian packages {names}"));
             self.fetch(partial)
                 .with_context(|| format!("failed to fetch Debian packages {names}"))
         })?;

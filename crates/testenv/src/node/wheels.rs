@@ -34,7 +34,7 @@ impl Wheels {
         let dir = self.dir(cache, &python);
         files::create_once(&dir, |partial| {
             let name = self.requirements.lines().next().unwrap_or_default();
-            progress.step(&format!("fetching Python packages for {name}"));
+            progress.report(&format!("fetching Python packages for {name}"));
             self.fetch(partial, &python)
                 .with_context(|| format!("failed to fetch {name} with `python3 -m pip`"))
         })?;

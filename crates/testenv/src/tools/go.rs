@@ -3,7 +3,7 @@
 //! A build is keyed by a hash of the module's directory, so an updated module is rebuilt and a
 //! fresh clone of the same commit builds nothing.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -44,20 +44,32 @@ impl Module {
         Ok(cache.binaries(&key(&self.dir, self.dependency)?).join(name))
     }
 
-    /// Builds under a temporary name, so that an interrupted build is never used.
+    /// Builds the binary unless it exists. It gets its final name only when it is complete.
     pub(super) fn build(&self, cache: &Cache, name: &str, progress: Progress) -> Result<()> {
         let path = self.binary(cache, name)?;
+        let _lock = lock_builds(cache, progress)?;
+        // Another process may have built it while this one waited.
+        if path.is_file() {
+            return Ok(());
+        }
+        let log = path.with_extension("log");
+
+        // Unlike `go mod download`, this fetches only the modules that the package imports.
+        let mut download = self.go(cache, progress)?;
+        download.args(["list", "-deps", &self.package]);
+        let task = format!("downloading the Go modules of {name}");
+        run_logged(&mut download, task, &log, progress)?;
+
         let partial = path.with_extension("partial");
-        let mut command = self.go(cache, progress)?;
-        command
-            .args(["build", "-trimpath", self.compiler_flags()])
+        let mut build = self.go(cache, progress)?;
+        build
+            .args(["build", "-v", "-trimpath", self.compiler_flags()])
             .args(["-ldflags", &self.linker_flags()?, "-o"])
             .arg(&partial)
             .arg(&self.package)
             // Trades the compiler's memory for build time.
             .env("GOGC", "400");
-        let task = format!("building {name} (first run only)");
-        run_logged(&mut command, task, &path.with_extension("log"), progress)?;
+        run_logged(&mut build, format!("compiling {name}"), &log, progress)?;
         files::rename(&partial, &path)
     }
 
@@ -92,13 +104,10 @@ impl Module {
                  a directory with the control plane binaries"
             )
         })?;
-        let program = package.binary(cache, "go");
-        if !program.is_file() {
-            package.install(cache, progress)?;
-        }
+        package.install(cache, progress)?;
         // Everything that this toolchain writes stays in the cache and can be deleted with it.
         let home = cache.binaries("go-home");
-        let mut command = in_module(&program);
+        let mut command = in_module(&package.binary(cache, "go"));
         command
             .env_remove("GOROOT")
             .env("GOPATH", &home)
@@ -130,6 +139,17 @@ impl Module {
              -X {VERSION_PACKAGE}.gitMinor={minor}"
         ))
     }
+}
+
+/// Waits until no other process builds a Go tool. Each build uses all cores.
+fn lock_builds(cache: &Cache, progress: Progress) -> Result<File> {
+    let path = cache.binaries("lock");
+    let lock = files::lock_file(&path)?;
+    if lock.try_lock().is_err() {
+        progress.report("waiting for another process that is compiling a tool");
+        lock.lock().map_err(files::error("lock", &path))?;
+    }
+    Ok(lock)
 }
 
 /// Compares versions such as `go1.26.3` and `1.26.0`.

@@ -37,7 +37,7 @@ pub(super) fn ensure(cache: &Cache, progress: Progress) -> Result<PathBuf> {
     let inputs = format!("{MODEL} {CONDA_PACKAGES:?} {REQUIREMENTS} {KERNELS}");
     let dir = cache.binaries(&format!("vllm-{:.12}", hex::encode(Sha256::digest(inputs))));
     files::create_once(&dir, |prefix| {
-        progress.step(&format!("installing about 4 GB into {}", dir.display()));
+        progress.report(&format!("installing about 4 GB into {}", dir.display()));
         install(cache, prefix, progress)
     })?;
     Ok(dir)

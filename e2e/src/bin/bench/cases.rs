@@ -125,7 +125,7 @@ impl Benchmark {
             }
             let fixture = self.set_up(cases)?;
             for case in cases {
-                self.cluster.progress.step(&case.name());
+                self.cluster.progress.report(&case.name());
                 let measurements = case.label(fixture.measure(*case)?, &fixture.shape.to_string());
                 // Print them now, so that an error in a later case does not lose them.
                 eprintln!("{}", table(&measurements));
@@ -148,7 +148,7 @@ impl Benchmark {
             .then(|| self.baseline(shape, cases.contains(&Case::Rollout)))
             .transpose()?;
 
-        self.cluster.progress.step(&format!("{shape}: manager"));
+        self.cluster.progress.report(&format!("{shape}: manager"));
         let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
         // A binary passed with --manager may need more permissions than config/rbac grants.
         let (role, user) = (
@@ -168,7 +168,7 @@ impl Benchmark {
     }
 
     fn baseline(&self, shape: Shape, with_rollout: bool) -> Result<Baseline> {
-        self.cluster.progress.step(&format!("{shape}: baseline"));
+        self.cluster.progress.report(&format!("{shape}: baseline"));
         let cluster = Cluster::temporary(&self.cluster)?;
         let recorder = Recorder::Baseline(&cluster);
         let create = recorder.create(&shape.baseline(PodMetadata::Minimal))?;

@@ -122,7 +122,7 @@ fn configure(arguments: &Arguments) -> Result<Benchmark> {
         },
         small: arguments.small,
         cluster: Options {
-            progress: Progress::stderr(),
+            progress: Progress::Lines,
             interrupt: Interrupt::on_signal()?,
             ..Options::new(&format!("bench-{}", std::process::id()))
         },

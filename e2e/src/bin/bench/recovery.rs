@@ -18,11 +18,11 @@ const WIDTH: f64 = 480.0;
 pub fn measure(cluster: &Options, manager: &ManagerOptions) -> Result<Vec<Measurement>> {
     let vllm = Vllm::start(cluster.clone(), manager.clone())?;
     let target = vllm.env().target();
-    cluster.progress.step("vLLM with failurePolicy");
+    cluster.progress.report("vLLM with failurePolicy");
     target.apply(&vllm.example("production.yaml", 1)?)?;
     let with = vllm.fail_rank("SIGKILL", cluster.progress)?;
 
-    cluster.progress.step("vLLM without failurePolicy");
+    cluster.progress.report("vLLM without failurePolicy");
     let patch = r#"--patch={"spec": {"failurePolicy": null}}"#;
     target.kubectl(&["patch", "lws/vllm", "--type=merge", patch])?;
     let without = vllm.fail_rank("SIGKILL", cluster.progress)?;

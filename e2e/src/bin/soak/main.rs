@@ -115,7 +115,7 @@ fn main() -> Result<()> {
 }
 
 fn progress(message: &str) {
-    Progress::Lines.step(message);
+    Progress::Lines.report(message);
 }
 
 struct Soak {
@@ -147,7 +147,7 @@ impl Soak {
         let grace_period = vec!["--node-monitor-grace-period=1h".into()];
         let cluster = Options {
             flags: [(Component::ControllerManager, grace_period)].into(),
-            progress: Progress::stderr(),
+            progress: Progress::Lines,
             interrupt: Interrupt::on_signal()?,
             ..Options::new(&format!("soak-{}", std::process::id()))
         };
