@@ -1,8 +1,9 @@
 //! `cargo xtask check`: the checks that need no cluster.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use lws_testenv::{Progress, Tool, Tools};
 
@@ -20,8 +21,9 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// The checks of the `lint` suite, quickest first.
-pub const CHECKS: [Check; 7] = [
+pub const CHECKS: [Check; 8] = [
     ("format", format),
+    ("dependency features", dependency_features),
     ("documentation", docs::check),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
@@ -54,6 +56,25 @@ pub fn run(_: &Arguments) -> Result<()> {
 
 fn format() -> Result<()> {
     repository::run(lws_testenv::cargo().args(["fmt", "--all", "--check"]))
+}
+
+/// Checks that tests enable no additional feature of a crate that the binaries use. Cargo would
+/// compile that crate and its dependents twice, which adds minutes to the first test run.
+fn dependency_features() -> Result<()> {
+    let crates = |edges: &str| -> Result<BTreeSet<String>> {
+        let mut tree = cargo(&["tree", "--workspace", "--prefix=none", "--format={p} {f}"]);
+        let tree = repository::output(tree.args(["--edges", edges]))?;
+        // Cargo marks a crate that it has already listed.
+        let lines = tree.lines().map(|line| line.trim_end_matches(" (*)"));
+        Ok(lines.map(str::to_owned).collect())
+    };
+    let (for_binaries, for_tests) = (crates("normal,build")?, crates("normal,build,dev")?);
+    let rebuilt: Vec<_> = for_binaries.difference(&for_tests).collect();
+    ensure!(
+        rebuilt.is_empty(),
+        "tests enable more features of {rebuilt:?}; enable them in e2e/Cargo.toml too"
+    );
+    Ok(())
 }
 
 fn clippy() -> Result<()> {
