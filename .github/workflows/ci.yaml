@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [lint, unit, e2e, repository]
+        suite: [unit, e2e, lint, seeds, operations, packaging, newest-kubernetes, dedicated, repository]
     steps:
     - uses: actions/checkout@v5
       with:

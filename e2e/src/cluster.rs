@@ -8,7 +8,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use lws_testenv::{
-    Certificates, Component, Kubernetes, ManagerOptions, Options, Target, TestEnv, name_in_checkout,
+    Certificates, Component, Kubernetes, ManagerOptions, Options, Target, TestEnv, Tools,
+    name_in_checkout,
 };
 use serde_json::{Value, json};
 
@@ -54,12 +55,16 @@ pub async fn client_config(kubeconfig: &Path) -> Result<Config> {
     Ok(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)
 }
 
-/// Returns the version under test: `$LWS_KUBERNETES`, or the newest.
+/// Returns the version under test: `$LWS_KUBERNETES`, or the one that needs no compiling.
 pub(crate) fn kubernetes() -> Kubernetes {
-    match std::env::var("LWS_KUBERNETES") {
-        Ok(name) => Kubernetes::named(&name).expect("LWS_KUBERNETES must be a supported version"),
-        Err(_) => Kubernetes::default(),
-    }
+    static VERSION: LazyLock<Kubernetes> =
+        LazyLock::new(|| match std::env::var("LWS_KUBERNETES") {
+            Ok(name) => {
+                Kubernetes::named(&name).expect("LWS_KUBERNETES must be a supported version")
+            }
+            Err(_) => Tools::prebuilt_version().expect("KUBEBUILDER_ASSETS must be usable"),
+        });
+    *VERSION
 }
 
 /// Returns the `maxUnavailable` that a StatefulSet stores if `applied` is written. Kubernetes

@@ -3,7 +3,10 @@
 //! A trace is a seeded sequence of random requests that is sent to both. After each request, the
 //! responses and the resulting objects must match. To run a single trace:
 //!
-//! `LWS_TRACE=<seed> cargo test --features lws-e2e/e2e --test conformance`
+//! ```sh
+//! LWS_TRACE=<seed> LWS_KUBERNETES=1.37 \
+//!     cargo test --features lws-e2e/e2e --test conformance -- --ignored
+//! ```
 
 #[path = "conformance/real.rs"]
 mod real;
@@ -14,6 +17,7 @@ use anyhow::{Result, bail};
 use futures::{StreamExt, stream};
 use lws_e2e::{TestContext, on_shared_cluster};
 use lws_sim::conformance::{Simulated, Trace, differences};
+use lws_testenv::Kubernetes;
 
 use real::RealCluster;
 
@@ -35,6 +39,7 @@ fn seeds() -> Vec<u64> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: the simulator models that version"]
 async fn simulator_matches_the_real_cluster() -> Result<()> {
     let traces = stream::iter(seeds().into_iter().map(Trace::generate));
     let outcomes =
@@ -87,8 +92,10 @@ fn report(trace: &Trace, number: usize, lines: &str) -> String {
     let _ = writeln!(text, "After the last operation:\n{lines}");
     let _ = writeln!(
         text,
-        "  LWS_TRACE={} cargo test --features lws-e2e/e2e --test conformance",
-        trace.seed
+        "  LWS_TRACE={} LWS_KUBERNETES={} \
+         cargo test --features lws-e2e/e2e --test conformance -- --ignored",
+        trace.seed,
+        Kubernetes::default().name()
     );
     text
 }

@@ -36,7 +36,12 @@ const ABBREVIATIONS: [(&str, &str); 2] = [
 ];
 
 /// Variables that configure the tests and are not injected into pods.
-const TEST_VARIABLES: [&str; 3] = ["LWS_CACHE_DIR", "LWS_TEST_LEVEL", "LWS_TRACE"];
+const TEST_VARIABLES: [&str; 4] = [
+    "LWS_CACHE_DIR",
+    "LWS_KUBERNETES",
+    "LWS_TEST_LEVEL",
+    "LWS_TRACE",
+];
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {

@@ -8,8 +8,8 @@ use clap::Args;
 
 use crate::repository::{self, cargo};
 
-/// The variable that sets how many cases randomized tests run: `quick` (the default), `standard` or
-/// `full`.
+/// The variable that sets how many cases randomized tests run: `quick` (the default),
+/// `remaining`, `standard` or `full`.
 pub const LEVEL: &str = "LWS_TEST_LEVEL";
 
 const EXAMPLES: &str = "Examples:
@@ -66,6 +66,17 @@ pub fn all_tests() -> Command {
     let mut command = cargo(&["test", "--test", "simulation"]);
     command.args(repository::OPTIMIZED).env(LEVEL, "full");
     command.args(["--", "--include-ignored", "--nocapture", "--test-threads=1"]);
+    command
+}
+
+/// Returns the command that runs what `cargo test` leaves out of the standard level.
+pub fn remaining_tests() -> Command {
+    let mut command = cargo(&["test", "--test", "simulation", "--"]);
+    command.env(LEVEL, "remaining");
+    command.args(["--include-ignored", "--skip", "more_crashes"]);
+    // The tests that take their seeds from the level, and those that `cargo test` ignores.
+    command.args(["suites::", "independent_of_interleaving"]);
+    command.args(["exhaustive::", "every_mutant_violates"]);
     command
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask test`: runs the default suites, as `.ci/run` does, or the named ones.
+//! `cargo xtask test`: runs the default suites or the named ones.
 
 mod report;
 
@@ -17,7 +17,7 @@ use crate::repository::{self, cargo};
 use crate::{fuzz, simulate};
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask test                    the default suites: lint, unit and e2e
+  cargo xtask test                    the default suites: unit and e2e
   cargo xtask test --suite failover   one suite
   cargo xtask test --full             every suite
 
@@ -25,9 +25,16 @@ Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
 
 /// End-to-end tests mostly wait for the cluster, so more of them run than there are cores.
 const E2E_THREADS: &str = "6";
+/// The variable that tells end-to-end tests which version of Kubernetes to use.
+const VERSION_VARIABLE: &str = "LWS_KUBERNETES";
 /// The name prefix of the cluster that most end-to-end tests share.
 const CLUSTER: &str = "e2e";
-/// Modules of the shared-cluster tests that also run on older versions of Kubernetes.
+/// The module of the shared-cluster tests that forms the suite `operations`.
+const OPERATIONS_TESTS: &str = "operations::";
+/// The module whose ignored tests belong to the suite `scale`. All other ignored tests of the shared
+/// cluster need the newest Kubernetes.
+const SCALE_TESTS_ON_SHARED_CLUSTER: &str = "ds::rollout::";
+/// Modules of the shared-cluster tests that run on every version of Kubernetes.
 const SMOKE_TESTS: [&str; 10] = [
     "admission::",
     "autoscaling::",
@@ -53,14 +60,24 @@ pub struct Arguments {
     full: bool,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Suite {
-    /// Formatting, clippy, documentation and drift of generated files (default).
-    Lint,
-    /// `cargo test`, with more random seeds for the cluster simulator (default).
+    /// Unit tests and a sample of the simulator's seeds (default).
     Unit,
-    /// Packaging, and every feature on a real control plane with fake nodes (default).
+    /// The main features on a prebuilt control plane with fake nodes (default).
     E2e,
+    /// Formatting, clippy, documentation and drift of generated files.
+    Lint,
+    /// The simulator's seeds that the sample leaves out, and its slow self-checks.
+    Seeds,
+    /// The kubectl plugin, the examples and `helm --wait` on the prebuilt control plane.
+    Operations,
+    /// The manifests and the Helm chart.
+    Packaging,
+    /// What needs Kubernetes 1.37, such as native gang scheduling. Compiles Kubernetes.
+    NewestKubernetes,
+    /// Tests that each start a cluster, such as drains and upgrades. Compiles Kubernetes.
+    Dedicated,
     /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
     Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
@@ -71,8 +88,8 @@ enum Suite {
     Failover,
     /// Rollouts of 100 and 200 groups.
     Scale,
-    /// The main features on Kubernetes 1.34, 1.35 and 1.36.
-    OlderKubernetes,
+    /// The suites e2e and operations on Kubernetes 1.37, and part of them on 1.35 and 1.36.
+    KubernetesVersions,
     /// Admission of groups by a real Kueue.
     Kueue,
     /// Installation with cert-manager, including a certificate renewal.
@@ -90,7 +107,7 @@ enum Suite {
 pub fn run(arguments: &Arguments) -> Result<()> {
     let suites = match arguments.suite.as_slice() {
         [] if arguments.full => Suite::value_variants(),
-        [] => &[Suite::Lint, Suite::Unit, Suite::E2e],
+        [] => &Suite::DEFAULT,
         named => named,
     };
     let mut report = Report::new(Interrupt::on_signal()?);
@@ -99,13 +116,53 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     }
     // Ctrl-C kills the test processes before they can stop their dedicated clusters.
     let stopped = Cluster::stop_orphans();
+    if arguments.suite.is_empty() && !arguments.full {
+        print!("{}", omitted_suites());
+    }
     print!("{report}");
     stopped?;
     ensure!(report.passed(), "not all steps passed");
     Ok(())
 }
 
+/// Describes the suites that the default run leaves out, and how to run them.
+fn omitted_suites() -> String {
+    let mut text = String::from("\n== suites that this command leaves out\n");
+    for suite in Suite::value_variants() {
+        if !Suite::DEFAULT.contains(suite) {
+            text += &format!("{:<21}{}\n", suite.name(), suite.description());
+        }
+    }
+    let in_ci = Suite::ALSO_IN_CI.map(Suite::name).join(",");
+    text + &format!(
+        "\nRun one suite:       cargo xtask test --suite NAME\n\
+         Run the rest of CI:  cargo xtask test --suite {in_ci}\n"
+    )
+}
+
 impl Suite {
+    /// The suites that need nothing beyond the prebuilt control plane of the demo.
+    const DEFAULT: [Self; 2] = [Self::Unit, Self::E2e];
+    /// The suites that `.ci/run` runs after the default ones.
+    const ALSO_IN_CI: [Self; 6] = [
+        Self::Lint,
+        Self::Seeds,
+        Self::Operations,
+        Self::Packaging,
+        Self::NewestKubernetes,
+        Self::Dedicated,
+    ];
+
+    fn name(self) -> String {
+        let value = self.to_possible_value().unwrap_or_else(|| "".into());
+        value.get_name().to_owned()
+    }
+
+    fn description(self) -> String {
+        let value = self.to_possible_value().unwrap_or_else(|| "".into());
+        value.get_help().cloned().unwrap_or_default().to_string()
+    }
+
     fn run(self, report: &mut Report) {
         let newest = Kubernetes::default();
         match self {
@@ -119,23 +176,35 @@ impl Suite {
                     report.step(name, |_| check());
                 }
             }
-            Self::Unit => report.step("unit tests and simulator", |report| {
-                report.tests(cargo(&["test", "--no-fail-fast"]).env(simulate::LEVEL, "standard"))
+            Self::Unit => report.step("unit tests and a sample of the simulator", |report| {
+                report.tests(cargo(&["test", "--no-fail-fast"]).env(simulate::LEVEL, "quick"))
             }),
-            Self::E2e => {
-                report.step("packaging", |report| {
-                    let chart_archive = ["test", "--bin=xtask", "--", "--ignored", "release::"];
-                    report.tests(&mut cargo(&chart_archive))?;
-                    report.tests(&mut e2e(&["packaging"])?)
-                });
-                report.step("e2e on a shared cluster", |report| {
-                    let mut tests = e2e(&["shared_cluster", "conformance"])?;
-                    on_shared_cluster(report, newest, &mut tests)
-                });
-                report.step("e2e on dedicated clusters", |report| {
-                    on_dedicated_clusters(report, &[])
-                });
-            }
+            Self::E2e => report.step("e2e on a shared cluster", |report| {
+                let mut tests = e2e(&["shared_cluster"])?;
+                tests.args(["--skip", OPERATIONS_TESTS]);
+                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+            }),
+            Self::Operations => report.step("plugin, examples and helm --wait", |report| {
+                let mut tests = e2e(&["shared_cluster"])?;
+                tests.arg(OPERATIONS_TESTS);
+                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+            }),
+            Self::Seeds => report.step("remaining seeds of the simulator", |report| {
+                report.tests(&mut simulate::remaining_tests())
+            }),
+            Self::Packaging => report.step("packaging", |report| {
+                let chart_archive = ["test", "--bin=xtask", "--", "--ignored", "release::"];
+                report.tests(&mut cargo(&chart_archive))?;
+                report.tests(&mut e2e(&["packaging"])?)
+            }),
+            Self::NewestKubernetes => report.step("e2e on the newest Kubernetes", |report| {
+                let mut tests = e2e(&["shared_cluster", "conformance"])?;
+                tests.args(["--ignored", "--skip", SCALE_TESTS_ON_SHARED_CLUSTER]);
+                on_shared_cluster(report, newest, &mut tests)
+            }),
+            Self::Dedicated => report.step("e2e on dedicated clusters", |report| {
+                on_dedicated_clusters(report, &[])
+            }),
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "real_node::"])
@@ -149,14 +218,21 @@ impl Suite {
             }),
             Self::Scale => report.step("scale", |report| {
                 let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
-                tests.args(["--ignored", "lws::large_rollout::", "ds::rollout::"]);
+                tests.args([
+                    "--ignored",
+                    "lws::large_rollout::",
+                    SCALE_TESTS_ON_SHARED_CLUSTER,
+                ]);
                 on_shared_cluster(report, newest, &mut tests)
             }),
-            Self::OlderKubernetes => {
-                for version in Kubernetes::ALL.into_iter().filter(|other| *other != newest) {
+            Self::KubernetesVersions => {
+                for version in [Kubernetes::V1_35, Kubernetes::V1_36, newest] {
                     report.step(&format!("Kubernetes {}", version.name()), |report| {
                         let mut tests = e2e(&["shared_cluster"])?;
-                        on_shared_cluster(report, version, tests.args(SMOKE_TESTS))
+                        if version != newest {
+                            tests.args(SMOKE_TESTS);
+                        }
+                        on_shared_cluster(report, version, &mut tests)
                     });
                 }
             }
@@ -183,7 +259,8 @@ impl Suite {
                 });
                 report.step("simulator conformance", |report| {
                     let mut tests = e2e(&["conformance"])?;
-                    on_shared_cluster(report, newest, tests.env(simulate::LEVEL, "full"))
+                    tests.arg("--ignored").env(simulate::LEVEL, "full");
+                    on_shared_cluster(report, newest, &mut tests)
                 });
             }
             Self::Fuzz => report.step("fuzzing", |_| fuzz::all()),
@@ -208,13 +285,11 @@ fn e2e(targets: &[&str]) -> Result<Command> {
 }
 
 fn on_dedicated_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
+    let version = Kubernetes::default();
     // The tests would install the tools too, but without showing progress.
-    Tools::ensure(
-        &Cache::from_env()?,
-        Kubernetes::default(),
-        Progress::Lines,
-    )?;
-    report.tests(e2e(&["own_cluster"])?.args(filter))
+    Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
+    let mut tests = e2e(&["own_cluster"])?;
+    report.tests(tests.args(filter).env(VERSION_VARIABLE, version.name()))
 }
 
 fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Command) -> Result<()> {
@@ -224,7 +299,7 @@ fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Comma
     options.interrupt = report.interrupt.clone();
     stop_stale_cluster(&options.name)?;
     let cluster = Cluster::temporary(&options)?;
-    let outcome = report.tests(tests.env("LWS_KUBERNETES", version.name()));
+    let outcome = report.tests(tests.env(VERSION_VARIABLE, version.name()));
     cluster.down()?;
     outcome
 }
@@ -239,4 +314,35 @@ fn stop_stale_cluster(name: &str) -> Result<()> {
         "`cargo xtask test` is already running in this checkout"
     );
     cluster.down()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ci_runs_the_default_suites_and_then_the_others() {
+        let others = Suite::ALSO_IN_CI.map(Suite::name);
+        let script = repository::read(".ci/run").unwrap();
+        let commands: Vec<&str> = script
+            .lines()
+            .filter_map(|line| line.strip_suffix(" || failed=1"))
+            .collect();
+        let rest = format!("cargo xtask test --suite {}", others.join(","));
+        assert_eq!(commands, ["cargo xtask test", &rest]);
+
+        let workflow = repository::read(".github/workflows/ci.yaml").unwrap();
+        let default = Suite::DEFAULT.map(Suite::name);
+        let matrix = format!("suite: [{}, {}", default.join(", "), others.join(", "));
+        assert!(workflow.contains(&matrix), "{matrix}");
+    }
+
+    #[test]
+    fn summary_names_each_suite_that_did_not_run() {
+        let summary = omitted_suites();
+        for suite in Suite::value_variants() {
+            let is_listed = summary.contains(&format!("\n{} ", suite.name()));
+            assert_eq!(is_listed, !Suite::DEFAULT.contains(suite), "{summary}");
+        }
+    }
 }

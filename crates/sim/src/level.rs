@@ -1,13 +1,21 @@
 //! The size of randomized tests, selected by `LWS_TEST_LEVEL`.
 
+/// The seeds that the quick level runs, of those that a scenario has.
+///
+/// Scripted scenarios have 8 seeds and inject faults for the odd ones, so they run once without
+/// faults and once with them.
+const SAMPLE: [u64; 2] = [0, 7];
+
 /// The size of a test run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// Plain `cargo test`.
+    /// A sample of the standard seeds, as in `cargo test`.
     Quick,
-    /// `cargo xtask test`.
+    /// The standard seeds that are not in the sample, as in the suite `seeds`.
+    Remaining,
+    /// All standard seeds. CI runs them in the two parts above.
     Standard,
-    /// `cargo xtask test --suite simulation`.
+    /// Many more seeds, as in the suite `simulation`.
     Full,
 }
 
@@ -19,9 +27,21 @@ impl Level {
     pub fn current() -> Self {
         match std::env::var("LWS_TEST_LEVEL").as_deref() {
             Ok("quick") | Err(_) => Self::Quick,
+            Ok("remaining") => Self::Remaining,
             Ok("standard") => Self::Standard,
             Ok("full") => Self::Full,
-            Ok(other) => panic!("LWS_TEST_LEVEL must be quick, standard or full, not {other:?}"),
+            Ok(other) => {
+                panic!("LWS_TEST_LEVEL must be quick, remaining, standard or full, not {other:?}")
+            }
+        }
+    }
+
+    fn includes(self, seed: u64) -> bool {
+        let is_sampled = SAMPLE.contains(&seed);
+        match self {
+            Self::Quick => is_sampled,
+            Self::Remaining => !is_sampled,
+            Self::Standard | Self::Full => true,
         }
     }
 }
@@ -31,24 +51,26 @@ pub fn is_full() -> bool {
     Level::current() == Level::Full
 }
 
-/// Returns the number of seeds to run: `LWS_SIM_SEEDS` if it is set, `full` at the full level, and
-/// otherwise `standard`.
-pub fn seed_count(standard: u64, full: u64) -> u64 {
-    env_number("LWS_SIM_SEEDS").unwrap_or(if is_full() { full } else { standard })
-}
-
-/// Returns the distance between the seeds that are run.
-///
-/// The quick level runs every seventh seed. Scripted scenarios have 8 seeds and inject faults for
-/// the odd ones, so they run once without faults (seed 0) and once with them (seed 7). In crash
-/// scenarios, the seed also selects at which stage of a request the manager crashes, and 7 is
-/// coprime to the number of stages, so all of them are covered.
-pub fn stride() -> usize {
-    let is_sampled = Level::current() == Level::Quick && env_number("LWS_SIM_SEEDS").is_none();
-    if is_sampled { 7 } else { 1 }
+/// Returns the seeds of the current level, given how many the standard and the full level have.
+pub fn seeds(standard: u64, full: u64) -> impl Iterator<Item = u64> + Send {
+    let level = Level::current();
+    let count = if level == Level::Full { full } else { standard };
+    (0..count).filter(move |seed| level.includes(*seed))
 }
 
 /// Reads a numeric environment variable.
 pub fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quick_and_remaining_levels_run_each_seed_once() {
+        for seed in 0..20 {
+            assert_ne!(Level::Quick.includes(seed), Level::Remaining.includes(seed));
+        }
+    }
 }

@@ -8,7 +8,6 @@
 //! | `LWS_SIM_MINUTES` | runs new seeds of each selected scenario for this long |
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{env, thread};
@@ -49,13 +48,16 @@ pub fn run_suite(suite: &str) {
     let timeout =
         level::env_number("LWS_SIM_MINUTES").map(|minutes| Duration::from_secs(60 * minutes));
     let first = level::env_number("LWS_SIM_FIRST").unwrap_or(0);
+    let count = level::env_number("LWS_SIM_SEEDS");
     let mut failures = Vec::new();
     for scenario in &selected {
-        let seeds = match (seed, timeout) {
-            (Some(seed), _) => seed..seed + 1,
-            (None, Some(_)) => first..u64::MAX,
-            (None, None) => {
-                first..first + level::seed_count(scenario.standard_seeds, scenario.full_seeds)
+        let seeds: Box<dyn Iterator<Item = u64> + Send> = match (seed, timeout, count) {
+            (Some(seed), _, _) => Box::new(seed..=seed),
+            (None, Some(_), _) => Box::new(first..),
+            (None, None, Some(count)) => Box::new(first..first + count),
+            (None, None, None) => {
+                let seeds = level::seeds(scenario.standard_seeds, scenario.full_seeds);
+                Box::new(seeds.map(move |seed| first + seed))
             }
         };
         failures.extend(run_seeds(scenario, seeds, timeout));
@@ -73,9 +75,13 @@ struct Summary {
 }
 
 /// Runs seeds in parallel, prints a summary and returns a report for each failure.
-fn run_seeds(scenario: &Scenario, seeds: Range<u64>, timeout: Option<Duration>) -> Vec<String> {
+fn run_seeds(
+    scenario: &Scenario,
+    seeds: impl Iterator<Item = u64> + Send,
+    timeout: Option<Duration>,
+) -> Vec<String> {
     let (name, started) = (&scenario.name, Instant::now());
-    let seeds = Mutex::new(seeds.step_by(level::stride()));
+    let seeds = Mutex::new(seeds);
     let summary = Mutex::new(Summary::default());
     let next_seed = || {
         let is_done = timeout.is_some_and(|timeout| started.elapsed() >= timeout)

@@ -73,6 +73,7 @@ fn pod_group(pod: &Object) -> &str {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const RESOURCE: &str = "e2e.lws/gang";
@@ -107,6 +108,7 @@ async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const RESOURCE: &str = "e2e.lws/single";
@@ -127,6 +129,7 @@ async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn gang_of_all_groups_binds_all_pods_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const RESOURCE: &str = "e2e.lws/whole";
@@ -147,6 +150,7 @@ async fn gang_of_all_groups_binds_all_pods_or_none() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn gang_of_all_groups_reschedules_a_group_while_another_has_no_restarts_left() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2)
@@ -190,6 +194,7 @@ fn referenced_pod_groups(state: &NamespaceState) -> BTreeMap<String, (i64, usize
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
@@ -221,6 +226,7 @@ async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let spec = json!({"groupIdentity": "Hash", "scheduling": {}});
@@ -241,6 +247,7 @@ async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn disaggregated_set_roles_are_gang_scheduled() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let role = |scheduling: Value| {
@@ -273,6 +280,7 @@ fn scheduling_reason(state: &NamespaceState) -> Option<Value> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn deleted_pod_group_is_reported_and_replaced() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).spec(json!({"scheduling": {}}));
@@ -305,6 +313,7 @@ async fn deleted_pod_group_is_reported_and_replaced() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
 async fn uses_the_workload_of_the_owner() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "train"}});

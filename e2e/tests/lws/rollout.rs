@@ -39,11 +39,7 @@ async fn check(case: Case) -> Result<()> {
         {
             let state = ctx.state();
             assert_eq!(state.replicas_and_partitions("demo", since), case.sequence);
-            let min_ready = state.min_ready_groups("demo", since);
-            // Without the MaxUnavailableStatefulSet feature gate, Kubernetes deletes one leader at
-            // a time, so more groups may stay ready.
-            let is_sequential = stored_max_unavailable(1).is_null() && min_ready > case.min_ready;
-            assert!(min_ready == case.min_ready || is_sequential, "{min_ready}");
+            assert_eq!(state.min_ready_groups("demo", since), case.min_ready);
             state.assert_image("demo", "nginx:1.28");
             let budget = (case.max_surge + case.max_unavailable).max(1);
             let leaders = state.stateful_set("demo");
@@ -62,6 +58,7 @@ async fn check(case: Case) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs maxUnavailable in StatefulSets"]
 async fn respects_max_surge_and_max_unavailable_of_two() -> Result<()> {
     check(Case {
         replicas: 4,
@@ -98,6 +95,7 @@ async fn respects_max_unavailable_of_one() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs maxUnavailable in StatefulSets"]
 async fn respects_max_unavailable_of_two() -> Result<()> {
     check(Case {
         replicas: 4,
@@ -110,6 +108,7 @@ async fn respects_max_unavailable_of_two() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs maxUnavailable in StatefulSets"]
 async fn respects_max_surge_and_max_unavailable_of_one() -> Result<()> {
     check(Case {
         replicas: 4,

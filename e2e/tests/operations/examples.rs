@@ -31,14 +31,14 @@ const CONCURRENT: [(&str, &str); 7] = [
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
 /// Examples that share a name or need the same nodes, and so run sequentially.
-const SEQUENTIAL: [(&str, &str); 6] = [
+const SEQUENTIAL: [(&str, &str); 4] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
-    ("gang/groups.yaml", "llm"),
-    ("gang/whole-set.yaml", "llm"),
     ("hash/autoscaled.yaml", "llm"),
     ("vllm/production.yaml", "vllm"),
 ];
+/// Examples of native gang scheduling. They share a name.
+const GANGS: [(&str, &str); 2] = [("gang/groups.yaml", "llm"), ("gang/whole-set.yaml", "llm")];
 /// An example that needs a feature gate which the test cluster does not enable.
 const ONE_RACK: &str = "gang/one-rack.yaml";
 /// Examples whose pods stay pending because no volumes are provisioned, with their pod counts.
@@ -90,6 +90,7 @@ fn every_example_is_covered() {
         .chain([&EXCLUSIVE])
         .chain(&CONCURRENT)
         .chain(&SEQUENTIAL)
+        .chain(&GANGS)
         .map(|(file, _)| *file)
         .chain([ONE_RACK])
         .chain(WITH_VOLUME_CLAIMS.map(|(file, ..)| file))
@@ -269,6 +270,20 @@ async fn lws_examples_become_available() -> Result<()> {
             delete(ctx, file, set).await?;
         }
         for (file, set) in SEQUENTIAL {
+            apply(ctx, file).await?;
+            ctx.wait_for_available(set).await?;
+            delete(ctx, file, set).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
+async fn gang_examples_become_available() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (file, set) in GANGS {
             apply(ctx, file).await?;
             ctx.wait_for_available(set).await?;
             delete(ctx, file, set).await?;

@@ -107,6 +107,7 @@ fn cases() -> Vec<(String, String)> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: 1.34 does not check that an int32 fits in 32 bits"]
 async fn validation_matches_the_api_server() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let target = ctx.env().target();

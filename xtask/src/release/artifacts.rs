@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "suite e2e: downloads Helm"]
+    #[ignore = "suite packaging: downloads Helm"]
     fn chart_archive_carries_the_version() {
         let dir = tempfile::tempdir().unwrap();
         let version: Version = env!("CARGO_PKG_VERSION").parse().unwrap();

@@ -40,7 +40,7 @@ pub fn scenarios() -> Vec<Scenario> {
             "ds_rollouts",
             [points / 7, points.next_multiple_of(7)],
             move |seed| {
-                // `cargo xtask test` runs only the first seventh of the seeds. Map those to every
+                // The standard level runs only the first seventh of the seeds. Map those to every
                 // seventh crash point, so that they are spread over the whole script.
                 let per_round = points.div_ceil(7);
                 let point = (seed % per_round * 7 + seed / per_round) % points;

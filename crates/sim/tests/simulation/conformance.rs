@@ -34,8 +34,7 @@ fn cluster(seed: u64, trace: &Trace) -> Simulated {
 
 #[test]
 fn traces_are_independent_of_interleaving() {
-    let stride = lws_sim::level::stride();
-    for trace in (0..120).step_by(stride).map(Trace::generate) {
+    for trace in lws_sim::level::seeds(120, 120).map(Trace::generate) {
         let clusters = [1, 2].map(|seed| cluster(seed, &trace));
         let found = difference(&trace, clusters);
         assert!(found.is_none(), "{}", found.unwrap_or_default());

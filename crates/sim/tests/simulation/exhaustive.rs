@@ -7,7 +7,7 @@ use lws_sim::actors::user::UserAction::{Apply, Delete};
 use lws_sim::actors::user::*;
 use lws_sim::apiserver::Cascade;
 use lws_sim::exhaustive::{Limits, explore};
-use lws_sim::level::Level;
+use lws_sim::level;
 use lws_sim::world::Setup;
 use serde_json::json;
 
@@ -19,11 +19,7 @@ fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standar
         user_actions: running.into_iter().map(Apply).collect(),
         ..Setup::default()
     };
-    let depth = match Level::current() {
-        Level::Quick => standard - 2,
-        Level::Standard => standard,
-        Level::Full => full,
-    };
+    let depth = if level::is_full() { full } else { standard };
     match explore(&setup, actions, Limits { depth, crashes }) {
         Ok(stats) => println!("depth {depth}, {crashes} crashes: {stats:?}"),
         Err(found) => panic!("{:?} after {:#?}", found.violation, found.path),
@@ -35,12 +31,14 @@ fn one_group() -> LwsSpec {
 }
 
 #[test]
+#[ignore = "suite seeds: explores every order of events"]
 fn creation() {
     check(None, &[Apply(one_group())], 0, [12, 14]);
     check(None, &[Apply(one_group())], 1, [7, 11]);
 }
 
 #[test]
+#[ignore = "suite seeds: explores every order of events"]
 fn rollout() {
     check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [12, 14]);
     let surging = LwsSpec::new(1, 1).budget(1, 0);
@@ -49,6 +47,7 @@ fn rollout() {
 }
 
 #[test]
+#[ignore = "suite seeds: explores every order of events"]
 fn group_recreation() {
     check(
         Some(one_group()),
@@ -62,11 +61,13 @@ fn group_recreation() {
 }
 
 #[test]
+#[ignore = "suite seeds: explores every order of events"]
 fn scaling() {
     check(Some(one_group()), &[scale(2), scale(1)], 0, [8, 12]);
 }
 
 #[test]
+#[ignore = "suite seeds: explores every order of events"]
 fn deletion() {
     let delete = [Delete(demo(), Cascade::Foreground, None)];
     check(Some(one_group()), &delete, 0, [7, 11]);

@@ -78,6 +78,7 @@ fn every_mutant_and_invariant_is_listed() {
 }
 
 #[test]
+#[ignore = "suite seeds: searches the seeds of each mutant"]
 fn every_mutant_violates_its_invariant() {
     let mut undetected = Vec::new();
     for (mutant, invariant, name) in DETECTIONS {
