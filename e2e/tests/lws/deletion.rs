@@ -5,7 +5,136 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_e2e::{Kind, LwsBuilder, Verb, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_shared_cluster};
+use serde_json::json;
+
+/// The name and `groupIdentity` of the sets that [`create_parallel_sets`] creates.
+const SETS: [(&str, &str); 2] = [("ordinal", "Ordinal"), ("hash", "Hash")];
+
+/// Creates a set of each identity, with 3 groups of size 2 and `podTerminationPolicy: Parallel`.
+async fn create_parallel_sets(ctx: &TestContext) -> Result<()> {
+    for (name, identity) in SETS {
+        let lws = LwsBuilder::new(name, 3, 2)
+            .identity(identity)
+            .spec(json!({"podTerminationPolicy": "Parallel"}));
+        ctx.create_and_wait(lws).await?;
+    }
+    Ok(())
+}
+
+/// Deletes objects with `--cascade=orphan`, and asserts that no pod is deleted as a result.
+async fn assert_orphaning_keeps_pods(ctx: &TestContext, objects: &str) -> Result<()> {
+    ctx.kubectl_line(&format!("delete {objects} --cascade=orphan"))
+        .await?;
+    ctx.wait_for_steady_state().await?;
+    let state = ctx.state();
+    let deleted: Vec<_> = state
+        .versions(Kind::Pod)
+        .filter(|pod| pod.is_terminating())
+        .map(|pod| pod.name())
+        .collect();
+    assert!(deleted.is_empty(), "{objects}: {deleted:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn orphaning_deletion_of_a_set_keeps_its_pods() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        create_parallel_sets(ctx).await?;
+        assert_orphaning_keeps_pods(ctx, "lws/ordinal lws/hash").await?;
+
+        // Another finalizer keeps the sets after the garbage collector has removed its own.
+        create_parallel_sets(ctx).await?;
+        let set_finalizers = async |finalizers: &[&str]| -> Result<()> {
+            for (name, _) in SETS {
+                let patch = json!({"metadata": {"finalizers": finalizers}});
+                ctx.patch(Kind::Lws, name, patch).await?;
+            }
+            Ok(())
+        };
+        set_finalizers(&["example.com/other"]).await?;
+        assert_orphaning_keeps_pods(ctx, "lws/ordinal lws/hash --wait=false").await?;
+        set_finalizers(&[]).await?;
+        assert_eq!(ctx.state().names(Kind::Pod).len(), 12);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn orphaning_deletion_of_a_workload_keeps_its_pods() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        create_parallel_sets(ctx).await?;
+        for workloads in [
+            "sts/ordinal deployment/hash",
+            "replicasets --all",
+            "sts -l leaderworkerset.sigs.k8s.io/role=worker",
+        ] {
+            assert_orphaning_keeps_pods(ctx, workloads).await?;
+            for (name, _) in SETS {
+                ctx.wait_for_available(name).await?;
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn orphaning_deletion_of_a_disaggregated_set_or_its_children_keeps_their_pods() -> Result<()>
+{
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        let role = |identity: &str| {
+            json!({"spec": {
+                "groupIdentity": identity,
+                "podTerminationPolicy": "Parallel",
+                "leaderWorkerTemplate": {"size": 2},
+            }})
+        };
+        let ds = DsBuilder::new("roles", &[("a", 1), ("b", 1)])
+            .role("a", role("Ordinal"))
+            .role("b", role("Hash"));
+        ctx.create_ds_and_wait(ds).await?;
+        assert_orphaning_keeps_pods(ctx, "lws --all").await?;
+        ctx.wait_for("the children are recreated", |state| {
+            state.names(Kind::Lws).len() == 2 && state.is_ds_available("roles")
+        })
+        .await?;
+        assert_orphaning_keeps_pods(ctx, "disaggregatedset/roles").await?;
+        assert_eq!(ctx.state().names(Kind::Pod).len(), 4);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn cascading_deletion_stops_parallel_workers_before_their_leader_is_gone() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        for cascade in ["background", "foreground"] {
+            let lws = LwsBuilder::new(cascade, 1, 2);
+            ctx.create_and_wait(lws.spec(json!({"podTerminationPolicy": "Parallel"})))
+                .await?;
+            let leader = format!("{cascade}-0");
+            ctx.hold_termination(&[&leader]).await?;
+            ctx.kubectl_line(&format!(
+                "delete lws/{cascade} --cascade={cascade} --wait=false"
+            ))
+            .await?;
+            ctx.wait_for("only the leader remains", |state| {
+                state.names(Kind::Pod) == [leader.as_str()]
+            })
+            .await?;
+            ctx.finish_termination(&[&leader]).await?;
+            ctx.wait_for_deletion(cascade).await?;
+        }
+        Ok(())
+    })
+    .await
+}
 
 #[tokio::test]
 async fn background_delete_leaves_nothing() -> Result<()> {

@@ -11,6 +11,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{Kind, Lws, ObjectKey, Pod, Uid, membership};
+use crate::plan::ownership::has_foreign_workload;
 
 /// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
 /// same name. `kubectl drain` retries every 5 s.
@@ -133,9 +134,12 @@ pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
 /// Returns the LeaderWorkerSet if it has a disruption policy and recreates its groups as a whole.
 fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     let lws = cache.lws(key)?;
+    let sts = cache.stateful_set(key).map(|sts| &**sts);
+    let deployment = cache.deployment(key).map(|deployment| &**deployment);
     let is_protected = cache.has_disruption_policy(lws)
         && lws.spec.leader_worker_template.recreates_groups()
-        && !lws.meta.is_terminating();
+        && !lws.meta.is_terminating()
+        && !has_foreign_workload(lws, sts, deployment);
     is_protected.then_some(lws)
 }
 

@@ -246,6 +246,15 @@ impl Meta {
         self.deletion_timestamp.is_some()
     }
 
+    /// Returns whether the object is being deleted with `--cascade=orphan`.
+    ///
+    /// The garbage collector removes this finalizer after the owner references of the dependents,
+    /// and the object can outlive it. A cached dependent may then still show its owner, so deleting
+    /// it needs a resourceVersion precondition too.
+    pub fn orphans_dependents(&self) -> bool {
+        self.has_finalizer("orphan")
+    }
+
     /// Returns whether the object has no owner and is not being deleted.
     pub fn is_adoptable(&self) -> bool {
         !self.has_owners && !self.is_terminating()

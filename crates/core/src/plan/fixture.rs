@@ -16,3 +16,15 @@ pub(crate) fn format_step(step: &Step) -> String {
     let target = step.intent.target();
     format!("{verb} {} {}", target.kind.name(), target.key.name)
 }
+
+/// Returns whether `step` is a deletion that fails if the object has changed, as it has once the
+/// garbage collector has orphaned it.
+pub(crate) fn deletes_only_if_unchanged(step: &Step) -> bool {
+    matches!(
+        step.intent,
+        Intent::Delete {
+            resource_version: Some(_),
+            ..
+        }
+    )
+}

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use lws_api::names::annotation::CHANGE_CAUSE;
 use serde_json::json;
 
-use super::{Intent, OnError, Propagation, Reason, Step};
-use crate::model::{Kind, Meta, Revision, Target, Uid};
+use super::{Intent, OnError, Reason, Step};
+use crate::model::{Kind, Meta, Revision, Uid};
 
 /// Builds the patch that gives `current` the highest revision number, as needed after a rollback,
 /// and the `change-cause` annotation of `owner`. Returns `None` if `current` already has both, or
@@ -43,13 +43,7 @@ pub fn prune(
     unused.sort_by_key(|revision| Reverse(revision.number));
     let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
     let delete = |revision: &Revision| {
-        let intent = Intent::Delete {
-            target: Target::new(Kind::ControllerRevision, revision.meta.key.clone()),
-            uid: revision.meta.uid.clone(),
-            resource_version: None,
-            propagation: Propagation::Background,
-            grace_period_seconds: None,
-        };
+        let intent = Intent::delete_unchanged(Kind::ControllerRevision, &revision.meta);
         Step::new(Reason::RevisionObsolete, intent)
     };
     unused.into_iter().skip(kept).rev().map(delete).collect()

@@ -6,10 +6,13 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 
 use crate::model::identity::short_key;
-use crate::model::{CompactMap, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid};
+use crate::model::{
+    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid,
+};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Reason, Step, Subresource};
 
@@ -58,6 +61,23 @@ pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) ->
         && meta.controller_ref.is_none()
         && meta.label(label::NAME) == lws.name.as_ref()
         && selector == Some(&CompactMap::all(Some(&leader_selector(lws))))
+}
+
+/// Returns whether an unrelated object has the name of the leader workload of `lws`. Its pods can
+/// have the names and labels of members. `sts` and `deployment` are the objects of that name.
+pub(crate) fn has_foreign_workload(
+    lws: &Lws,
+    sts: Option<&StatefulSet>,
+    deployment: Option<&Deployment>,
+) -> bool {
+    let workload = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => sts.map(|sts| (&sts.meta, sts.selector.as_ref())),
+        GroupIdentity::Hash => deployment.map(|found| (&found.meta, found.selector.as_ref())),
+    };
+    workload.is_some_and(|(meta, selector)| {
+        classify(meta, &controller(lws)) == Ownership::Foreign
+            && !is_orphan(meta, selector, lws.key())
+    })
 }
 
 /// Returns the name of a group's worker StatefulSet and Service, for any `groupIdentity`.

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::{Decision, Request, decide, is_draining};
 use crate::cache::tests::{Edit, key, leader, lws, pod, terminating, worker, worker_sts};
 use crate::cache::{Cache, Change};
+use crate::model::wire;
 
 const START: &str = "2026-01-01T00:00:00Z";
 
@@ -68,6 +69,26 @@ fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
     let independent = ("/spec/leaderWorkerTemplate/restartPolicy", json!("None"));
     for cache in [running(&[]), running(&[policy(), independent])] {
         assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+    }
+}
+
+#[test]
+fn leader_of_an_unrelated_workload_is_not_evicted() {
+    for (kind, name, expected) in [
+        ("LeaderWorkerSet", "x", evict_leader("a")),
+        ("Database", "db", Decision::Allow),
+    ] {
+        let mut cache = running(&[policy()]);
+        let uid = if name == "x" {
+            lws(&[]).meta.uid
+        } else {
+            name.into()
+        };
+        let owner = json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": uid.as_str(), "controller": true});
+        let sts = json!({"metadata": {"namespace": &*key("x").namespace, "name": "x", "ownerReferences": [owner]}, "spec": {}});
+        let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
+        cache.apply_stateful_sets(Change::Applied(sts.into()));
+        assert_eq!(evict(&cache, "x-0-1", None, 0), expected, "{kind}");
     }
 }
 

@@ -326,13 +326,7 @@ impl<'a> PlanBuilder<'a> {
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
         let leaf = scalers::leaf_key(scaler);
-        let intent = Intent::Delete {
-            target: Target::new(Kind::RoleScaler, scaler.key().clone()),
-            uid: scaler.meta.uid.clone(),
-            resource_version: None,
-            propagation: Propagation::Background,
-            grace_period_seconds: None,
-        };
+        let intent = Intent::delete_unchanged(Kind::RoleScaler, &scaler.meta);
         let event = events::scaler_deleted(self.ds(), &scaler.key().name, &leaf);
         Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
     }
@@ -388,14 +382,13 @@ fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign: String) -
     }
 }
 
-/// Builds the deletion of a child. A drained child must be unchanged, because a stale cache may
-/// show 0 replicas although a rollback has scaled it up again.
+/// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
+/// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
 fn delete(child: &Child, reason: Reason, event: Event) -> Step {
-    let is_drained = reason == Reason::RevisionDrained;
     let intent = Intent::Delete {
         target: Target::new(Kind::LeaderWorkerSet, child.lws.key().clone()),
         uid: child.lws.meta.uid.clone(),
-        resource_version: is_drained.then(|| child.lws.meta.resource_version.clone()),
+        resource_version: Some(child.lws.meta.resource_version.clone()),
         // Foreground deletion stops all pods concurrently. With background deletion, the workers
         // are collected only after their leader has finished its requests and exited.
         propagation: if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {

@@ -22,7 +22,6 @@ use crate::plan::{
 };
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
-const ORPHAN_FINALIZER: &str = "orphan";
 
 /// Returns `failurePolicy.nodeLost`, unless the spec has settings that this version cannot
 /// interpret.
@@ -112,11 +111,10 @@ pub(super) fn delete_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan: 
 /// garbage collector waits until the leader is gone, so they would keep their accelerators
 /// indefinitely.
 fn delete_workers(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Option<Vec<Step>> {
-    let (leader, sts) = (snapshot.leader.as_ref()?, snapshot.owned_worker_sts()?);
+    let leader = snapshot.leader.as_ref()?;
+    let sts = snapshot.worker_sts_awaiting_collection()?;
     let deadline = leader.meta.deletion_timestamp?;
-    let should_delete = !sts.meta.is_terminating()
-        && !snapshot.endangers_claims
-        && !leader.meta.has_finalizer(ORPHAN_FINALIZER)
+    let should_delete = !snapshot.endangers_claims
         && is_due(snapshot, leader, deadline, SignedDuration::ZERO, now, plan);
     let verify = verify_node(snapshot, leader).filter(|_| should_delete)?;
     Some(vec![
@@ -138,8 +136,9 @@ fn force_delete(
     let delay = seconds(policy(lws)?.force_delete_after_seconds?);
     let should_delete = matches!(snapshot.lost_nodes.get(pod)?, NodeState::Unreachable(_))
         && !pod.awaits_only_finalizers
-        && !pod.meta.has_finalizer(ORPHAN_FINALIZER)
+        && !pod.meta.orphans_dependents()
         && (is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
+        && !snapshot.has_foreign_controller(lws, pod)
         && is_due(snapshot, pod, deadline, delay, now, plan);
     let verify = verify_node(snapshot, pod).filter(|_| should_delete)?;
     let delete = Intent::Delete {

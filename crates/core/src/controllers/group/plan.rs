@@ -148,8 +148,9 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     }
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
-        plan.steps
-            .extend(terminate_workers(snapshot, is_parallel(lws)));
+        if is_parallel(lws) {
+            plan.steps.extend(terminate_workers(snapshot));
+        }
         return all_tombstones();
     }
     if !snapshot.is_leader_owned(lws) {
@@ -291,12 +292,12 @@ fn tear_down(snapshot: &GroupSnapshot) -> Vec<Step> {
     let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
     let by_annotation = leader.meta.annotation(annotation::POD_TERMINATION_POLICY) == "Parallel";
-    let is_terminating = leader.meta.is_terminating() && !leader.is_exhausted();
-    let delete = terminate_workers(snapshot, is_terminating && (by_spec || by_annotation));
-    delete
-        .into_iter()
-        .chain(restart_budget::release(snapshot))
-        .collect()
+    let mut steps = Vec::new();
+    if (by_spec || by_annotation) && !leader.is_exhausted() {
+        steps.extend(terminate_workers(snapshot));
+    }
+    steps.extend(restart_budget::release(snapshot));
+    steps
 }
 
 fn is_parallel(lws: &Lws) -> bool {
@@ -307,8 +308,7 @@ fn is_parallel(lws: &Lws) -> bool {
 }
 
 /// Deletes the worker StatefulSet, so that the workers terminate together with their leader.
-fn terminate_workers(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
-    let sts = snapshot.owned_worker_sts()?;
-    let should_delete = parallel && !sts.meta.is_terminating();
-    should_delete.then(|| steps::delete_stateful_set(sts, Reason::ParallelTermination))
+fn terminate_workers(snapshot: &GroupSnapshot) -> Option<Step> {
+    let sts = snapshot.worker_sts_awaiting_collection()?;
+    Some(steps::delete_stateful_set(sts, Reason::ParallelTermination))
 }

@@ -8,10 +8,12 @@ use lws_api::names::label;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::leaderworkerset::revision::by_key;
 use crate::model::{
-    CompactMap, ControllerRef, Deployment, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
-    Service, StatefulSet, Uid, membership,
+    CompactMap, ControllerRef, Deployment, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,
+    Revision, Service, StatefulSet, Uid, membership,
 };
-use crate::plan::ownership::{is_orphan, is_worker_sts, orphaned_service_group};
+use crate::plan::ownership::{
+    has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
+};
 use crate::resources::worker_sts::worker_sts_name;
 use crate::scheduling::GangSnapshot;
 
@@ -218,6 +220,32 @@ impl GroupSnapshot {
         let leader = self.leader.as_ref()?;
         let sts = self.worker_sts.as_deref();
         sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+    }
+
+    /// Returns the worker StatefulSet if the garbage collector will delete it after the terminating
+    /// leader, so that deleting it earlier changes only the timing.
+    pub(super) fn worker_sts_awaiting_collection(&self) -> Option<&StatefulSet> {
+        let leader = &self.leader.as_ref()?.meta;
+        if !leader.is_terminating() || leader.orphans_dependents() {
+            return None;
+        }
+        self.owned_worker_sts()
+            .filter(|sts| !sts.meta.is_terminating())
+    }
+
+    /// Returns whether `pod` descends from a workload that is not one of `lws`, whatever its name
+    /// and labels. A pod whose controller is gone does not, because it holds a name that the group
+    /// needs.
+    pub(super) fn has_foreign_controller(&self, lws: &Lws, pod: &Pod) -> bool {
+        let owner = pod.meta.controller_ref.as_ref();
+        if !pod.is_leader()
+            && let Some(sts) = owner.and_then(|owner| self.controller_sts(owner))
+            && let Some(sts_owner) = &sts.meta.controller_ref
+            && sts_owner.kind != Kind::Pod.name()
+        {
+            return true;
+        }
+        has_foreign_workload(lws, self.leader_sts.as_deref(), self.deployment.as_deref())
     }
 
     /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its

@@ -8,19 +8,23 @@ use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
 
 /// Deletes a pod with foreground propagation.
 pub(super) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
-    delete(Kind::Pod, &pod.meta, reason)
-}
-
-/// Deletes a StatefulSet with foreground propagation.
-pub(super) fn delete_stateful_set(sts: &StatefulSet, reason: Reason) -> Step {
-    delete(Kind::StatefulSet, &sts.meta, reason)
-}
-
-fn delete(kind: Kind, meta: &Meta, reason: Reason) -> Step {
     let intent = Intent::Delete {
-        target: target(kind, meta),
-        uid: meta.uid.clone(),
+        target: target(Kind::Pod, &pod.meta),
+        uid: pod.meta.uid.clone(),
         resource_version: None,
+        propagation: Propagation::Foreground,
+        grace_period_seconds: None,
+    };
+    Step::new(reason, intent)
+}
+
+/// Deletes a StatefulSet with foreground propagation, unless it has changed. It may have been
+/// orphaned, or be orphaning its pods, which a second deletion would override.
+pub(super) fn delete_stateful_set(sts: &StatefulSet, reason: Reason) -> Step {
+    let intent = Intent::Delete {
+        target: target(Kind::StatefulSet, &sts.meta),
+        uid: sts.meta.uid.clone(),
+        resource_version: Some(sts.meta.resource_version.clone()),
         propagation: Propagation::Foreground,
         grace_period_seconds: None,
     };

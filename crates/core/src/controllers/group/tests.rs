@@ -8,6 +8,7 @@ mod hash;
 mod malformed_objects;
 mod membership;
 mod node_loss;
+mod orphans;
 mod readiness;
 mod replacement;
 mod restart_budget;

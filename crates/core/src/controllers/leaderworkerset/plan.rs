@@ -8,17 +8,16 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
-use lws_api::names::{label, role};
+use lws_api::leaderworkerset::GroupIdentity;
 
 use super::rollout::InvalidLimit;
 use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
 use super::{hash, ordinal};
-use crate::model::{Kind, Lws, StatefulSet, Target, Uid};
+use crate::model::{Lws, Uid};
 use crate::plan::batch::truncate_messages;
 use crate::plan::progress::time_left;
-use crate::plan::{Intent, OnError, Plan, PlanError, Propagation, Reason, Step, Subresource};
+use crate::plan::{Intent, Plan, PlanError, Reason, Step, Subresource};
 use crate::resources::status::lws_status_patch;
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
@@ -83,10 +82,13 @@ impl LwsPlan {
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
-    let mut plan = Plan::default();
+    // Whether the pods are deleted or orphaned is up to the garbage collector. If it deletes the
+    // leaders, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        plan.steps = terminate_in_parallel(snapshot);
-    } else if lws.unsupported.is_undecodable() {
+        return LwsPlan::default();
+    }
+    let mut plan = Plan::default();
+    if lws.unsupported.is_undecodable() {
         plan.steps.extend(report_undecodable(lws, now));
     } else {
         match super::template_check::plan(snapshot, now) {
@@ -165,30 +167,4 @@ impl From<InvalidLimit> for Blocked {
     fn from(error: InvalidLimit) -> Self {
         Self::InvalidLimit(error)
     }
-}
-
-/// Deletes the worker StatefulSets of a terminating LWS under `podTerminationPolicy: Parallel`, so
-/// that workers do not wait for their leaders to exit.
-fn terminate_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
-    if snapshot.lws.spec.pod_termination_policy() != PodTerminationPolicy::Parallel {
-        return Vec::new();
-    }
-    let workers = snapshot.stateful_sets.values().filter(|sts| {
-        let owner = sts.meta.controller_ref.as_ref();
-        sts.meta.label(label::ROLE) == role::WORKER
-            && owner.is_some_and(|owner| owner.kind == Kind::Pod.name())
-            && !sts.meta.is_terminating()
-    });
-    workers.map(|sts| delete_worker_sts(sts)).collect()
-}
-
-fn delete_worker_sts(sts: &StatefulSet) -> Step {
-    let intent = Intent::Delete {
-        target: Target::new(Kind::StatefulSet, sts.key().clone()),
-        uid: sts.meta.uid.clone(),
-        resource_version: None,
-        propagation: Propagation::Foreground,
-        grace_period_seconds: None,
-    };
-    Step::new(Reason::ParallelTermination, intent).on_error(OnError::Continue)
 }

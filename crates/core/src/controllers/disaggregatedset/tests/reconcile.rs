@@ -17,7 +17,7 @@ use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot, observe, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
-use crate::plan::fixture::format_step;
+use crate::plan::fixture::{deletes_only_if_unchanged, format_step};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step};
 
@@ -706,6 +706,22 @@ fn snapshot_contains_the_groups_of_only_the_slices_in_a_rollout() {
     let observed = observe(&key, &cache).expect("a snapshot");
     let names: Vec<&str> = observed.observations.keys().map(|name| &**name).collect();
     assert_eq!(names, ["pd-0-new-a", "pd-0-old-a"]);
+}
+
+#[test]
+fn children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted() {
+    let of_removed_slice = child("pd", 2, "old", "a", json!({}));
+    let mut observed = snapshot(external(), vec![of_removed_slice]);
+    observed.scalers = vec![scaler("pd", "removed", "", 1)];
+    let mut deletions = planned(&observed).plan.steps;
+    deletions.retain(deletes_only_if_unchanged);
+    assert_eq!(
+        format_steps(&deletions),
+        [
+            "delete LeaderWorkerSet pd-2-old-a",
+            "delete DisaggregatedSetRoleScaler pd-removed"
+        ]
+    );
 }
 
 #[test]

@@ -14,8 +14,8 @@ use crate::model::{Kind, wire};
 use crate::plan::Intent;
 
 /// The leader pod name, hostname and group key of the group under test.
-const LEADER: &str = "x-rs-aaaaa";
-const HOST: &str = "x-c6da7bcc";
+pub(super) const LEADER: &str = "x-rs-aaaaa";
+pub(super) const HOST: &str = "x-c6da7bcc";
 const KEY: &str = "c6da7bcc";
 
 /// Builds a Hash LeaderWorkerSet with its Deployment and ReplicaSet, and no groups.
@@ -44,7 +44,7 @@ fn with_leader(spec: Value) -> Fixture {
 }
 
 /// Builds a Hash LeaderWorkerSet with one ready group.
-fn serving(spec: Value) -> Fixture {
+pub(super) fn serving(spec: Value) -> Fixture {
     let mut fixture = hash_lws(spec);
     add_group(&mut fixture, LEADER, KEY, 2);
     fixture.reconcile(LEADER);

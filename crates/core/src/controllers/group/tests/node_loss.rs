@@ -6,7 +6,7 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op, assert_waits, key, time};
+use super::fixture::{Fixture, assert_no_op, assert_waits, key, owner, time};
 use crate::cache::{Change, Triggers};
 use crate::model::{Kind, Node, wire};
 use crate::plan::{Intent, Propagation};
@@ -184,6 +184,17 @@ fn force_deletion_follows_checks_of_all_claims_and_the_node() {
             "delete Pod x-0-1"
         ]
     );
+}
+
+#[test]
+fn pod_of_an_unrelated_workload_is_not_force_deleted() {
+    for (pod, sts) in [("x-0", "x"), ("x-0-1", "x-0")] {
+        let mut fixture = stuck(pod);
+        let database = owner("Database", "db", "db");
+        fixture.set_owners(Kind::StatefulSet, sts, &database);
+        fixture.now_seconds = 1000;
+        assert!(fixture.reconcile("x-0").writes().is_empty(), "{pod}");
+    }
 }
 
 #[test]

@@ -26,10 +26,12 @@ impl PlanBuilder<'_> {
             .chain(claims::plan(snapshot))
             .chain(adoption::plan(snapshot))
             .collect();
-        // A StatefulSet that is created for an already deleted LWS would leave new claims behind.
-        let creates_claims = matches!(self.workload, WorkloadOwnership::Missing)
-            && !lws.spec.leader_worker_template.claim_templates().is_empty();
-        if creates_claims || !steps.is_empty() {
+        // A leader workload that is created for an already deleted LWS is garbage collected. It
+        // would take the leaders that it adopted with it, and leave new claims behind.
+        let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
+        let is_creation_risky = matches!(self.workload, WorkloadOwnership::Missing)
+            && (has_claims || !snapshot.leaders.is_empty());
+        if is_creation_risky || !steps.is_empty() {
             self.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
         for step in steps {

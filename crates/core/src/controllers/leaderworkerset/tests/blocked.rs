@@ -124,32 +124,33 @@ fn invalid_percentage_blocks_all_writes() {
 }
 
 #[test]
-fn terminating_lws_deletes_workers_only_with_parallel_policy() {
-    let deleted = |policy: &str| {
-        let object = demo_with(json!({
-            "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
-            "spec": {"podTerminationPolicy": policy},
-        }));
-        let mut snapshot = running(object, Replicas(2).partition(0), "NNN");
-        let labels = cached_map(json!({label::NAME: "demo", label::ROLE: "worker"}));
-        for object in snapshot.stateful_sets.values_mut() {
-            Arc::make_mut(object).meta.labels = labels.clone();
+fn terminating_lws_leaves_its_pods_to_the_garbage_collector() {
+    // With another finalizer, the LWS outlives the one that shows how it was deleted.
+    for finalizer in ["orphan", "foregroundDeletion", "example.com/other"] {
+        for identity in ["Ordinal", "Hash"] {
+            let lws = demo_with(json!({
+                "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer]},
+                "spec": {"podTerminationPolicy": "Parallel", "groupIdentity": identity},
+            }));
+            let mut snapshot = running(lws, Replicas(2).partition(0), "NN");
+            let labels = cached_map(json!({label::NAME: "demo", label::ROLE: "worker"}));
+            for workers in snapshot.stateful_sets.values_mut() {
+                Arc::make_mut(workers).meta.labels = labels.clone();
+            }
+            let result = reconcile(&snapshot);
+            let writes = [result.writes(), result.status_writes()].concat();
+            assert!(writes.is_empty(), "{finalizer} {identity}: {writes:?}");
         }
-        // Group 0 is already being deleted, and group 1 has no owner.
-        let mut workers = snapshot.stateful_sets.values_mut().map(Arc::make_mut);
-        workers.next().unwrap().meta.deletion_timestamp = Some(super::fixture::NOW);
-        workers.next().unwrap().meta.controller_ref = None;
-        reconcile(&snapshot)
-    };
-    assert!(deleted("Default").writes().is_empty());
-    let parallel = deleted("Parallel");
-    assert_eq!(
-        parallel.writes(),
-        ["delete StatefulSet parallel_termination"]
-    );
-    assert_eq!(
-        &*parallel.plan.plan.steps[0].intent.target().key.name,
-        "demo-2"
-    );
-    assert!(parallel.status_writes().is_empty());
+    }
+}
+
+#[test]
+fn workload_that_would_adopt_leaders_is_created_only_for_a_current_lws() {
+    for identity in ["Ordinal", "Hash"] {
+        let lws = demo_with(json!({"spec": {"groupIdentity": identity}}));
+        let mut snapshot = running(lws, Replicas(2).partition(0), "NN");
+        snapshot.leader_sts = None;
+        let writes = reconcile(&snapshot).writes();
+        assert_eq!(writes[0], "patch LeaderWorkerSet owner_check", "{identity}");
+    }
 }

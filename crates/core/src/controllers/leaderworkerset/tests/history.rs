@@ -16,6 +16,7 @@ use super::fixture::{
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
+use crate::plan::fixture::deletes_only_if_unchanged;
 use crate::resources::tests::{demo, lws};
 
 fn with_size(size: i64) -> Lws {
@@ -44,6 +45,7 @@ fn oldest_unused_revisions_are_pruned() {
         let deleted: Vec<_> = steps
             .iter()
             .filter(|step| step.reason == Reason::RevisionObsolete)
+            .inspect(|step| assert!(deletes_only_if_unchanged(step)))
             .map(|step| &*step.intent.target().key.name)
             .collect();
         assert_eq!(deleted.join(" "), expected);

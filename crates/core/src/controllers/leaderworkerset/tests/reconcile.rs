@@ -263,7 +263,10 @@ fn deleted_stateful_set_is_recreated_with_the_same_revision() {
     let result = reconcile(&snapshot);
     assert_eq!(
         result.writes(),
-        ["create+upgrade-managed-fields StatefulSet leader_workload_missing"]
+        [
+            "patch LeaderWorkerSet owner_check",
+            "create+upgrade-managed-fields StatefulSet leader_workload_missing"
+        ]
     );
     let labels = &result.body("StatefulSet")["metadata"]["labels"];
     assert_eq!(labels[label::REVISION], key_of(&snapshot.lws).as_str());

@@ -14,6 +14,7 @@ use super::fixture::{
     running, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::Snapshot;
+use crate::model::Kind;
 use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
 use crate::plan::executor::Request;
@@ -112,7 +113,8 @@ fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
     let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
     let second = denied(&snapshot, ErrorKind::Rejected, INVALID);
-    assert!(first.outcome.written.is_empty() && second.outcome.written.is_empty());
+    let mut written = first.outcome.written.iter().chain(&second.outcome.written);
+    assert!(written.all(|write| write.target.kind == Kind::LeaderWorkerSet));
 }
 
 #[test]
