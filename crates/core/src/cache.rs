@@ -108,6 +108,17 @@ impl Cache {
         self.stateful_sets.get(key)
     }
 
+    /// Returns the worker StatefulSet that `leader` controls.
+    ///
+    /// It is named after the leader's hostname. Earlier builds of kubernetes-sigs/lws named it
+    /// after the leader pod, and such a StatefulSet stays in use.
+    pub fn worker_sts_of(&self, leader: &Pod) -> Option<&Arc<StatefulSet>> {
+        [&*leader.key().name, leader.hostname_or_name()]
+            .into_iter()
+            .filter_map(|name| self.stateful_set(&leader.key().sibling(name)))
+            .find(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+    }
+
     /// Returns the StatefulSet with this UID.
     pub fn stateful_set_by_uid(&self, uid: &Uid) -> Option<&Arc<StatefulSet>> {
         self.stateful_sets.get(self.stateful_set_keys.get(uid)?)

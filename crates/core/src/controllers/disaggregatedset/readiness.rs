@@ -226,16 +226,10 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
         .filter(|size| *size > 0)
         .ok_or_else(|| format!("leader pod {} has no valid size annotation", leader.key()))?;
     let key = leader.key();
-    let name = if leader.hostname.is_empty() {
-        &key.name
-    } else {
-        leader.hostname.as_ref()
-    };
-    let worker_sts = cache
-        .stateful_set(&key.sibling(name))
-        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
-    let workers: Vec<Arc<Pod>> = cache
-        .pods_named_after(&key.sibling(name))
+    let worker_sts = cache.worker_sts_of(leader);
+    let workers: Vec<Arc<Pod>> = worker_sts
+        .into_iter()
+        .flat_map(|sts| cache.pods_named_after(sts.key()))
         .filter_map(|(ordinal, pod)| (1..size).contains(&ordinal).then_some(pod))
         .filter(|pod| worker_sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid)))
         .cloned()

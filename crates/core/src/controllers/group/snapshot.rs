@@ -123,13 +123,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     Some(snapshot)
 }
 
-/// Finds the worker StatefulSet by the leader's hostname. Earlier releases of the upstream Go
-/// controller named it after the leader pod, and such a StatefulSet stays in use.
+/// Finds the leader's worker StatefulSet, or else the one that has the name it needs.
 fn worker_sts<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
-    let named_after_pod = cache
-        .stateful_set(leader.key())
-        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
-    named_after_pod.or_else(|| cache.stateful_set(&leader.key().sibling(worker_sts_name(leader))))
+    cache
+        .worker_sts_of(leader)
+        .or_else(|| cache.stateful_set(&leader.key().sibling(worker_sts_name(leader))))
 }
 
 fn replica_set<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<ReplicaSet>> {

@@ -10,7 +10,6 @@ use crate::cache::Cache;
 use crate::model::availability::{available_at, until_next};
 use crate::model::{Lws, Pod, Uid};
 use crate::resources::group_size;
-use crate::resources::worker_sts::worker_sts_name;
 
 /// The time at which each group becomes available, by leader, or `None` if the group is unready.
 ///
@@ -55,11 +54,9 @@ impl Availability {
 /// Returns the pods of a group, or `None` if a worker is missing.
 fn members<'a>(lws: &Lws, leader: &'a Pod, cache: &'a Cache) -> Option<Vec<&'a Pod>> {
     let size = leader.group_size().unwrap_or_else(|| group_size(&lws.spec));
-    let key = leader.key().sibling(worker_sts_name(leader));
-    let sts = cache
-        .stateful_set(&key)
-        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
+    let sts = cache.worker_sts_of(leader);
     let workers = (1..size).map(|ordinal| {
+        let key = sts?.key();
         let pod = cache.pod(&key.sibling(&format!("{}-{ordinal}", key.name)))?;
         pod.meta.is_controlled_by(&sts?.meta.uid).then_some(&**pod)
     });

@@ -19,7 +19,6 @@ use crate::plan::conditions::{
     Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
 };
 use crate::plan::events::{Action, Event};
-use crate::resources::worker_sts::worker_sts_name;
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,8 +81,7 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     let workers_wait = leader.is_gated()
         || (is_exclusive && leader.node.is_empty())
         || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
-    let workers = snapshot.stateful_sets.get(worker_sts_name(leader));
-    let has_workers = workers.is_some_and(|workload| workload.meta.is_controlled_by(uid));
+    let has_workers = cache.worker_sts_of(leader).is_some();
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 

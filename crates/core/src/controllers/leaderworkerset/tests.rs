@@ -13,3 +13,4 @@ mod rollouts;
 mod service;
 mod status;
 mod template_check;
+mod worker_sts_names;

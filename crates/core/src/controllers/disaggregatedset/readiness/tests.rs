@@ -308,6 +308,15 @@ fn group_is_ready_only_with_all_workers() {
 }
 
 #[test]
+fn worker_sts_named_after_the_leader_pod_counts() {
+    let mut fixture = group_of_three(json!({}), true);
+    let mut leader = annotated(annotation::SIZE, "3");
+    leader["spec"] = json!({"hostname": "c-c6da7bcc"});
+    fixture.add_pod("c-0", "leaders", true, leader);
+    assert_eq!(fixture.ready_and_committed(), (1, 1));
+}
+
+#[test]
 fn group_with_exhausted_restart_budget_is_not_committed() {
     let mut fixture = Fixture::new(1, 1);
     let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");

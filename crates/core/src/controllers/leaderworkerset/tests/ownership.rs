@@ -173,7 +173,9 @@ fn deletes_only_orphaned_workers_that_cannot_join_a_leader() {
 fn leader_without_a_worker_stateful_set_is_reported_as_lacking_one() {
     let mut snapshot = running(default_lws(), Replicas(2).partition(0), "NN");
     snapshot.stateful_sets.remove("demo-1");
-    let owners = incomplete_owners(&snapshot, &Cache::default());
+    let mut cache = Cache::default();
+    cache.apply_stateful_sets(Change::Applied((*snapshot.stateful_sets["demo-0"]).clone()));
+    let owners = incomplete_owners(&snapshot, &cache);
     let missing = |index: usize| owners.get(&snapshot.leaders[index].meta.uid).copied();
     assert_eq!([0, 1].map(missing), [None, Some(Kind::StatefulSet)]);
 }
