@@ -108,6 +108,9 @@ pub enum Intent {
         target: Target,
         /// Its whole body.
         body: Arc<Value>,
+        /// The warning to record if the manager may not create the object. The step then succeeds,
+        /// because that says nothing about the object.
+        on_unauthorized: Box<Event>,
     },
     /// GET. If the requirement is not met, the step's failure event and error policy apply, but the
     /// reconcile is not retried.

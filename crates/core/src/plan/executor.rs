@@ -15,7 +15,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
-use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_template_error};
+use crate::plan::outcome::{
+    ErrorKind, Expectation, Failure, Outcome, Written, is_template_error, lacks_permission,
+};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Propagation, Step, Subresource};
 
@@ -284,6 +286,16 @@ impl Executor {
                     self.handle_unmet_requirement(step)
                 }
             }
+            (
+                Intent::DryRun {
+                    on_unauthorized, ..
+                },
+                ErrorKind::Rejected,
+            ) if lacks_permission(&failure.message) => {
+                let warning = on_unauthorized.clone().with_cause(&failure.message);
+                self.outcome.events.push(warning);
+                self.handle_success(step, Value::Null)
+            }
             (Intent::DryRun { .. }, ErrorKind::Rejected) if is_template_error(&failure.message) => {
                 let context = step.context.as_deref().unwrap_or_default();
                 self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
@@ -543,7 +555,7 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
 fn request(intent: Intent) -> Request {
     match intent {
         Intent::Verify { target, .. } => Request::Read { target },
-        Intent::DryRun { target, body } => Request::DryRun { target, body },
+        Intent::DryRun { target, body, .. } => Request::DryRun { target, body },
         Intent::Create {
             target,
             body,

@@ -90,16 +90,20 @@ impl Outcome {
 
 /// Parts of the messages of dry-run denials that are unrelated to the pod template. The API server
 /// has no structured cause for them.
-const UNRELATED: [&str; 4] = [
+const UNRELATED: [&str; 3] = [
     // Quota is checked after all other admission, and the pods of the old revision still use it.
     "exceeded quota:",
     "status unknown for quota:",
-    // The manager was upgraded without its ClusterRole.
-    "cannot create resource",
     "does not support dry run",
 ];
 
 /// Returns whether the message of a denied dry run indicates an error in the pod template.
 pub fn is_template_error(message: &str) -> bool {
-    !UNRELATED.iter().any(|part| message.contains(part))
+    !lacks_permission(message) && !UNRELATED.iter().any(|part| message.contains(part))
+}
+
+/// Returns whether a dry run was denied because the client may not create the object, as when the
+/// manager was upgraded without its ClusterRole.
+pub(crate) fn lacks_permission(message: &str) -> bool {
+    message.contains("cannot create resource")
 }

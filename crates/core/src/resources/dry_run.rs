@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
 use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
 use crate::plan::{Intent, OnError, Reason, Step};
@@ -45,10 +46,17 @@ pub(crate) fn is_skipped(object: &Meta) -> bool {
 }
 
 /// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
-pub(crate) fn steps(lws: &Lws, revision: &str) -> Vec<Step> {
+/// Events are about `set`, which is `lws` or its DisaggregatedSet.
+pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec<Step> {
+    let note = format!("Revision {revision} is rolled out without a complete dry run");
+    let warning = Event::warning(set, "DryRunForbidden", Action::Ignore, note);
     let step = |(target, body)| {
-        let body = Arc::new(body);
-        Step::new(Reason::TemplateChanged, Intent::DryRun { target, body })
+        let intent = Intent::DryRun {
+            target,
+            body: Arc::new(body),
+            on_unauthorized: Box::new(warning.clone()),
+        };
+        Step::new(Reason::TemplateChanged, intent)
             .context(prefix(revision))
             .on_error(OnError::SkipToStatus)
     };

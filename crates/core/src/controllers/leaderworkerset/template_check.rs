@@ -36,6 +36,7 @@ impl PlanBuilder<'_> {
             && !dry_run::is_skipped(&self.lws.meta)
         {
             self.plan.steps.extend(dry_run::steps(
+                self.lws,
                 &with_stored_templates(self.snapshot),
                 &self.revision.key,
             ));
@@ -77,7 +78,7 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
         return Ok(desired);
     };
     if !dry_run::is_permanent(&rejection) {
-        let retries = dry_run::steps(&with_stored_templates(snapshot), key);
+        let retries = dry_run::steps(lws, &with_stored_templates(snapshot), key);
         previous.plan.steps.extend(retries);
     }
     if let Some(reported) = &mut previous.status_input {

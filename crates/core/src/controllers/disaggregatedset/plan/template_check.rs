@@ -43,7 +43,7 @@ impl PlanBuilder<'_> {
             .iter()
             .filter_map(created_child)
             .filter(|child| roles.insert(child.meta.label(ds_label::ROLE).to_owned()))
-            .flat_map(|child| dry_run::steps(&child, revision))
+            .flat_map(|child| dry_run::steps(ds, &child, revision))
             .collect();
         steps.splice(first..first, checks);
         rejection

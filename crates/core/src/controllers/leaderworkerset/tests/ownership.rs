@@ -358,7 +358,7 @@ fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
         snapshot.lws = lws_with_claim("2Gi").into();
         let steps = plan(&snapshot, NOW).plan.steps;
         let pod = steps.iter().find_map(|step| match &step.intent {
-            Intent::DryRun { target, body } if target.kind == Kind::Pod => Some(body),
+            Intent::DryRun { target, body, .. } if target.kind == Kind::Pod => Some(body),
             _ => None,
         });
         assert_eq!(

@@ -62,6 +62,23 @@ fn only_template_errors_stall_the_rollout() {
 }
 
 #[test]
+fn dry_run_that_the_manager_may_not_make_is_reported() {
+    let unauthorized = r#"pods is forbidden: User "manager" cannot create resource "pods""#;
+    for (message, is_reported) in [(unauthorized, true), ("exceeded quota: gpus", false)] {
+        let result = denied(&edited(), ErrorKind::Rejected, message);
+        let is_warning = |event: &String| {
+            event.starts_with("Warning DryRunForbidden") && event.ends_with(message)
+        };
+        assert_eq!(
+            result.events().iter().any(is_warning),
+            is_reported,
+            "{message}"
+        );
+        assert!(result.outcome.is_complete());
+    }
+}
+
+#[test]
 fn stalled_lws_scales_on_its_previous_revision() {
     for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
         let mut snapshot = edited();
