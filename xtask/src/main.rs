@@ -39,7 +39,7 @@ enum Command {
     Cluster(cluster::Arguments),
     /// Writes the CRDs into crds/, or checks that they are up to date.
     Crds(crds::Arguments),
-    /// Renders manifests.yaml, or checks that it is up to date.
+    /// Renders manifests.yaml and the chart's RBAC rules, or checks that they are up to date.
     Manifests(manifests::Arguments),
     /// Generates the API reference and diagrams, or checks that they are up to date.
     Docs(docs::Arguments),

@@ -1,5 +1,7 @@
-//! `cargo xtask manifests`: renders `config/default` into `manifests.yaml`, or checks that the
-//! committed file is up to date.
+//! `cargo xtask manifests`: renders `config/` into `manifests.yaml` and the chart's RBAC rules, or
+//! checks that the committed files are up to date.
+
+mod chart_rules;
 
 use std::process::Command;
 
@@ -20,7 +22,7 @@ const MAX_CRD_BYTES: usize = 200_000;
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  cargo xtask manifests --check")]
 pub struct Arguments {
-    /// Writes nothing and fails when the committed file differs.
+    /// Writes nothing and fails when a committed file differs.
     #[arg(long)]
     check: bool,
 }
@@ -33,12 +35,12 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     write()
 }
 
-/// Regenerates the file.
+/// Regenerates the files.
 pub fn write() -> Result<()> {
     generated::write(render()?)
 }
 
-/// Fails if the file is out of date or has a CRD that is too large for client-side apply.
+/// Fails if a file is out of date, or if a CRD is too large for client-side apply.
 pub fn check_committed() -> Result<()> {
     generated::check(render()?, "manifests")?;
     check_sizes(&repository::read(FILE)?)
@@ -50,7 +52,10 @@ fn render() -> Result<Files> {
     command
         .arg("kustomize")
         .arg(repository::root().join(SOURCE));
-    Ok(vec![(FILE.to_owned(), repository::output(&mut command)?)])
+    Ok(vec![
+        (FILE.to_owned(), repository::output(&mut command)?),
+        (chart_rules::FILE.to_owned(), chart_rules::render()?),
+    ])
 }
 
 fn check_sizes(manifests: &str) -> Result<()> {

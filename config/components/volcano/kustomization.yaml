@@ -5,10 +5,4 @@ patches:
 - target:
     kind: ClusterRole
     name: manager-role
-  patch: |
-    - op: add
-      path: /rules/-
-      value:
-        apiGroups: [scheduling.volcano.sh]
-        resources: [podgroups]
-        verbs: [create, delete, get, list, patch, watch]
+  path: role_patch.yaml

@@ -6,6 +6,7 @@
 mod checks;
 mod gang;
 mod installation;
+mod permissions;
 mod stored;
 mod watches;
 

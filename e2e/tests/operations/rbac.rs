@@ -195,6 +195,55 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
     .await
 }
 
+/// Returns what `kubectl lws doctor` found in its check of the permissions.
+async fn doctor_permissions(ctx: &TestContext) -> Result<Value> {
+    let output = ctx.plugin(&["doctor", "-o", "json"]).await?;
+    let checks: Vec<Value> = serde_json::from_str(&output.stdout).context(output.stderr)?;
+    let check = checks.iter().find(|check| check["area"] == "permissions");
+    Ok(check.context("no check of the permissions")?["found"].clone())
+}
+
+#[tokio::test]
+async fn permission_that_only_a_check_needs_is_reported_when_missing() -> Result<()> {
+    on_own_cluster("doctor-rbac", async |ctx| {
+        // The manager runs as a local process, but doctor reads its ServiceAccount from this.
+        for command in [
+            "create deployment lws-controller-manager --image=lws --replicas=0",
+            "set serviceaccount deployment/lws-controller-manager lws-controller-manager",
+        ] {
+            ctx.kubectl_line(&format!("{command} --namespace=lws-system"))
+                .await?;
+        }
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
+        assert_eq!(
+            doctor_permissions(ctx).await?,
+            "the manager has the required permissions"
+        );
+        let roll_out = async |image: &str| {
+            ctx.update_image("demo", image).await?;
+            ctx.wait_for("the template is rolled out", |state| {
+                state.is_available("demo") && state.pods_of("demo").all(|pod| pod.image() == image)
+            })
+            .await
+        };
+        roll_out("nginx:1.28").await?;
+        assert!(ctx.state().events("DryRunForbidden").is_empty());
+
+        revoke(ctx, &permission("", "nodes", "get")).await?;
+        revoke(ctx, &permission("", "pods", "create")).await?;
+        assert_eq!(
+            doctor_permissions(ctx).await?,
+            "the manager cannot get nodes, create pods"
+        );
+        roll_out("nginx:1.29").await?;
+        ctx.wait_for("the denied dry run is reported", |state| {
+            state.has_event("Warning", "DryRunForbidden", "cannot create resource")
+        })
+        .await
+    })
+    .await
+}
+
 #[tokio::test]
 async fn blocked_work_resumes_when_the_permission_is_granted() -> Result<()> {
     on_own_cluster("late-rbac", async |ctx| {

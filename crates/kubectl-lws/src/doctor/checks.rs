@@ -4,12 +4,11 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use lws_api::names::{DS_GROUP, GROUP};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
-use super::gang;
 use super::installation::{DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
+use super::{gang, permissions};
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -32,79 +31,6 @@ const MAX_MINOR: u32 = 37;
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 /// Number of lease durations without renewal after which a Lease counts as abandoned.
 const STALE_LEASE_DURATIONS: i64 = 2;
-
-/// An RBAC permission.
-pub struct Permission {
-    pub group: &'static str,
-    pub resource: &'static str,
-    /// Empty for the main resource.
-    pub subresource: &'static str,
-    pub verb: &'static str,
-}
-
-const fn require(
-    group: &'static str,
-    resource: &'static str,
-    subresource: &'static str,
-    verb: &'static str,
-) -> Permission {
-    Permission {
-        group,
-        resource,
-        subresource,
-        verb,
-    }
-}
-
-/// The permissions that the manager cannot work without.
-pub const REQUIRED_PERMISSIONS: &[Permission] = &[
-    require("", "pods", "", "watch"),
-    require("", "pods", "", "patch"),
-    require("", "pods", "", "delete"),
-    require("", "pods", "status", "patch"),
-    require("", "pods", "finalizers", "update"),
-    require("", "namespaces", "", "watch"),
-    require("", "nodes", "", "watch"),
-    require("", "services", "", "create"),
-    require("", "persistentvolumeclaims", "", "watch"),
-    require("", "persistentvolumeclaims", "", "patch"),
-    require("", "persistentvolumeclaims", "", "delete"),
-    require("events.k8s.io", "events", "", "create"),
-    require("apps", "statefulsets", "", "create"),
-    require("apps", "statefulsets", "", "patch"),
-    require("apps", "statefulsets", "", "delete"),
-    require("apps", "controllerrevisions", "", "create"),
-    require("apps", "controllerrevisions", "", "delete"),
-    require("apps", "deployments", "", "patch"),
-    require("apps", "replicasets", "", "watch"),
-    require(GROUP, "leaderworkersets", "", "watch"),
-    require(GROUP, "leaderworkersets", "", "create"),
-    require(GROUP, "leaderworkersets", "status", "patch"),
-    require(DS_GROUP, "disaggregatedsets", "", "watch"),
-    require(DS_GROUP, "disaggregatedsets", "status", "patch"),
-    require(DS_GROUP, "disaggregatedsetrolescalers", "", "create"),
-    require("", "pods", "", "list"),
-    require("", "services", "", "list"),
-    require("", "services", "", "watch"),
-    require("", "nodes", "", "list"),
-    require("", "namespaces", "", "list"),
-    require("", "persistentvolumeclaims", "", "list"),
-    require("", "pods", "eviction", "create"),
-    require("policy", "poddisruptionbudgets", "", "list"),
-    require("policy", "poddisruptionbudgets", "", "watch"),
-    require("policy", "poddisruptionbudgets", "", "create"),
-    require("apps", "statefulsets", "", "list"),
-    require("apps", "statefulsets", "", "watch"),
-    require("apps", "deployments", "", "list"),
-    require("apps", "deployments", "", "watch"),
-    require("apps", "replicasets", "", "list"),
-    require("apps", "controllerrevisions", "", "list"),
-    require("apps", "controllerrevisions", "", "watch"),
-    require(GROUP, "leaderworkersets", "", "list"),
-    require(DS_GROUP, "disaggregatedsets", "", "list"),
-    require(DS_GROUP, "disaggregatedsetrolescalers", "", "list"),
-    require(DS_GROUP, "disaggregatedsetrolescalers", "", "watch"),
-];
 
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
@@ -184,7 +110,7 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     checks.push(lease(installation));
     checks.push(duplicate_installations(installation));
     checks.push(gang::check(installation));
-    checks.push(permissions(installation));
+    checks.push(permissions::check(installation));
     checks
 }
 
@@ -459,40 +385,4 @@ fn is_held(lease: &Lease, now: Timestamp) -> bool {
     };
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
-}
-
-fn permissions(installation: &Installation) -> Check {
-    let area = "permissions";
-    if installation.access.is_empty() {
-        return Check::unknown(
-            area,
-            "skipped because the manager's ServiceAccount is unknown",
-        );
-    }
-    let mut missing = Vec::new();
-    for (permission, response) in REQUIRED_PERMISSIONS.iter().zip(&installation.access) {
-        match response {
-            Err(message) => return Check::unreadable(area, message),
-            Ok(true) => {}
-            Ok(false) => missing.push(permission.to_string()),
-        }
-    }
-    if missing.is_empty() {
-        return Check::good(area, "the manager has the required permissions");
-    }
-    Check::broken(area, format!("the manager cannot {}", missing.join(", ")))
-        .advise("reapply the ClusterRole of this release")
-}
-
-impl std::fmt::Display for Permission {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}", self.verb, self.resource)?;
-        if !self.subresource.is_empty() {
-            write!(f, "/{}", self.subresource)?;
-        }
-        if !self.group.is_empty() {
-            write!(f, " in {}", self.group)?;
-        }
-        Ok(())
-    }
 }

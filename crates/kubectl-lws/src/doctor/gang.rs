@@ -1,5 +1,6 @@
 //! Checks that the API of the configured gang scheduler is served.
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::Value;
 
 use super::checks::Check;
@@ -18,8 +19,7 @@ pub fn check(installation: &Installation) -> Check {
         }
         Ok(Some(map)) => map,
     };
-    let file = map.data.iter().flat_map(|data| data.values()).next();
-    let configuration: Value = match serde_saphyr::from_str(file.map_or("", String::as_str)) {
+    let configuration = match parse(map) {
         Ok(configuration) => configuration,
         Err(error) => {
             let found = format!("the manager's configuration is not valid YAML: {error}");
@@ -27,8 +27,7 @@ pub fn check(installation: &Installation) -> Check {
                 .advise("fix ConfigMap lws-manager-config and restart the manager");
         }
     };
-    let provider = configuration.pointer("/gangSchedulingManagement/schedulerProvider");
-    match provider.and_then(Value::as_str) {
+    match provider(&configuration) {
         Some("volcano") => check_api(
             ("scheduling.volcano.sh/v1beta1", &["PodGroup"]),
             &installation.volcano,
@@ -41,6 +40,22 @@ pub fn check(installation: &Installation) -> Check {
         ),
         _ => Check::good(AREA, "disabled"),
     }
+}
+
+/// Returns whether the manager's ConfigMap selects Volcano.
+pub fn uses_volcano(map: &ConfigMap) -> bool {
+    parse(map).is_ok_and(|configuration| provider(&configuration) == Some("volcano"))
+}
+
+fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {
+    let file = map.data.iter().flat_map(|data| data.values()).next();
+    serde_saphyr::from_str(file.map_or("", String::as_str))
+}
+
+fn provider(configuration: &Value) -> Option<&str> {
+    configuration
+        .pointer("/gangSchedulingManagement/schedulerProvider")?
+        .as_str()
 }
 
 /// Resolves the feature gate as the manager does: an explicit value overrides `AllAlpha`.

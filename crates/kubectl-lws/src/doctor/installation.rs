@@ -1,12 +1,13 @@
 //! Reads the state of an installation. Each read keeps its own result, so a missing permission
 //! affects only one check.
 
+use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview};
+use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -18,7 +19,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::checks::{CRDS, Permission, REQUIRED_PERMISSIONS};
+use super::checks::CRDS;
+use super::gang;
+use super::permissions::{self, Permission};
 use crate::cluster::Cluster;
 use crate::objects;
 
@@ -31,6 +34,8 @@ pub const MUTATING: &str = "lws-mutating-webhook-configuration";
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
 const DRY_RUN_NAME: &str = "kubectl-lws-doctor";
+/// The number of SubjectAccessReviews in flight. The manager has well over 100 permissions.
+const CONCURRENT_REVIEWS: usize = 16;
 
 /// The result of a GET: the object, `None` if it does not exist, or an error message.
 pub type Lookup<T> = Result<Option<T>, String>;
@@ -69,9 +74,8 @@ pub struct Installation {
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
     pub volcano: Vec<String>,
-    /// Access review results in the order of [`REQUIRED_PERMISSIONS`]. Empty if the manager was not
-    /// found.
-    pub access: Vec<Result<bool, String>>,
+    /// The permissions that the manager lacks, or `None` if the manager was not found.
+    pub missing_permissions: Lookup<Vec<Permission>>,
     /// The namespace of the manager.
     pub namespace: String,
     pub now: Timestamp,
@@ -86,9 +90,14 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     }
     let manager: Lookup<Deployment> =
         get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
-    let access = match &manager {
-        Ok(Some(manager)) => review_access(cluster, namespace, manager).await,
-        Ok(None) | Err(_) => Vec::new(),
+    let configuration: Lookup<ConfigMap> =
+        get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await;
+    let uses_volcano = matches!(&configuration, Ok(Some(map)) if gang::uses_volcano(map));
+    let missing_permissions = match &manager {
+        Ok(Some(manager)) => missing_permissions(cluster, namespace, manager, uses_volcano)
+            .await
+            .map(Some),
+        Ok(None) | Err(_) => Ok(None),
     };
     Installation {
         version: client
@@ -104,10 +113,10 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         secret: get(&Api::namespaced(client.clone(), namespace), SECRET).await,
         lease: get(&Api::namespaced(client.clone(), namespace), LEASE).await,
         leases: leases(client).await,
-        configuration: get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await,
+        configuration,
         scheduling: served_kinds(client, "scheduling.k8s.io/v1beta1").await,
         volcano: served_kinds(client, "scheduling.volcano.sh/v1beta1").await,
-        access,
+        missing_permissions,
         manager,
         namespace: namespace.to_owned(),
         now: Timestamp::now(),
@@ -190,11 +199,12 @@ async fn served_kinds(client: &Client, api: &str) -> Vec<String> {
 }
 
 /// Checks each required permission of the manager's ServiceAccount with a SubjectAccessReview.
-async fn review_access(
+async fn missing_permissions(
     cluster: &Cluster,
     namespace: &str,
     manager: &Deployment,
-) -> Vec<Result<bool, String>> {
+    uses_volcano: bool,
+) -> Result<Vec<Permission>, String> {
     let account = manager
         .spec
         .template
@@ -204,25 +214,27 @@ async fn review_access(
         .unwrap_or("default");
     let user = format!("system:serviceaccount:{namespace}:{account}");
     let reviews: Api<SubjectAccessReview> = Api::all(cluster.client.clone());
-    let mut responses = Vec::new();
-    for permission in REQUIRED_PERMISSIONS {
-        let request = review(&user, permission);
-        let response = reviews.create(&PostParams::default(), &request).await;
-        let response = response.map_err(error_message);
-        responses.push(response.map(|review| review.status.is_some_and(|status| status.allowed)));
-    }
-    responses
+    let required = permissions::required(uses_volcano).map_err(|error| error.to_string())?;
+    let (reviews, user) = (&reviews, &user);
+    stream::iter(required)
+        .map(|permission| async move {
+            let request = review(user, &permission);
+            let response = reviews.create(&PostParams::default(), &request).await?;
+            let is_allowed = response.status.is_some_and(|status| status.allowed);
+            Ok::<_, kube::Error>((permission, is_allowed))
+        })
+        .buffered(CONCURRENT_REVIEWS)
+        .try_filter_map(|(permission, is_allowed)| async move {
+            Ok(if is_allowed { None } else { Some(permission) })
+        })
+        .try_collect()
+        .await
+        .map_err(error_message)
 }
 
 fn review(user: &str, permission: &Permission) -> SubjectAccessReview {
     let mut review = SubjectAccessReview::default();
     review.spec.user = Some(user.to_owned());
-    review.spec.resource_attributes = Some(ResourceAttributes {
-        group: Some(permission.group.to_owned()),
-        resource: Some(permission.resource.to_owned()),
-        subresource: Some(permission.subresource.to_owned()),
-        verb: Some(permission.verb.to_owned()),
-        ..ResourceAttributes::default()
-    });
+    review.spec.resource_attributes = Some(permission.attributes());
     review
 }

@@ -5,8 +5,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
-use super::checks::{CRDS, Check, CheckStatus, REQUIRED_PERMISSIONS, checks};
+use super::checks::{CRDS, Check, CheckStatus, checks};
 use super::installation::{DryRunResult, Installation, Lookup};
+use super::permissions::{Permission, required};
 use super::render;
 use crate::fixtures::from_json;
 use crate::output::Colors;
@@ -82,7 +83,7 @@ fn healthy() -> Installation {
         ),
         scheduling: Vec::new(),
         volcano: Vec::new(),
-        access: REQUIRED_PERMISSIONS.iter().map(|_| Ok(true)).collect(),
+        missing_permissions: Ok(Some(Vec::new())),
         namespace: "lws-system".to_owned(),
         now: "2030-01-01T00:00:10Z".parse::<Timestamp>().unwrap(),
     }
@@ -93,6 +94,32 @@ fn problems(installation: &Installation) -> Vec<Check> {
         .into_iter()
         .filter(|check| check.status != CheckStatus::Good)
         .collect()
+}
+
+/// Returns the required permission with this description.
+fn permission(description: &str, uses_volcano: bool) -> Option<Permission> {
+    required(uses_volcano)
+        .unwrap()
+        .into_iter()
+        .find(|permission| permission.to_string() == description)
+}
+
+#[test]
+fn required_permissions_are_those_of_the_cluster_roles() {
+    let volcano = "create podgroups in scheduling.volcano.sh";
+    for (description, uses_volcano, is_required) in [
+        ("create pods", false, true),
+        ("get nodes", false, true),
+        ("patch statefulsets/status in apps", false, true),
+        ("create events in events.k8s.io", false, true),
+        ("create tokenreviews in authentication.k8s.io", false, true),
+        ("delete nodes", false, false),
+        (volcano, false, false),
+        (volcano, true, true),
+    ] {
+        let found = permission(description, uses_volcano);
+        assert_eq!(found.is_some(), is_required, "{description}");
+    }
 }
 
 #[test]
@@ -211,8 +238,10 @@ fn reports_each_problem_with_advice() {
             ),
         ),
         (
-            // The results are in the order of `REQUIRED_PERMISSIONS`.
-            |state| state.access[4] = Ok(false),
+            |state| {
+                let missing = permission("update pods/finalizers", false);
+                state.missing_permissions = Ok(Some(Vec::from_iter(missing)));
+            },
             Check::broken("permissions", "the manager cannot update pods/finalizers"),
         ),
     ];
@@ -258,7 +287,7 @@ fn harmless_differences_are_not_reported() {
 fn forbidden_reads_are_inconclusive() {
     let mut installation = healthy();
     installation.secret = Err("secrets is forbidden".to_owned());
-    installation.access[0] = Err("subjectaccessreviews is forbidden".to_owned());
+    installation.missing_permissions = Err("subjectaccessreviews is forbidden".to_owned());
     let found = problems(&installation);
     assert_eq!(found.len(), 2);
     assert!(

@@ -1,0 +1,120 @@
+//! Checks that the manager has the cluster-wide permissions that the manifests of this release
+//! grant it.
+
+use std::fmt;
+
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
+use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
+use serde::Deserialize;
+
+use super::checks::Check;
+use super::installation::Installation;
+
+const AREA: &str = "permissions";
+const CLUSTER_ROLES: [&str; 2] = [
+    include_str!("../../../../config/rbac/role.yaml"),
+    include_str!("../../../../config/rbac/proxy_role.yaml"),
+];
+const VOLCANO_PATCH: &str = include_str!("../../../../config/components/volcano/role_patch.yaml");
+
+/// A JSON Patch operation that adds a rule to a role.
+#[derive(Deserialize)]
+struct AddRule {
+    value: PolicyRule,
+}
+
+/// One verb on one resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Permission {
+    group: String,
+    /// The resource, or `resource/subresource`.
+    resource: String,
+    /// The only object that the permission applies to, if it is restricted.
+    name: Option<String>,
+    verb: String,
+}
+
+impl Permission {
+    /// Returns the request to ask about in a SubjectAccessReview.
+    pub fn attributes(&self) -> ResourceAttributes {
+        let (resource, subresource) = self
+            .resource
+            .split_once('/')
+            .unwrap_or((&self.resource, ""));
+        ResourceAttributes {
+            group: Some(self.group.clone()),
+            resource: Some(resource.to_owned()),
+            subresource: Some(subresource.to_owned()),
+            name: self.name.clone(),
+            verb: Some(self.verb.clone()),
+            ..ResourceAttributes::default()
+        }
+    }
+}
+
+impl fmt::Display for Permission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.verb, self.resource)?;
+        if let Some(name) = &self.name {
+            write!(f, " {name}")?;
+        }
+        if !self.group.is_empty() {
+            write!(f, " in {}", self.group)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the permissions of the manager's ClusterRoles.
+pub fn required(uses_volcano: bool) -> Result<Vec<Permission>, serde_saphyr::Error> {
+    let mut rules = Vec::new();
+    for role in CLUSTER_ROLES {
+        let role: ClusterRole = serde_saphyr::from_str(role)?;
+        rules.extend(role.rules.into_iter().flatten());
+    }
+    if uses_volcano {
+        let patch: Vec<AddRule> = serde_saphyr::from_str(VOLCANO_PATCH)?;
+        rules.extend(patch.into_iter().map(|operation| operation.value));
+    }
+    Ok(rules.iter().flat_map(granted_by).collect())
+}
+
+fn granted_by(rule: &PolicyRule) -> Vec<Permission> {
+    let names = match &rule.resource_names {
+        Some(names) => names.iter().cloned().map(Some).collect(),
+        None => vec![None],
+    };
+    let mut permissions = Vec::new();
+    for group in rule.api_groups.iter().flatten() {
+        for resource in rule.resources.iter().flatten() {
+            for name in &names {
+                permissions.extend(rule.verbs.iter().map(|verb| Permission {
+                    group: group.clone(),
+                    resource: resource.clone(),
+                    name: name.clone(),
+                    verb: verb.clone(),
+                }));
+            }
+        }
+    }
+    permissions
+}
+
+pub fn check(installation: &Installation) -> Check {
+    let missing = match &installation.missing_permissions {
+        Err(message) => return Check::unreadable(AREA, message),
+        Ok(None) => {
+            return Check::unknown(
+                AREA,
+                "skipped because the manager's ServiceAccount is unknown",
+            );
+        }
+        Ok(Some(missing)) => missing,
+    };
+    if missing.is_empty() {
+        return Check::good(AREA, "the manager has the required permissions");
+    }
+    let missing: Vec<String> = missing.iter().map(Permission::to_string).collect();
+    Check::broken(AREA, format!("the manager cannot {}", missing.join(", ")))
+        .advise("reapply the ClusterRoles of this release")
+}

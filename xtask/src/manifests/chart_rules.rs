@@ -1,0 +1,67 @@
+//! Generates the chart's named templates for the manager's RBAC rules from `config/`.
+
+use anyhow::{Context, Result};
+
+use crate::repository;
+
+/// The generated file, relative to the repository root.
+pub const FILE: &str = "charts/lws/templates/_rbac_rules.tpl";
+const HEADER: &str =
+    "{{- /* Generated from config/ by `cargo xtask manifests`. Do not edit. */}}\n";
+/// The name of each template, and the role in `config/rbac` that has its rules.
+const ROLES: [(&str, &str); 5] = [
+    ("manager", "role.yaml"),
+    ("proxy", "proxy_role.yaml"),
+    ("metricsReader", "metrics_reader.yaml"),
+    ("leaderElection", "leader_election_role.yaml"),
+    ("certificates", "certificates_role.yaml"),
+];
+const VOLCANO_PATCH: &str = "config/components/volcano/role_patch.yaml";
+/// The `resourceNames` that the chart spells differently. Its Lease can be renamed, and kustomize
+/// adds the prefix to the name of the Secret.
+const RESOURCE_NAMES: [(&str, &str); 2] = [
+    (
+        "[b8b2488c.x-k8s.io]",
+        r#"[{{ include "lws.leaseName" . | quote }}]"#,
+    ),
+    ("[webhook-server-cert]", "[lws-webhook-server-cert]"),
+];
+
+/// Returns the content of [`FILE`].
+pub fn render() -> Result<String> {
+    let mut file = HEADER.to_owned();
+    for (name, role) in ROLES {
+        let rules = text_after(&format!("config/rbac/{role}"), "\nrules:\n")?;
+        file.push_str(&define(name, &rules));
+    }
+    let rule = text_after(VOLCANO_PATCH, "\n  value:\n    ")?.replace("\n    ", "\n  ");
+    file.push_str(&define("volcano", &format!("- {rule}")));
+    for (in_config, in_chart) in RESOURCE_NAMES {
+        file = file.replace(in_config, in_chart);
+    }
+    Ok(file)
+}
+
+/// Returns the rest of a file. The rules are copied as text to keep the comments that explain them.
+fn text_after(path: &str, marker: &str) -> Result<String> {
+    let text = repository::read(path)?;
+    let (_, rest) = text
+        .split_once(marker)
+        .with_context(|| format!("{path} lacks {marker:?}"))?;
+    Ok(rest.to_owned())
+}
+
+fn define(name: &str, rules: &str) -> String {
+    format!("\n{{{{- define \"lws.rules.{name}\" -}}}}\n{rules}{{{{- end }}}}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::generated;
+
+    #[test]
+    fn chart_has_the_rules_of_the_kustomization() {
+        generated::check(vec![(FILE.to_owned(), render().unwrap())], "manifests").unwrap();
+    }
+}
