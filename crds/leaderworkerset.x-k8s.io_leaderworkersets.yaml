@@ -8876,7 +8876,7 @@ spec:
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
-                  Reconciling, Stalled, ReplicaFailure, DisruptionProtected, NodeLost,
+                  Reconciling, Stalled, ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost,
                   WorkloadSchedulingCreated and UnsupportedFields.
                 items:
                   properties:
@@ -8923,6 +8923,22 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dryRunFailure:
+                description: Present while the dry run of the template in the spec fails (extension).
+                properties:
+                  firstErrorTime:
+                    description: Time since which the dry run of a LeaderWorkerSet has had only server errors.
+                    format: date-time
+                    type: string
+                  invalid:
+                    description: >-
+                      True if the template failed validation. The dry run is then not retried until
+                      the spec changes.
+                    type: boolean
+                  revision:
+                    description: Revision of the template.
+                    type: string
+                type: object
               hpaPodSelector:
                 description: Label selector of the leader pods, for a HorizontalPodAutoscaler.
                 type: string

@@ -9129,6 +9129,22 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              dryRunFailure:
+                description: Present while the dry run of the template in the spec fails (extension).
+                properties:
+                  firstErrorTime:
+                    description: Time since which the dry run of a LeaderWorkerSet has had only server errors.
+                    format: date-time
+                    type: string
+                  invalid:
+                    description: >-
+                      True if the template failed validation. The dry run is then not retried until
+                      the spec changes.
+                    type: boolean
+                  revision:
+                    description: Revision of the template.
+                    type: string
+                type: object
               observedGeneration:
                 default: 0
                 description: Most recent generation observed by the controller.

@@ -13,6 +13,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::progress::RolloutProgress;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
@@ -424,6 +425,9 @@ pub struct DisaggregatedSetStatus {
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
+    /// Present while the dry run of the template in the spec fails (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run_failure: Option<DryRunFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure, DisruptionProtected, NodeLost
     /// and UnsupportedFields.

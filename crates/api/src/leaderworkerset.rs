@@ -25,6 +25,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
@@ -618,7 +619,7 @@ pub struct ClaimRetentionPolicy {
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// ReplicaFailure, DisruptionProtected, NodeLost, WorkloadSchedulingCreated and
+    /// ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost, WorkloadSchedulingCreated and
     /// UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
@@ -651,6 +652,9 @@ pub struct LeaderWorkerSetStatus {
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
+    /// Present while the dry run of the template in the spec fails (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run_failure: Option<DryRunFailure>,
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 
 pub mod crd;
 pub mod disaggregatedset;
+pub mod dry_run;
 pub mod failure;
 pub mod leaderworkerset;
 pub mod messages;

@@ -450,6 +450,8 @@ pub struct Plan {
     pub requeue_after: Option<Duration>,
     /// Errors found during planning. The first one is reported as the reconcile error.
     pub errors: Vec<PlanError>,
+    /// Writes that are needed but cannot be attempted.
+    pub blocked_writes: Vec<FailedWrite>,
     /// Log messages about input that was ignored.
     pub warnings: Vec<String>,
 }
@@ -462,6 +464,17 @@ impl Plan {
             && self.errors.is_empty()
             && self.warnings.is_empty()
     }
+}
+
+/// A write that failed or could not be attempted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedWrite {
+    /// The reason for the write.
+    pub reason: Reason,
+    /// The event that names the write, without the error.
+    pub event: Event,
+    /// The error message.
+    pub error: String,
 }
 
 /// An error found during planning. It is logged and the key is requeued.

@@ -17,6 +17,9 @@ pub const RECONCILING: &str = "Reconciling";
 pub const STALLED: &str = "Stalled";
 /// A child object cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+/// A ResourceQuota rejects a pod or another child object. [`REPLICA_FAILURE`] is then true as well,
+/// but its transition time may be that of an earlier failure.
+pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
 

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
 use crate::plan::outcome::{
-    ErrorKind, Expectation, Failure, Outcome, Written, is_template_error, lacks_permission,
+    ErrorKind, Expectation, Failure, Outcome, Written, exceeds_quota, is_template_error,
+    lacks_permission,
 };
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Propagation, Step, Subresource};
@@ -323,7 +324,7 @@ impl Executor {
                 self.state = State::ReadingExisting
             }
             (Intent::Create { target, .. }, ErrorKind::Rejected)
-                if failure.message.contains("exceeded quota") =>
+                if exceeds_quota(&failure.message) =>
             {
                 self.over_quota.push(target.kind);
                 self.fail_with_event(step, failure);
@@ -424,6 +425,9 @@ impl Executor {
 
     /// Records a failure without an event, and applies the step's error policy.
     fn fail(&mut self, step: &Step, failure: Failure) {
+        self.outcome
+            .errors
+            .insert(self.position, failure.message.clone());
         if self.outcome.failure.is_none() {
             let message = match &step.context {
                 Some(context) => format!("{context}: {}", failure.message),

@@ -1,5 +1,6 @@
 //! The results of executing a plan, from which statuses and retries are derived.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,12 @@ pub struct Failure {
     pub retry_after: Option<Duration>,
 }
 
+/// Returns whether an error message of the API server reports an exceeded ResourceQuota, for which
+/// it has no structured cause.
+pub fn exceeds_quota(message: &str) -> bool {
+    message.contains("exceeded quota")
+}
+
 /// A write that the cache must observe before its key is reconciled again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
@@ -73,6 +80,8 @@ pub struct Outcome {
     pub failure: Option<Failure>,
     /// Position of the step that failed first.
     pub failed_at: Option<usize>,
+    /// The error message of every step that failed, by position.
+    pub errors: BTreeMap<usize, String>,
     /// The reason for which the API server rejected a dry run.
     pub rejected_dry_run: Option<String>,
     /// Whether a write conflicted because the cache was stale.

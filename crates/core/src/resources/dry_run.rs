@@ -2,25 +2,26 @@
 //!
 //! Both the StatefulSet or Deployment and its pods are checked, because they fail for different
 //! reasons: the former for `restartPolicy: Never`, and a pod for Pod Security, a LimitRange or a
-//! missing ServiceAccount. A rejection is stored in the `Stalled` condition, so it survives a
-//! restart of the manager.
+//! missing ServiceAccount. A rejection is stored in the `Stalled` condition and in
+//! `status.dryRunFailure`, so it survives a restart of the manager.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference, Time};
+use lws_api::dry_run::DryRunFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
-use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use crate::plan::conditions::{Cause, STALLED, find_true};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::plan::{FailedWrite, Intent, OnError, Reason, Step};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
@@ -34,10 +35,54 @@ pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 /// on `Stalled`, so a single error must not count.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
-/// Returns whether a rejection is a validation error, which lasts until the template changes. A
-/// denial by an admission policy or a quota can end without a change to the template.
-pub(crate) fn is_permanent(message: &str) -> bool {
-    message.contains("\" is invalid: ")
+/// The API server's refusal of a template.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Rejection {
+    /// The message of the `Stalled` condition.
+    message: String,
+    /// It is a validation error, which lasts until the template changes. A denial by an admission
+    /// policy can end without a change to the template.
+    pub is_permanent: bool,
+}
+
+impl Rejection {
+    fn from_response(message: &str) -> Self {
+        Self {
+            message: message.to_owned(),
+            // The status code does not tell: a ValidatingAdmissionPolicy also denies with 422.
+            is_permanent: message.contains("\" is invalid: "),
+        }
+    }
+}
+
+/// What the status says about the dry runs of a revision.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Report {
+    /// The cause of the `Stalled` condition.
+    pub stalled: Option<Cause>,
+    /// `status.dryRunFailure`.
+    pub failure: Option<DryRunFailure>,
+}
+
+impl Report {
+    /// Reports a rejection, server errors since `first_error_time`, or both.
+    pub fn new(
+        revision: &str,
+        rejection: Option<Rejection>,
+        first_error_time: Option<Time>,
+    ) -> Self {
+        if rejection.is_none() && first_error_time.is_none() {
+            return Self::default();
+        }
+        Self {
+            failure: Some(DryRunFailure {
+                revision: revision.to_owned(),
+                invalid: rejection.as_ref().is_some_and(|found| found.is_permanent),
+                first_error_time,
+            }),
+            stalled: rejection.map(|found| Cause::new(TEMPLATE_REJECTED, found.message)),
+        }
+    }
 }
 
 /// Returns whether the user disabled the check for a LeaderWorkerSet or DisaggregatedSet.
@@ -68,46 +113,118 @@ fn prefix(revision: &str) -> String {
 }
 
 /// Returns the stored rejection of `revision`, unless the spec changed since.
-pub(crate) fn recorded(object: &Meta, conditions: &[Condition], revision: &str) -> Option<String> {
-    find_true(conditions, STALLED)
-        .filter(|stalled| stalled.observed_generation == Some(object.generation))
-        .filter(|stalled| stalled.message.starts_with(&prefix(revision)))
-        .map(|stalled| stalled.message.clone())
-}
-
-/// Returns the rejection to report after `steps` ran.
 ///
-/// A recorded message stays until the dry runs pass. Otherwise a message that differs on every
-/// attempt would cause a status write, which would trigger the next attempt.
-pub(crate) fn rejection(
-    recorded: Option<&str>,
-    steps: &[Step],
-    outcome: &Outcome,
-) -> Option<String> {
-    let last = steps
-        .iter()
-        .rposition(|step| step.reason == Reason::TemplateChanged);
-    let has_passed = last
-        .and_then(|last| outcome.responses.get(last))
-        .is_some_and(Option::is_some);
-    let message = recorded.or(outcome.rejected_dry_run.as_deref());
-    message.filter(|_| !has_passed).map(str::to_owned)
-}
-
-/// Returns the error of a dry run that was neither accepted nor rejected.
-pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&'a str> {
-    let (step, failure) = (steps.get(outcome.failed_at?)?, outcome.failure.as_ref()?);
-    (step.reason == Reason::TemplateChanged && outcome.rejected_dry_run.is_none())
-        .then_some(failure.message.as_str())
-}
-
-/// Returns whether the dry run of `revision` has had server errors for [`ERROR_TOLERANCE`]. It then
-/// counts as a rejection, so that the previous revision can be scaled again.
-pub(crate) fn is_overdue(conditions: &[Condition], revision: &str, now: Timestamp) -> bool {
-    find_true(conditions, REPLICA_FAILURE).is_some_and(|failure| {
-        failure.message.starts_with(&prefix(revision))
-            && now.duration_since(failure.last_transition_time.0) >= ERROR_TOLERANCE
+/// `failure` is absent if an earlier version of the manager wrote the status. The rejection then
+/// stands until the next dry run shows whether it is permanent.
+pub(crate) fn recorded(
+    object: &Meta,
+    conditions: &[Condition],
+    failure: Option<&DryRunFailure>,
+    revision: &str,
+) -> Option<Rejection> {
+    let stalled = find_true(conditions, STALLED)?;
+    if stalled.reason != TEMPLATE_REJECTED
+        || stalled.observed_generation != Some(object.generation)
+        || failure.is_some_and(|failure| failure.revision != revision)
+    {
+        return None;
+    }
+    Some(Rejection {
+        message: stalled.message.clone(),
+        is_permanent: failure.is_some_and(|failure| failure.invalid),
     })
+}
+
+/// The result of the dry runs of one reconcile.
+pub(crate) enum Verdict {
+    NotPlanned,
+    /// An earlier step failed.
+    NotReached,
+    Passed,
+    Rejected(Rejection),
+    /// A dry run was neither accepted nor rejected. It holds the error message.
+    ServerError(String),
+}
+
+impl Verdict {
+    /// Reads the result from the `outcome` of executing `steps`.
+    pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
+        let is_dry_run = |step: &Step| step.reason == Reason::TemplateChanged;
+        let Some(last) = steps.iter().rposition(is_dry_run) else {
+            return Self::NotPlanned;
+        };
+        if let Some(message) = &outcome.rejected_dry_run {
+            return Self::Rejected(Rejection::from_response(message));
+        }
+        if outcome.responses.get(last).is_some_and(Option::is_some) {
+            return Self::Passed;
+        }
+        let failed = outcome
+            .errors
+            .iter()
+            .find(|(position, _)| steps.get(**position).is_some_and(is_dry_run));
+        match failed {
+            Some((_, error)) => Self::ServerError(error.clone()),
+            None => Self::NotReached,
+        }
+    }
+
+    /// Returns the rejection to report.
+    ///
+    /// A `recorded` one stays until the dry runs pass or are no longer retried. Otherwise a message
+    /// that differs on every attempt would cause a status write, which would trigger the next one.
+    pub fn rejection(&self, recorded: Option<&Rejection>) -> Option<Rejection> {
+        match self {
+            Self::Passed => None,
+            Self::Rejected(new) if new.is_permanent || recorded.is_none() => Some(new.clone()),
+            Self::Rejected(_) | Self::NotPlanned | Self::NotReached | Self::ServerError(_) => {
+                recorded.cloned()
+            }
+        }
+    }
+
+    /// Returns the report for a LeaderWorkerSet. Server errors that last for [`ERROR_TOLERANCE`]
+    /// count as a rejection, so that its previous revision can be scaled again.
+    pub fn lws_report(
+        &self,
+        lws: &Lws,
+        revision: &str,
+        recorded: Option<&Rejection>,
+        now: Timestamp,
+    ) -> Report {
+        let stored_time = match &lws.status.dry_run_failure {
+            Some(stored) if stored.revision == revision => stored.first_error_time.clone(),
+            _ => None,
+        };
+        let mut rejection = self.rejection(recorded);
+        let first_error_time = match self {
+            Self::ServerError(error) => {
+                let since = stored_time.unwrap_or(Time(now));
+                if rejection.is_none() && now.duration_since(since.0) >= ERROR_TOLERANCE {
+                    rejection = Some(Rejection {
+                        message: format!("{}: {error}", prefix(revision)),
+                        is_permanent: false,
+                    });
+                }
+                Some(since)
+            }
+            Self::NotReached => stored_time,
+            Self::NotPlanned | Self::Passed | Self::Rejected(_) => None,
+        };
+        Report::new(revision, rejection, first_error_time)
+    }
+
+    /// Returns a server error as a failed write of `lws`.
+    pub fn failed_write(&self, lws: &Lws, revision: &str) -> Option<FailedWrite> {
+        let Self::ServerError(error) = self else {
+            return None;
+        };
+        Some(FailedWrite {
+            reason: Reason::TemplateChanged,
+            event: Event::warning(lws, "FailedUpdate", Action::Update, prefix(revision)),
+            error: error.clone(),
+        })
+    }
 }
 
 /// Builds the workloads and pods of the first group of `lws`.

@@ -7,6 +7,7 @@ use std::num::{NonZeroI32, NonZeroI64};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
+use lws_api::dry_run::DryRunFailure;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::progress::RolloutProgress;
@@ -21,6 +22,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     struct Patch<'a> {
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
+        dry_run_failure: Option<Value>,
         ready_replicas: Option<NonZeroI32>,
         available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
@@ -33,6 +35,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     let LeaderWorkerSetStatus {
         conditions,
         rollout_progress,
+        dry_run_failure,
         ready_replicas,
         available_replicas,
         updated_replicas,
@@ -44,6 +47,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     status_patch(Patch {
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
+        dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
         ready_replicas: NonZeroI32::new(*ready_replicas),
         available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
@@ -67,6 +71,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         role_summary: &'a str,
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
+        dry_run_failure: Option<Value>,
     }
     let DisaggregatedSetStatus {
         observed_generation,
@@ -77,6 +82,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         role_summary,
         conditions,
         rollout_progress,
+        dry_run_failure,
     } = status;
     status_patch(Patch {
         observed_generation: NonZeroI64::new(*observed_generation),
@@ -87,6 +93,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         role_summary,
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
+        dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
     })
 }
 
@@ -120,6 +127,14 @@ fn progress_patch(progress: &RolloutProgress) -> Value {
         "replicas": NonZeroI64::new(progress.replicas),
         "score": NonZeroI64::new(progress.score),
         "lastProgressTime": progress.last_progress_time,
+    })
+}
+
+fn dry_run_failure_patch(failure: &DryRunFailure) -> Value {
+    json!({
+        "revision": failure.revision,
+        "invalid": failure.invalid,
+        "firstErrorTime": failure.first_error_time,
     })
 }
 

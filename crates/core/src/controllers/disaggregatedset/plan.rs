@@ -32,6 +32,7 @@ use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
 use crate::resources;
+use crate::resources::dry_run::Rejection;
 
 /// The requeue delay while a rollout or another operation is in progress.
 const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ pub(super) struct StatusInput {
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
     /// The API server's error from an earlier dry run of the target revision's templates.
-    pub rejection: Option<String>,
+    pub rejection: Option<Rejection>,
     /// The reason why the existing children of a slice cannot be planned.
     pub invalid_children: Option<String>,
 }

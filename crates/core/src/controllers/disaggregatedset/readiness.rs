@@ -18,7 +18,7 @@ use self::workload::Workload;
 use crate::cache::Cache;
 use crate::model::availability::available_at;
 use crate::model::{Lws, Phase, Pod, StatefulSet};
-use crate::plan::conditions::{REPLICA_FAILURE, find_true};
+use crate::plan::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// One group of a child.
 #[derive(Clone, Debug, PartialEq)]
@@ -267,9 +267,7 @@ fn ordinal(pod: &str, lws: &str) -> Option<u32> {
 /// Returns the time since which a ResourceQuota has rejected pods of `child`. Such pods are never
 /// created, so the scheduler cannot report them as unschedulable.
 fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
-    find_true(&child.status.conditions, REPLICA_FAILURE)
-        .filter(|failure| failure.message.contains("exceeded quota"))
-        .map(|failure| failure.last_transition_time.0)
+    find_true(&child.status.conditions, QUOTA_EXCEEDED).map(|quota| quota.last_transition_time.0)
 }
 
 fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {

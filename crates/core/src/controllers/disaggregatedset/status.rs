@@ -40,9 +40,18 @@ pub fn plan_status(
     });
     let mut steps: Vec<Step> = scaler_status_steps(snapshot, status_input, now).collect();
     let rejection =
-        dry_run::rejection(status_input.rejection.as_deref(), &plan.plan.steps, outcome);
-    let stalled = rejection.map(|message| Cause::new(dry_run::TEMPLATE_REJECTED, message));
-    let status = status_builder::ds_status(snapshot, &status_input.desired, failure, stalled, now);
+        dry_run::Verdict::new(&plan.plan.steps, outcome).rejection(status_input.rejection.as_ref());
+    let dry_run = dry_run::Report::new(&snapshot.target.revision, rejection, None);
+    let status = DisaggregatedSetStatus {
+        dry_run_failure: dry_run.failure,
+        ..status_builder::ds_status(
+            snapshot,
+            &status_input.desired,
+            failure,
+            dry_run.stalled,
+            now,
+        )
+    };
     steps.extend(ds_status_step(snapshot, status_input, outcome, status, now));
     steps
 }

@@ -41,6 +41,7 @@ pub(super) fn ds_status(
         role_summary: roles().map(summarize).collect::<Vec<_>>().join(","),
         role_statuses,
         rollout_progress: None,
+        dry_run_failure: None,
         conditions: snapshot.ds.status.conditions.clone(),
     };
     let entries = status.entries();

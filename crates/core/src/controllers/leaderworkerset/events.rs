@@ -8,9 +8,6 @@ use super::rollout::{RolloutStep, StsState};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event, Reference};
 
-/// The start of the message about a Service that cannot be written.
-pub(super) const SERVICE_NOT_CREATED: &str = "Failed to create headless service for error";
-
 /// Reports that a revision could not be created. The cause is appended.
 pub(super) fn revision_not_created(lws: &Lws) -> Event {
     Event::warning(
@@ -68,7 +65,8 @@ fn lowercase_kind(kind: Kind) -> String {
 
 /// Reports that the Service could not be written. The cause is appended.
 pub(super) fn service_not_created(lws: &Lws) -> Event {
-    Event::warning(lws, "FailedCreate", Action::Create, SERVICE_NOT_CREATED)
+    let message = "Failed to create headless service for error";
+    Event::warning(lws, "FailedCreate", Action::Create, message)
 }
 
 /// Describes a name conflict with a workload that the LWS does not control.

@@ -10,15 +10,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::{annotation, label};
 
-use super::events;
 use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::model::{Kind, Lws, Pod, Uid};
 use crate::plan::conditions::{
-    Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
+    Cause, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
 };
 use crate::plan::events::{Action, Event};
+use crate::plan::outcome::{Outcome, exceeds_quota};
+use crate::plan::{FailedWrite, Plan, Reason};
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,29 +86,49 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 
-/// Adds failed writes, and exhausted and unschedulable groups to `summary`. `events` are those of
-/// this reconcile.
-pub(super) fn diagnose<'a>(
+/// Lists the blocked and failed writes of a reconcile that count as a `ReplicaFailure`.
+pub(super) fn failed_writes(plan: &Plan, outcome: &Outcome) -> Vec<FailedWrite> {
+    let attempted = outcome.errors.iter().filter_map(|(position, error)| {
+        let step = plan.steps.get(*position)?;
+        Some(FailedWrite {
+            reason: step.reason,
+            event: step.on_failure.clone()?,
+            error: error.clone(),
+        })
+    });
+    // Gang scheduling reports its failures with other reasons, in a condition of its own.
+    (plan.blocked_writes.iter().cloned())
+        .chain(attempted)
+        .filter(|write| matches!(write.event.reason, "FailedCreate" | "FailedUpdate"))
+        .collect()
+}
+
+/// Adds failed writes, and exhausted and unschedulable groups to `summary`.
+pub(super) fn diagnose(
     summary: &mut StatusSummary,
     snapshot: &Snapshot,
     revision_key: &str,
-    events: impl Iterator<Item = &'a Event>,
+    failed_writes: &[FailedWrite],
 ) {
     let leaders = snapshot.leaders.iter();
     summary.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
-    let own_failures: Vec<_> = events
-        .filter(|event| matches!(event.reason, "FailedCreate" | "FailedUpdate"))
-        .collect();
     let other_failure = snapshot.create_failure.as_ref();
-    summary.failure = match own_failures.first() {
-        Some(event) => Some(stable_cause(&snapshot.lws, event)),
+    summary.failure = match failed_writes.first() {
+        Some(write) => Some(stable_cause(&snapshot.lws, write)),
         None => other_failure.map(|failure| Cause::new("FailedCreate", &failure.message)),
     };
+    summary.exceeds_quota = failed_writes
+        .iter()
+        .any(|write| exceeds_quota(&write.error))
+        || other_failure.is_some_and(|failure| exceeds_quota(&failure.message));
     // Without their Service, ready pods cannot resolve each other.
-    let no_service = |event: &&Event| event.note.starts_with(events::SERVICE_NOT_CREATED);
-    if own_failures.iter().any(no_service)
-        || other_failure.is_some_and(|failure| failure.kind == Kind::Service)
-    {
+    let lacks_service = failed_writes.iter().any(|write| {
+        matches!(
+            write.reason,
+            Reason::ServiceMissing | Reason::ServiceDiffers
+        )
+    }) || other_failure.is_some_and(|failure| failure.kind == Kind::Service);
+    if lacks_service {
         for condition in summary.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
             *condition = PROGRESSING;
         }
@@ -118,18 +139,21 @@ pub(super) fn diagnose<'a>(
     }
 }
 
-/// Returns the cause of a failure event, keeping the stored message while the same operation fails.
-/// A status write triggers a reconcile, so an error that differs on every attempt would otherwise
-/// bypass the backoff.
-fn stable_cause(lws: &Lws, event: &Event) -> Cause {
-    let stored = find_true(&lws.status.conditions, REPLICA_FAILURE).filter(|stored| {
-        stored.observed_generation == Some(lws.meta.generation)
-            && stored.message.split(": ").next() == event.note.split(": ").next()
-    });
-    Cause::new(
-        event.reason,
-        stored.map_or(&event.note, |stored| &stored.message),
-    )
+/// Describes a failed write, keeping the stored message if it names that write already. A status
+/// write triggers a reconcile, so an error that differs on every attempt would otherwise bypass the
+/// backoff. The comparison chooses only the text: any other stored message is replaced once.
+fn stable_cause(lws: &Lws, write: &FailedWrite) -> Cause {
+    let prefix = format!("{}: ", write.event.note);
+    let message = match find_true(&lws.status.conditions, REPLICA_FAILURE) {
+        Some(stored)
+            if stored.observed_generation == Some(lws.meta.generation)
+                && stored.message.starts_with(&prefix) =>
+        {
+            stored.message.clone()
+        }
+        _ => prefix + &write.error,
+    };
+    Cause::new(write.event.reason, message)
 }
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
@@ -156,7 +180,7 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Ca
     ))
 }
 
-/// Sets or removes `ReplicaFailure`, `Stalled` and `Reconciling`.
+/// Sets or removes `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.
 pub(super) fn set_conditions(
     conditions: &mut Vec<Condition>,
     summary: &StatusSummary,
@@ -178,8 +202,15 @@ pub(super) fn set_conditions(
             .clone()
             .unwrap_or_else(|| Cause::new(activity.reason, counts))
     });
+    let quota = summary.exceeds_quota.then(|| {
+        Cause::new(
+            QUOTA_EXCEEDED,
+            "A ResourceQuota rejects a pod or another object of the set",
+        )
+    });
     for (kind, cause) in [
         (REPLICA_FAILURE, summary.failure.clone()),
+        (QUOTA_EXCEEDED, quota),
         (STALLED, summary.stalled.clone()),
         (RECONCILING, reconciling),
     ] {

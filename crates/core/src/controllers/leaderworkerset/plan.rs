@@ -18,6 +18,7 @@ use crate::model::{Lws, Uid};
 use crate::plan::batch::truncate_messages;
 use crate::plan::progress::time_left;
 use crate::plan::{Intent, Plan, PlanError, Reason, Step, Subresource};
+use crate::resources::dry_run::Rejection;
 use crate::resources::status::lws_status_patch;
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
@@ -32,8 +33,8 @@ pub struct LwsPlan {
     pub(super) status_input: Option<StatusInput>,
     /// UIDs of the LWS's PodGroups that are no longer in use.
     pub unneeded: Vec<Uid>,
-    /// The API server's rejection of the current template, as stored in the `Stalled` condition.
-    pub(super) rejection: Option<String>,
+    /// The API server's rejection of the current template, as stored in the status.
+    pub(super) rejection: Option<Rejection>,
 }
 
 /// The results of planning that the status depends on.

@@ -24,7 +24,9 @@ use crate::model::restart_counts::RestartCounts;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::{check_owner, controller};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource};
+use crate::plan::{
+    FailedWrite, Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource,
+};
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
 
@@ -79,6 +81,7 @@ impl<'a> PlanBuilder<'a> {
         self.revision.key = key.to_owned();
         self.revision.template_changed = false;
         self.report_blocked(
+            Reason::LeaderWorkloadDiffers,
             events::leaders_not_updated(self.lws, self.kind),
             self.lws.unsupported.message(),
         );
@@ -188,6 +191,7 @@ impl<'a> PlanBuilder<'a> {
             }
             WorkloadOwnership::Missing if is_paused => {
                 self.report_blocked(
+                    Reason::LeaderWorkloadMissing,
                     events::leaders_not_created(self.lws, self.kind),
                     self.lws.unsupported.message(),
                 );
@@ -196,6 +200,7 @@ impl<'a> PlanBuilder<'a> {
             WorkloadOwnership::Missing => Some(self.create(desired)),
             WorkloadOwnership::Foreign => {
                 self.report_blocked(
+                    Reason::LeaderWorkloadMissing,
                     events::leaders_not_created(self.lws, self.kind),
                     events::workload_name_conflict(self.lws, self.kind),
                 );
@@ -270,11 +275,16 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Reports a write that cannot be attempted, and schedules a retry.
-    fn report_blocked(&mut self, event: Event, reason: String) {
-        self.plan.events.push(event.with_cause(&reason));
+    fn report_blocked(&mut self, reason: Reason, event: Event, error: String) {
+        self.plan.events.push(event.clone().with_cause(&error));
         self.plan.errors.push(PlanError {
-            message: reason,
+            message: error.clone(),
             retry_after: Some(BLOCKED_RETRY_DELAY),
+        });
+        self.plan.blocked_writes.push(FailedWrite {
+            reason,
+            event,
+            error,
         });
     }
 

@@ -21,7 +21,6 @@ use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
-use crate::plan::conditions::Cause;
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Reason, Step, Subresource, history};
@@ -67,25 +66,22 @@ pub fn plan_status(
             now,
         ),
     };
-    let error = dry_run::server_error(&plan.plan.steps, outcome);
-    let persistent_error = error.filter(|_| dry_run::is_overdue(&lws.status.conditions, key, now));
-    let rejection = dry_run::rejection(
-        plan.rejection.as_deref().or(persistent_error),
-        &plan.plan.steps,
-        outcome,
-    );
+    let verdict = dry_run::Verdict::new(&plan.plan.steps, outcome);
+    let dry_run = verdict.lws_report(lws, key, plan.rejection.as_ref(), now);
+    let is_rejected = dry_run.stalled.is_some();
     // Helm and Flux read `Stalled` only if `observedGeneration` is current.
-    let is_observed = succeeded || rejection.is_some();
-    let is_applied = succeeded && rejection.is_none();
+    let is_observed = succeeded || is_rejected;
+    let is_applied = succeeded && !is_rejected;
     summary.is_update_done &= plan.rejection.is_none();
-    if let Some(message) = rejection {
-        summary.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
+    summary.dry_run_failure = dry_run.failure;
+    if is_rejected {
+        summary.stalled = dry_run.stalled;
     } else {
         summary.progress = progress::track(snapshot, status_input, &summary, now);
     }
-    let error = error.map(|message| Event::warning(lws, "FailedUpdate", Action::Update, message));
-    let events = error.iter().chain(&plan.plan.events).chain(&outcome.events);
-    health::diagnose(&mut summary, snapshot, key, events);
+    let mut failed_writes = Vec::from_iter(verdict.failed_write(lws, key));
+    failed_writes.extend(health::failed_writes(&plan.plan, outcome));
+    health::diagnose(&mut summary, snapshot, key, &failed_writes);
     if summary.stalled.is_none() {
         summary.stalled = summary.missed_deadline(lws, now);
     }

@@ -6,6 +6,7 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use lws_api::dry_run::DryRunFailure;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 use lws_api::progress::RolloutProgress;
@@ -256,6 +257,10 @@ pub(super) struct StatusSummary {
     pub unschedulable: usize,
     /// The reason that a child cannot be created or updated.
     pub failure: Option<Cause>,
+    /// A ResourceQuota rejects a pod or another child.
+    pub exceeds_quota: bool,
+    /// The next `status.dryRunFailure`.
+    pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.
     pub stalled: Option<Cause>,
     /// The next `status.rolloutProgress`.
@@ -348,6 +353,7 @@ pub(super) fn build_status(
         recent_failures: lws.status.recent_failures.clone(),
         conditions,
         rollout_progress: summary.progress.clone(),
+        dry_run_failure: summary.dry_run_failure.clone(),
         ready_replicas: summary.ready,
         updated_replicas: summary.updated,
         replicas: summary.replicas,

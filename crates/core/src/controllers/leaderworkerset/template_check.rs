@@ -68,7 +68,8 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
         return Ok(desired);
     };
     let key = &status_input.revision_key;
-    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, key) else {
+    let failure = lws.status.dry_run_failure.as_ref();
+    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, failure, key) else {
         return Ok(desired);
     };
     let previous =
@@ -77,7 +78,7 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
         desired.rejection = Some(rejection);
         return Ok(desired);
     };
-    if !dry_run::is_permanent(&rejection) {
+    if !rejection.is_permanent {
         let retries = dry_run::steps(lws, &with_stored_templates(snapshot), key);
         previous.plan.steps.extend(retries);
     }

@@ -12,12 +12,12 @@ use serde::Deserialize;
 use super::PlanBuilder;
 use crate::model::Lws;
 use crate::plan::{Intent, Reason, Step};
-use crate::resources::dry_run;
+use crate::resources::dry_run::{self, Rejection};
 
 impl PlanBuilder<'_> {
     /// Inserts dry-run requests before the creation of the first child. Returns the API server's
     /// error if the status shows that an earlier dry run of this revision failed.
-    pub(super) fn check_templates(&mut self) -> Option<String> {
+    pub(super) fn check_templates(&mut self) -> Option<Rejection> {
         let (ds, revision) = (self.ds(), self.snapshot.target.revision.as_str());
         let mut children = self.snapshot.children.list.iter();
         if dry_run::is_skipped(&ds.meta) || children.all(|child| child.revision() == revision) {
@@ -25,7 +25,8 @@ impl PlanBuilder<'_> {
         }
         let steps = &mut self.plan.steps;
         let first = steps.iter().position(creates_child)?;
-        let rejection = dry_run::recorded(&ds.meta, &ds.status.conditions, revision);
+        let failure = ds.status.dry_run_failure.as_ref();
+        let rejection = dry_run::recorded(&ds.meta, &ds.status.conditions, failure, revision);
         if rejection.is_some() {
             // Do not poll, and do not announce the start of the rollout again.
             self.plan.requeue_after = None;
@@ -33,7 +34,7 @@ impl PlanBuilder<'_> {
                 .events
                 .retain(|event| event.reason != "RollingUpdateStarted");
         }
-        if rejection.as_deref().is_some_and(dry_run::is_permanent) {
+        if rejection.as_ref().is_some_and(|found| found.is_permanent) {
             steps.retain(|step| !creates_child(step));
             return rejection;
         }

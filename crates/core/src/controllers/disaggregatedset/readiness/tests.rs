@@ -153,27 +153,23 @@ fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
 }
 
 #[test]
-fn exceeded_quota_counts_as_lack_of_capacity() {
-    for (message, expected) in [
-        ("pods is forbidden: exceeded quota: gpus", true),
-        ("denied by a webhook", false),
+fn lack_of_capacity_is_timed_from_the_exceeded_quota() {
+    let condition = |kind: &str, message: &str, second: i64| {
+        json!({
+            "type": kind, "status": "True", "reason": "FailedCreate", "message": message,
+            "lastTransitionTime": Timestamp::from_second(second).unwrap().to_string(),
+        })
+    };
+    let failure = condition("ReplicaFailure", "exceeded quota: gpus", 0);
+    let quota = condition("QuotaExceeded", "reworded", 60);
+    for (conditions, expected) in [
+        (json!([failure, quota]), Some(60)),
+        (json!([failure]), None),
     ] {
-        let failure = json!({
-            "type": REPLICA_FAILURE, "status": "True", "reason": "FailedCreate",
-            "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z",
-        });
-        let fixture = Fixture::with(
-            1,
-            1,
-            json!({"status": {"conditions": [failure]}}),
-            json!({}),
-        );
-        let observation = fixture.observed();
-        assert_eq!(
-            observation.unschedulable_since.is_some(),
-            expected,
-            "{message}"
-        );
+        let status = json!({"status": {"conditions": conditions}});
+        let observation = Fixture::with(1, 1, status, json!({})).observed();
+        let since = observation.unschedulable_since.map(Timestamp::as_second);
+        assert_eq!(since, expected, "{conditions}");
     }
 }
 

@@ -414,17 +414,31 @@ fn rollout_starts_with_children_of_zero_replicas() {
 
 #[test]
 fn rejected_template_is_neither_polled_nor_announced_again() {
-    let mut ds = nginx(json!({}), json!({}));
-    let stalled = json!({
-        "type": "Stalled", "status": "True", "reason": "TemplateRejected",
-        "message": format!("Dry run of revision {HASH} failed: denied"),
-        "observedGeneration": ds.meta.generation, "lastTransitionTime": "1970-01-01T00:00:00Z",
-    });
-    ds.status.conditions = vec![serde_json::from_value(stalled).expect("a condition")];
-    let old = children_at(&with_template(json!({"size": 2})), "old");
-    let plan = planned(&snapshot(ds, old));
-    assert_eq!(plan.plan.steps[0].reason, Reason::TemplateChanged);
-    assert_eq!((reasons(&plan), plan.plan.requeue_after), (vec![], None));
+    let invalid = r#"Pod "x" is invalid: no such volume"#;
+    for (message, reworded, is_retried) in [("denied", invalid, true), (invalid, "denied", false)] {
+        let old = children_at(&with_template(json!({"size": 2})), "old");
+        let mut observed = snapshot(nginx(json!({}), json!({})), old);
+        let first = planned(&observed);
+        let mut executor = Executor::new(first.plan.steps.clone());
+        executor.next_request();
+        executor.handle_response(Err(Failure {
+            kind: ErrorKind::Rejected,
+            message: message.into(),
+            retry_after: None,
+        }));
+        let written = plan_status(&observed, &first, executor.outcome(), NOW);
+        let status = &mut Arc::make_mut(&mut observed.ds).status;
+        *status = serde_json::from_value(body(&written[0])["status"].clone()).expect("a status");
+        for condition in &mut status.conditions {
+            condition.message = reworded.to_owned();
+        }
+        let plan = planned(&observed);
+        assert_eq!(
+            plan.plan.steps.first().map(|step| step.reason),
+            is_retried.then_some(Reason::TemplateChanged)
+        );
+        assert_eq!((reasons(&plan), plan.plan.requeue_after), (vec![], None));
+    }
 }
 
 #[test]

@@ -30,6 +30,7 @@ impl PlanBuilder<'_> {
             Ownership::Owned | Ownership::Leftover => self.requeue_after(LEFTOVER_REQUEUE_DELAY),
             Ownership::Foreign if service.is_reusable_for(&shared_selector(self.lws)) => {}
             Ownership::Foreign => self.report_blocked(
+                Reason::ServiceMissing,
                 events::service_not_created(self.lws),
                 events::service_name_conflict(self.lws),
             ),

@@ -356,7 +356,17 @@ pub(crate) fn reconcile_with(
     snapshot: &Snapshot,
     fails: impl Fn(&Request) -> Option<Failure>,
 ) -> Reconciled {
-    let plan = plan(snapshot, NOW);
+    reconcile_at(snapshot, 0, fails)
+}
+
+/// Runs [`reconcile_with`] `seconds` after [`NOW`].
+pub(crate) fn reconcile_at(
+    snapshot: &Snapshot,
+    seconds: i64,
+    fails: impl Fn(&Request) -> Option<Failure>,
+) -> Reconciled {
+    let now = NOW + jiff::SignedDuration::from_secs(seconds);
+    let plan = plan(snapshot, now);
     let mut executor = Executor::new(plan.plan.steps.clone());
     while let Some(request) = executor.next_request() {
         let response = match fails(&request) {
@@ -366,7 +376,7 @@ pub(crate) fn reconcile_with(
         executor.handle_response(response);
     }
     let outcome = executor.finish();
-    let status_plan = plan_status(snapshot, &plan, &outcome, NOW);
+    let status_plan = plan_status(snapshot, &plan, &outcome, now);
     Reconciled {
         plan,
         outcome,

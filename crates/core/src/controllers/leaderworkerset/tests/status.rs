@@ -12,11 +12,13 @@ use serde_json::{Value, json};
 
 use super::fixture::{
     NOW, Replicas, add_group, body, cached_map, converged, default_lws, key_of, leader, reconcile,
-    reconcile_with, rejecting, running, steady_state, two_ready_groups, with_rolling_update,
+    reconcile_at, reconcile_with, rejecting, running, steady_state, store_status, two_ready_groups,
+    with_rolling_update,
 };
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
+use crate::plan::conditions::find_true;
 use crate::plan::outcome::Outcome;
 
 fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
@@ -180,6 +182,31 @@ fn varying_error_messages_do_not_rewrite_the_status() {
     });
     assert!(again.status_writes().is_empty());
     assert_eq!(health(&reconcile(&snapshot).status()), ["Available"]);
+}
+
+#[test]
+fn exceeded_quota_is_timed_apart_from_other_failures() {
+    let mut snapshot = steady_state();
+    for (second, pod_error, is_service_denied, expected) in [
+        (0, "denied by a webhook", false, None),
+        (60, "exceeded quota: gpus", false, Some(60)),
+        (70, "exceeded quota: memory", false, Some(60)),
+        (80, "exceeded quota: memory", true, Some(60)),
+        (90, "denied by a webhook", true, None),
+    ] {
+        snapshot.create_failure = Some(CreateFailure {
+            kind: Kind::Pod,
+            message: pod_error.to_owned(),
+        });
+        if is_service_denied {
+            snapshot.service = None;
+        }
+        let result = reconcile_at(&snapshot, second, rejecting("Service"));
+        store_status(&mut snapshot, &result);
+        let quota = find_true(&snapshot.lws.status.conditions, "QuotaExceeded");
+        let since = quota.map(|quota| quota.last_transition_time.0.as_second());
+        assert_eq!(since, expected, "at {second}s");
+    }
 }
 
 #[test]

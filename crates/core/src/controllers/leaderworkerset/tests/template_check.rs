@@ -10,10 +10,10 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::fixture::{
-    Reconciled, Replicas, default_lws, demo_with, failure, key_of, reconcile, reconcile_with,
-    running, two_ready_groups,
+    Reconciled, Replicas, default_lws, demo_with, failure, key_of, reconcile, reconcile_at,
+    reconcile_with, running, store_status, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::{CreateFailure, Snapshot};
 use crate::model::Kind;
 use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
@@ -37,11 +37,36 @@ fn denied(snapshot: &Snapshot, kind: ErrorKind, message: &str) -> Reconciled {
     })
 }
 
-/// Stores the conditions that a reconcile wrote, and returns whether the LWS is stalled.
+/// Stores the status that a reconcile wrote, and returns whether the LWS is stalled.
 fn record(snapshot: &mut Snapshot, result: &Reconciled) -> bool {
-    let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-    *conditions = result.conditions();
-    find_true(conditions, STALLED).is_some()
+    store_status(snapshot, result);
+    find_true(&snapshot.lws.status.conditions, STALLED).is_some()
+}
+
+/// Reconciles with a dry run that times out, and returns whether the LWS is then stalled.
+fn times_out_at(snapshot: &mut Snapshot, seconds: i64) -> bool {
+    let result = reconcile_at(snapshot, seconds, |request| {
+        matches!(request, Request::DryRun { .. }).then(|| failure(ErrorKind::Unknown, "timeout"))
+    });
+    record(snapshot, &result)
+}
+
+fn edit(snapshot: &mut Snapshot, replicas: u32, size: u32) {
+    let spec = json!({"replicas": replicas, "leaderWorkerTemplate": {"size": size}});
+    let lws = Arc::make_mut(&mut snapshot.lws);
+    lws.spec = demo_with(json!({"spec": spec})).spec;
+    lws.meta.generation += 1;
+}
+
+fn reword_messages(snapshot: &mut Snapshot, message: &str) {
+    for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
+        condition.message = message.to_owned();
+    }
+}
+
+fn runs_dry_run(result: &Reconciled) -> bool {
+    let mut steps = result.plan.plan.steps.iter();
+    steps.any(|step| step.reason == Reason::TemplateChanged)
 }
 
 #[test]
@@ -89,11 +114,7 @@ fn stalled_lws_scales_on_its_previous_revision() {
         assert_eq!(second.written_sts(), Replicas(3).partition(0));
         assert_eq!(metadata["labels"][label::REVISION], key_of(&default_lws()));
         assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "2");
-        let mut steps = second.plan.plan.steps.iter();
-        assert_eq!(
-            steps.any(|step| step.reason == Reason::TemplateChanged),
-            is_retried
-        );
+        assert_eq!(runs_dry_run(&second), is_retried);
         assert_eq!(record(&mut snapshot, &second), !is_retried);
     }
 }
@@ -137,16 +158,87 @@ fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
 #[test]
 fn lws_scales_while_the_dry_run_keeps_failing() {
     let mut snapshot = edited();
-    let first = denied(&snapshot, ErrorKind::Unknown, "timeout");
-    assert!(!record(&mut snapshot, &first));
-    for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
-        condition.last_transition_time.0 -= jiff::SignedDuration::from_secs(30);
-    }
-    let second = denied(&snapshot, ErrorKind::Unknown, "timeout");
-    assert!(record(&mut snapshot, &second));
+    assert!(!times_out_at(&mut snapshot, 0));
+    assert!(times_out_at(&mut snapshot, 30));
     let third = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert_eq!(third.written_sts(), Replicas(3).partition(0));
     assert!(!third.outcome.written.is_empty());
     let recovered = reconcile(&snapshot);
     assert!(!record(&mut snapshot, &recovered));
+}
+
+#[test]
+fn server_errors_are_not_timed_from_an_earlier_failure() {
+    let mut snapshot = two_ready_groups(default_lws());
+    snapshot.create_failure = Some(CreateFailure {
+        kind: Kind::Pod,
+        message: "exceeded quota: gpus".to_owned(),
+    });
+    let over_quota = reconcile(&snapshot);
+    record(&mut snapshot, &over_quota);
+    edit(&mut snapshot, 2, 4);
+    let stalled = [60, 61, 89, 90].map(|second| times_out_at(&mut snapshot, second));
+    assert_eq!(stalled, [false, false, false, true]);
+}
+
+#[test]
+fn new_template_restarts_the_tolerance_of_server_errors_but_scaling_does_not() {
+    for (replicas, size, expected) in [(3, 5, [false, false, true]), (9, 4, [false, true, true])] {
+        let mut snapshot = edited();
+        assert!(!times_out_at(&mut snapshot, 0));
+        edit(&mut snapshot, replicas, size);
+        let stalled = [20, 30, 50].map(|second| times_out_at(&mut snapshot, second));
+        assert_eq!(stalled, expected, "{replicas} groups of {size}");
+    }
+}
+
+#[test]
+fn reworded_message_does_not_postpone_the_rejection() {
+    let mut snapshot = edited();
+    assert!(!times_out_at(&mut snapshot, 0));
+    reword_messages(&mut snapshot, "reworded");
+    assert!(times_out_at(&mut snapshot, 30));
+}
+
+#[test]
+fn reworded_rejection_changes_neither_scaling_nor_retries() {
+    for (message, reworded, is_retried) in [(INVALID, FORBIDDEN, false), (FORBIDDEN, INVALID, true)]
+    {
+        let mut snapshot = edited();
+        let first = denied(&snapshot, ErrorKind::Rejected, message);
+        record(&mut snapshot, &first);
+        reword_messages(&mut snapshot, reworded);
+        let second = denied(&snapshot, ErrorKind::Rejected, message);
+        assert!(!second.outcome.written.is_empty(), "{message}");
+        assert_eq!(runs_dry_run(&second), is_retried, "{message}");
+        assert!(record(&mut snapshot, &second));
+    }
+}
+
+#[test]
+fn denied_template_that_turns_out_to_be_invalid_is_not_retried() {
+    let mut snapshot = edited();
+    for message in [FORBIDDEN, INVALID] {
+        let result = denied(&snapshot, ErrorKind::Rejected, message);
+        assert!(record(&mut snapshot, &result));
+    }
+    assert!(!runs_dry_run(&reconcile(&snapshot)));
+}
+
+/// An earlier version of the manager stored only the condition.
+#[test]
+fn stalled_condition_alone_keeps_the_previous_revision() {
+    for (kind, message, is_retried) in [
+        (ErrorKind::Rejected, INVALID, false),
+        (ErrorKind::Rejected, FORBIDDEN, true),
+        (ErrorKind::Unknown, "timeout", true),
+    ] {
+        let mut snapshot = edited();
+        let conditions = denied(&snapshot, ErrorKind::Rejected, FORBIDDEN).conditions();
+        Arc::make_mut(&mut snapshot.lws).status.conditions = conditions;
+        let upgraded = denied(&snapshot, kind, message);
+        assert!(!upgraded.outcome.written.is_empty(), "{message}");
+        assert!(record(&mut snapshot, &upgraded), "{message}");
+        assert_eq!(runs_dry_run(&reconcile(&snapshot)), is_retried, "{message}");
+    }
 }
