@@ -323,8 +323,8 @@ pub enum Reason {
     LeaderWorkloadDiffers,
     /// The leader workload has no controller and is to be adopted.
     LeaderWorkloadOrphaned,
-    /// The cached owner is checked against the API server before a write that depends on it, such
-    /// as an adoption.
+    /// The cached owner or scaler is checked against the API server before a write that depends on
+    /// it, such as an adoption or a scale-down.
     OwnerCheck,
     /// An orphaned child is adopted.
     OrphanAdopted,
@@ -337,9 +337,6 @@ pub enum Reason {
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
-    /// The template matches an earlier revision, so the LeaderWorkerSet is checked against the API
-    /// server to distinguish a rollback from a stale cache.
-    TemplateReverted,
     /// A new template is checked with a dry-run pod creation before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.

@@ -128,7 +128,9 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
 /// Builds the step that aborts a reconcile if the cached owner is stale.
 ///
 /// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
-/// children back, or the garbage collector would delete them.
+/// children back, or the garbage collector would delete them. It also precedes destructive writes
+/// that follow from the owner's spec: after a failover, the cache can lack an edit whose effects
+/// it already shows.
 pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
     let intent = Intent::assert_unchanged(kind, owner, Subresource::Status);
     Step::new(Reason::OwnerCheck, intent)

@@ -26,9 +26,9 @@ const DELETIONS: u32 = 11;
 /// (when the group appears and when it becomes ready).
 const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2 + 2;
 /// The manager's requests for a group that a rollout replaces: those for a new group, a partition
-/// update and its event, an event while the new leader waits for the old workers to terminate, and
-/// a status update when the old group stops.
-const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 2 + 1 + 1;
+/// update with its event and its check of the spec, an event while the new leader waits for the old
+/// workers to terminate, and a status update when the old group stops.
+const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 1 + 1;
 /// The manager's requests per LeaderWorkerSet: 4 writes (ControllerRevisions, Service, leader
 /// StatefulSet), 4 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
 const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;

@@ -82,6 +82,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         ignored_children: None,
         blocked: Vec::new(),
         invalid_children: None,
+        shrinks_a_role: false,
     };
     let is_decoded = !has_undecodable_spec(snapshot);
     if is_decoded && builder.adopt_orphans() {
@@ -115,12 +116,12 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         builder.plan = Plan::default();
         // The event about these children was just discarded, so it is still to be reported.
         builder.ignored_children = None;
+        builder.shrinks_a_role = false;
     }
     let rejection = builder.check_templates();
-    // The annotation patch already fails if the cached DisaggregatedSet is stale.
-    if ds_patch_step.is_none() {
-        builder.require_current_spec();
-    }
+    let checks = builder.staleness_checks(&scalers);
+    let ds_patch_step = ds_patch_step.map(|step| step + checks.len());
+    builder.plan.steps.splice(..0, checks);
     let delays = [
         builder.plan.requeue_after,
         timing::requeue_after(snapshot, now),
@@ -178,6 +179,8 @@ struct PlanBuilder<'a> {
     ignored_children: Option<Vec<Arc<str>>>,
     blocked: Vec<u32>,
     invalid_children: Option<String>,
+    /// A role or sub-role may lose groups or claims, which depends on the replicas of the scalers.
+    shrinks_a_role: bool,
 }
 
 impl<'a> PlanBuilder<'a> {
@@ -276,18 +279,29 @@ impl<'a> PlanBuilder<'a> {
         Some(self.plan.steps.len() - 1)
     }
 
-    /// Makes a rollout step fail if the cached DisaggregatedSet is stale.
+    /// Returns the steps that abort the reconcile if the desired state in the cache is stale.
     ///
-    /// After a change of leader, the cache can hold the children of a newer spec than the cached
-    /// one. They would be drained as an old revision.
-    fn require_current_spec(&mut self) {
-        let steps = &mut self.plan.steps;
-        if steps.iter().any(|step| step.reason == Reason::ChildRolled) {
-            steps.insert(
-                0,
-                check_owner(Kind::DisaggregatedSet, &self.snapshot.ds.meta),
-            );
+    /// After a change of leader, the cache can hold the children of a newer spec or scaler than the
+    /// cached one, and they would be deleted, drained or reverted. Creations need no check, because
+    /// they take nothing away.
+    fn staleness_checks(&self, scalers: &Scalers) -> Vec<Step> {
+        let first_change = (self.plan.steps.iter())
+            .map(|step| &step.intent)
+            .find(|intent| !matches!(intent, Intent::Create { .. } | Intent::DryRun { .. }));
+        let Some(first_change) = first_change else {
+            return Vec::new();
+        };
+        let mut checks = Vec::new();
+        // A patch of the DisaggregatedSet itself has the same precondition as the check.
+        if first_change.target().kind != Kind::DisaggregatedSet {
+            checks.push(check_owner(Kind::DisaggregatedSet, &self.ds().meta));
         }
+        if self.shrinks_a_role {
+            for (_, scaler) in scalers.usable() {
+                checks.push(check_owner(Kind::RoleScaler, &scaler.meta));
+            }
+        }
+        checks
     }
 
     fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {

@@ -4,5 +4,6 @@ pub(crate) mod fixture;
 mod history;
 mod limits;
 mod reconcile;
+mod stale_spec;
 mod sub_roles;
 mod timing;

@@ -14,6 +14,7 @@ use super::{Group, backoff, requeue, restart_budget, steps};
 use crate::model::Kind;
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::ownership::check_owner;
 use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// Adds the response to a failure to `plan`. Fails, adding nothing, if the stored restart counts
@@ -50,6 +51,9 @@ pub(super) fn respond(
             .max_group_restarts
             .is_some_and(|budget| count >= budget)
     {
+        // Only a user can restart a stopped group, so the budget and the count must be current.
+        plan.steps
+            .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
         plan.steps
             .extend(restart_budget::exhaust(group, Some(cause)));
         return Ok(());

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::groups::Group;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, record_baseline};
 use super::plan::{self, Blocked, LwsPlan, StatusInput, WorkloadWrite};
-use super::plan_builder::{PlanBuilder, write_restart_counts};
+use super::plan_builder::{PlanBuilder, require_current_spec, write_restart_counts};
 use super::rollout::{GroupStates, RolloutLimits, RolloutStep};
 use super::scheduling::GangReadiness;
 use super::snapshot::Snapshot;
@@ -130,7 +130,12 @@ impl<'a> OrdinalPlanner<'a> {
         if self.next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
-        let workload = self.builder.write_workload(desired, on_update);
+        let removes_groups = self.current.is_some_and(|current| {
+            self.next.replicas < current.replicas || self.next.partition < current.partition
+        });
+        let workload = self
+            .builder
+            .write_workload(desired, on_update, removes_groups);
         self.builder.ensure_service();
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
@@ -197,6 +202,7 @@ impl<'a> OrdinalPlanner<'a> {
             })
             .collect();
         if !deletions.is_empty() {
+            require_current_spec(&mut self.builder.plan.steps, self.builder.lws);
             // A stale StatefulSet in the cache would make newer leaders look outdated.
             let confirm =
                 Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
+use super::plan_builder::require_current_spec;
 use super::rollout::InvalidLimit;
 use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
@@ -150,7 +151,12 @@ pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<Lw
     }?;
     if let Some(budgets) = &snapshot.budgets {
         let replicas = u32::try_from(snapshot.lws.spec.replicas()).ok();
-        planned.plan.steps.extend(budgets.plan(|_| replicas));
+        for step in budgets.plan(|_| replicas) {
+            if matches!(step.reason, Reason::PdbDiffers | Reason::PdbObsolete) {
+                require_current_spec(&mut planned.plan.steps, &snapshot.lws);
+            }
+            planned.plan.steps.push(step);
+        }
     }
     Ok(planned)
 }

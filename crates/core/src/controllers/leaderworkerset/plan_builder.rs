@@ -168,8 +168,14 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Creates or applies the leader workload unless it is up to date. `on_update` holds the events
-    /// to emit after a successful apply.
-    pub fn write_workload(&mut self, mut desired: Value, on_update: Vec<Event>) -> WorkloadWrite {
+    /// to emit after a successful apply, and `removes_groups` says whether it lets Kubernetes
+    /// delete groups even if the template is unchanged.
+    pub fn write_workload(
+        &mut self,
+        mut desired: Value,
+        on_update: Vec<Event>,
+        removes_groups: bool,
+    ) -> WorkloadWrite {
         // A template with unsupported values must not be rolled out, so keep the stored one.
         let is_paused = self.lws.unsupported.blocks_rollout();
         if is_paused
@@ -186,7 +192,10 @@ impl<'a> PlanBuilder<'a> {
                 None
             }
             WorkloadOwnership::Owned(workload) => {
-                self.assert_lws_is_current(workload);
+                self.check_before_adoption(workload);
+                if removes_groups || self.revision.template_changed {
+                    require_current_spec(&mut self.plan.steps, self.lws);
+                }
                 Some(self.apply(workload, desired, on_update))
             }
             WorkloadOwnership::Missing if is_paused => {
@@ -210,25 +219,16 @@ impl<'a> PlanBuilder<'a> {
         WorkloadWrite { step, desired_hash }
     }
 
-    /// Verifies that the cached LWS is current before a write that would do harm otherwise:
-    ///
-    /// - An adoption. The LWS may just have been deleted with `--cascade=orphan`, and the garbage
-    ///   collector would delete the leaders that the user meant to keep.
-    /// - A rollback. After a failover, this manager may merely not have observed the edit that its
-    ///   predecessor already applied.
-    fn assert_lws_is_current(&mut self, workload: LeaderWorkload<'_>) {
-        let is_rollback = self.revision.template_changed
-            && matches!(self.revision.object, RevisionObject::Existing(_));
-        let reason = if !workload.meta.is_controlled_by(&self.lws.meta.uid) {
-            Reason::LeaderWorkloadOrphaned
-        } else if is_rollback {
-            Reason::TemplateReverted
-        } else {
+    /// Verifies that the cached LWS is current before it adopts `workload`. The LWS may just have
+    /// been deleted with `--cascade=orphan`, and the garbage collector would delete the leaders that
+    /// the user meant to keep.
+    fn check_before_adoption(&mut self, workload: LeaderWorkload<'_>) {
+        if workload.meta.is_controlled_by(&self.lws.meta.uid) {
             return;
-        };
+        }
         let intent =
             Intent::assert_unchanged(Kind::LeaderWorkerSet, &self.lws.meta, Subresource::Status);
-        self.push(Step::new(reason, intent));
+        self.push(Step::new(Reason::LeaderWorkloadOrphaned, intent));
     }
 
     fn create(&mut self, body: Value) -> usize {
@@ -303,6 +303,19 @@ impl<'a> PlanBuilder<'a> {
     pub fn push(&mut self, step: Step) -> usize {
         self.plan.steps.push(step);
         self.plan.steps.len() - 1
+    }
+}
+
+/// Makes the steps that follow depend on the cached LWS being current. After a failover, they could
+/// otherwise undo an edit that the previous manager has applied.
+///
+/// An earlier patch of the LWS suffices: each one is conditional and skips the rest if it fails.
+pub(super) fn require_current_spec(steps: &mut Vec<Step>, lws: &Lws) {
+    let is_checked = steps
+        .iter()
+        .any(|step| matches!(&step.intent, Intent::Patch { uid, .. } if *uid == lws.meta.uid));
+    if !is_checked {
+        steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
     }
 }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::leader_workload::LeaderWorkload;
 use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
-use super::plan_builder::write_restart_counts;
+use super::plan_builder::{require_current_spec, write_restart_counts};
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
@@ -111,7 +111,11 @@ pub fn plan_status(
         // that the status write triggers prunes the counts instead.
         let counts = prune_restart_counts(snapshot, status_input).filter(|_| !writes_status);
         if can_delete_old_revisions(snapshot, status_input, response) {
-            steps.extend(prune_revisions(snapshot, status_input));
+            let deletions = prune_revisions(snapshot, status_input);
+            if !deletions.is_empty() && status_input.lws_patch_step.is_none() {
+                require_current_spec(&mut steps, lws);
+            }
+            steps.extend(deletions);
         }
         steps.extend(counts);
     }

@@ -11,6 +11,7 @@ mod reconcile;
 mod revisions;
 mod rollouts;
 mod service;
+mod stale_spec;
 mod status;
 mod template_check;
 mod worker_sts_names;

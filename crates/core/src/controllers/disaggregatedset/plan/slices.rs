@@ -176,12 +176,15 @@ impl<'a> PlanBuilder<'a> {
                     return;
                 };
                 if let Some(initial) = initial {
+                    let current = child.initial_replicas();
+                    self.shrinks_a_role |= current.is_some_and(|full| initial < u64::from(full));
                     let value = Some(initial.to_string());
                     let body =
                         MetadataPatch::annotation(ds_annotation::INITIAL_REPLICAS, value).body();
                     slice.patches.merge(child, &body, patch_reason(replicas));
                 }
                 if let Some(scale) = replicas {
+                    self.shrinks_a_role |= scale.to < scale.from;
                     self.scale(child, scale, slice);
                 }
             }
@@ -191,6 +194,7 @@ impl<'a> PlanBuilder<'a> {
                 emits_event,
             } => {
                 if let Some(child) = slice.by_name.get(&child).copied() {
+                    self.shrinks_a_role = true;
                     self.add_sub_role_writes(child, &step, emits_event, slice);
                 }
             }

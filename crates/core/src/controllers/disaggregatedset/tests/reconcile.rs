@@ -26,8 +26,17 @@ const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 /// `69150551`.
 pub(super) const HASH: &str = "907fa611";
 
+/// Plans a reconcile without the checks of the cache, which [`super::stale_spec`] covers.
 pub(super) fn planned(observed: &Snapshot) -> DsPlan {
-    plan(observed, NOW)
+    let mut planned = plan(observed, NOW);
+    let steps = &mut planned.plan.steps;
+    steps.retain(|step| step.reason != Reason::OwnerCheck);
+    planned
+}
+
+/// Plans all steps of a reconcile.
+pub(super) fn checked_steps(observed: &Snapshot) -> Vec<Step> {
+    plan(observed, NOW).plan.steps
 }
 
 /// Plans the status writes of a reconcile in which no request fails.
@@ -55,7 +64,7 @@ pub(super) fn reasons(plan: &DsPlan) -> Vec<&'static str> {
     plan.plan.events.iter().map(|event| event.reason).collect()
 }
 
-fn children_at(ds: &Ds, revision: &str) -> Vec<Child> {
+pub(super) fn children_at(ds: &Ds, revision: &str) -> Vec<Child> {
     ["prefill", "decode"]
         .map(|role| built_child(ds, 0, revision, role))
         .to_vec()
@@ -154,7 +163,7 @@ fn steady_state_causes_no_requests() {
         .collect();
     let observed = snapshot(ds, children.clone());
     let first = planned(&observed);
-    assert!(first.plan.steps.is_empty() && first.plan.requeue_after.is_none());
+    assert!(checked_steps(&observed).is_empty() && first.plan.requeue_after.is_none());
     let written = status_steps(&observed);
     let status = body(&written[0])["status"].clone();
     let reported = ds_with(
@@ -444,7 +453,7 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
 #[test]
 fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     let ds = nginx(json!({}), json!({"replicas": 2}));
-    let plan = planned(&rolling(&ds, [(1, 0), (2, 0)]));
+    let plan = plan(&rolling(&ds, [(1, 0), (2, 0)]), NOW);
     assert_eq!(
         format_steps(&plan.plan.steps),
         [
@@ -539,7 +548,7 @@ fn draining_a_removed_role_replaces_its_percentages() {
     );
 }
 
-fn external() -> Ds {
+pub(super) fn external() -> Ds {
     ds(
         "pd",
         json!({"roles": [{"name": "a", "scaling": {"mode": "External"}, "spec": {"leaderWorkerTemplate": {"workerTemplate": {}}}}]}),

@@ -8,11 +8,12 @@ use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{child, current_observation, ds, labeled_group, patched, snapshot};
-use super::reconcile::{body, format_steps, planned, reasons, status_steps};
+use super::fixture::{child, current_observation, ds, labeled_group, patched, scaler, snapshot};
+use super::reconcile::{body, checked_steps, format_steps, planned, reasons, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
-use crate::model::Ds;
+use crate::model::{Ds, Kind};
+use crate::plan::fixture::assert_requires_current;
 use crate::plan::{Intent, OnError, Reason};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
@@ -368,4 +369,18 @@ fn old_group_without_a_sub_role_still_counts_for_its_role() {
     old.status.replicas = 3;
     let status = status_steps(&observed);
     assert_eq!(body(&status[0])["status"]["roleStatuses"][0]["replicas"], 3);
+}
+
+#[test]
+fn sub_roles_are_not_changed_from_a_stale_spec_or_scaler() {
+    let specs =
+        json!([{"name": "x", "scaling": {"mode": "External"}}, {"name": "y", "replicas": 1}]);
+    let ds = sample_ds(specs, json!({}));
+    let child = current(&ds, 3, count_annotations(r#"{"x":2,"y":1}"#));
+    let mut observed = with_groups(ds, child, &["x", "x", "y"]);
+    observed.scalers = vec![scaler("pd", "a", "x", 1)];
+    let steps = checked_steps(&observed);
+    for kind in [Kind::DisaggregatedSet, Kind::RoleScaler] {
+        assert_requires_current(kind, &steps, Reason::ChildDiffers);
+    }
 }

@@ -114,6 +114,7 @@ fn budget_is_exhausted_and_reset_by_recovery() {
     assert_eq!(
         result.writes(),
         [
+            "patch LeaderWorkerSet x",
             "patch Pod x-0",
             "patch Pod x-0-1",
             "patch Pod x-0-2",

@@ -450,6 +450,7 @@ fn exhausted(replicas: u32) -> Fixture {
     assert_eq!(
         result.writes(),
         [
+            "patch LeaderWorkerSet x".to_owned(),
             format!("patch Pod {LEADER}"),
             "patch Pod x-c6da7bcc-1".to_owned(),
             "patch Pod x-c6da7bcc-2".to_owned(),

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, owner};
 use crate::model::Kind;
 use crate::plan::Reason;
+use crate::plan::fixture::assert_requires_current;
 
 const FOREGROUND: &str = "foregroundDeletion";
 /// The writes that remove the finalizers of group 0, from the leader last.
@@ -69,6 +70,18 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
         assert_eq!(is_marked_exhausted(&fixture, "x-0"), exhausted, "{case}");
         assert_eq!(fixture.is_retained("x-0"), exhausted, "{case}");
     }
+}
+
+#[test]
+fn group_is_not_stopped_by_a_stale_budget() {
+    let mut fixture = with_budget(json!(0));
+    fixture.restart("x-0-1");
+    let result = fixture.reconcile("x-0");
+    assert_requires_current(
+        Kind::LeaderWorkerSet,
+        result.steps(),
+        Reason::BudgetExhausted,
+    );
 }
 
 #[test]
@@ -133,10 +146,15 @@ fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
     fixture.add_worker(0, 3);
     fixture.terminate(Kind::Pod, "x-0-3");
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.version_checks(), [true, true, false]);
+    assert_eq!(result.version_checks(), [true, true, true, false]);
     assert_eq!(
         result.writes(),
-        ["patch Pod x-0", "patch Pod x-0-1", "delete Pod x-0"]
+        [
+            "patch LeaderWorkerSet x",
+            "patch Pod x-0",
+            "patch Pod x-0-1",
+            "delete Pod x-0"
+        ]
     );
     assert_eq!(
         result.events(),
@@ -144,9 +162,9 @@ fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
             "ReplicaRestartBudgetExceeded: Restart budget exhausted; terminated group 0 and stopped automatic recovery"
         ]
     );
-    assert_eq!(result.steps()[2].reason, Reason::BudgetExhausted);
+    assert_eq!(result.steps()[3].reason, Reason::BudgetExhausted);
     assert_eq!(
-        result.steps()[2].cause.as_ref().map(|cause| &*cause.pod),
+        result.steps()[3].cause.as_ref().map(|cause| &*cause.pod),
         Some("x-0-3")
     );
     let leader = &fixture.pod("x-0")["metadata"];

@@ -119,7 +119,14 @@ impl<'a> HashPlanner<'a> {
             None => &[],
         };
         min_ready::apply(&mut desired, self.builder.snapshot, unconfirmed, now);
-        let workload = self.builder.write_workload(desired, Vec::new());
+        let deployment = self.builder.snapshot.deployment.as_ref();
+        let scales_down =
+            deployment.is_some_and(|stored| self.builder.lws.spec.replicas() < stored.replicas);
+        // During a rollout, the limits decide how many old groups the Deployment removes.
+        let removes_groups = scales_down || self.baseline.is_some();
+        let workload = self
+            .builder
+            .write_workload(desired, Vec::new(), removes_groups);
         self.builder.ensure_service();
         workload
     }

@@ -75,7 +75,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
         writes_after(|sts| sts.metadata_hash += 1),
         writes_after(|sts| sts.meta.uid = "recreated".into()),
         writes_after(|sts| {
-            sts.replicas = 5;
+            sts.replicas = 1;
             sts.meta.generation += 1;
         }),
     ] {

@@ -34,7 +34,7 @@ fn rollback_requires_an_up_to_date_lws() {
     assert_eq!(
         rollback.writes(),
         [
-            "patch LeaderWorkerSet template_reverted",
+            "patch LeaderWorkerSet owner_check",
             "apply StatefulSet leader_workload_differs"
         ]
     );
@@ -141,7 +141,10 @@ fn invalid_restart_counts_do_not_block_the_apply() {
     let result = reconcile(&running(object, Replicas(5).partition(0), "NNNNN"));
     assert_eq!(
         result.writes(),
-        ["apply StatefulSet leader_workload_differs"]
+        [
+            "patch LeaderWorkerSet owner_check",
+            "apply StatefulSet leader_workload_differs"
+        ]
     );
     assert_eq!(
         result.plan.plan.warnings,
@@ -170,16 +173,17 @@ fn completed_rollout_removes_old_revisions_and_counts() {
     assert_eq!(
         result.status_writes(),
         [
+            "patch LeaderWorkerSet owner_check",
             "delete ControllerRevision revision_obsolete",
             "patch LeaderWorkerSet counts_obsolete"
         ]
     );
     assert_eq!(
-        &*result.status_plan.steps[0].intent.target().key.name,
+        &*result.status_plan.steps[1].intent.target().key.name,
         "demo-old-0"
     );
     assert_eq!(
-        body(&result.status_plan.steps[1].intent)["metadata"]["annotations"][GROUP_RESTART_COUNTS],
+        body(&result.status_plan.steps[2].intent)["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         Value::Null
     );
 }

@@ -28,6 +28,7 @@ fn template_change_starts_a_rollout() {
         result.writes(),
         [
             "create ControllerRevision revision_missing",
+            "patch LeaderWorkerSet owner_check",
             "apply StatefulSet leader_workload_differs"
         ]
     );
@@ -113,7 +114,7 @@ fn group_with_a_terminating_worker_stateful_set_counts_as_unavailable() {
 
 /// Makes the leader StatefulSet own the leaders, and records its last server-side apply so that the
 /// next reconcile skips it.
-fn applied(mut snapshot: Snapshot) -> Snapshot {
+pub(super) fn applied(mut snapshot: Snapshot) -> Snapshot {
     let sts = snapshot.leader_sts.as_ref().unwrap();
     let mut owner = sts.meta.controller_ref.clone().unwrap();
     owner.uid = "demo-workload-uid".into();
@@ -126,9 +127,10 @@ fn applied(mut snapshot: Snapshot) -> Snapshot {
     snapshot
 }
 
-/// An empty patch that checks that the cached StatefulSet is current, then the deletion of a
+/// Empty patches that check that the cached LWS and StatefulSet are current, then the deletion of a
 /// leader.
-const DELETION: [&str; 2] = [
+const DELETION: [&str; 3] = [
+    "patch LeaderWorkerSet owner_check",
     "patch StatefulSet group_blocks_rollout",
     "delete Pod group_blocks_rollout",
 ];

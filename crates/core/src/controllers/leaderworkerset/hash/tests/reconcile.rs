@@ -19,8 +19,10 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     NOW, Reconciled, as_stored, body, controlled_by, demo_with, key_of, merged, reconcile,
     reconcile_with, rejecting, revision, service, without_children,
 };
-use crate::model::{Deployment, Lws, Phase};
+use crate::model::{Deployment, Kind, Lws, Phase};
+use crate::plan::Reason;
 use crate::plan::conditions::find_true;
+use crate::plan::fixture::assert_requires_current;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
@@ -101,6 +103,23 @@ fn new_lws_gets_revision_deployment_and_service() {
         result.status()["hpaPodSelector"],
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0"
     );
+}
+
+#[test]
+fn stale_spec_removes_no_group() {
+    for (newer, pods) in [
+        (json!({"replicas": 4}), "4 ready"),
+        (json!({"leaderWorkerTemplate": {"size": 4}}), "2 ready"),
+        (
+            json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 0, "maxSurge": 1}}}),
+            "2 ready-outdated",
+        ),
+    ] {
+        let mut snapshot = running(hash_lws(json!({"spec": newer})), pods_from(pods));
+        snapshot.lws = Arc::new(hash_lws(json!({})));
+        let steps = reconcile(&snapshot).plan.plan.steps;
+        assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::LeaderWorkloadDiffers);
+    }
 }
 
 #[test]

@@ -1,0 +1,85 @@
+//! A manager that takes over while its cache lacks an edit that its predecessor has applied.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use serde_json::json;
+
+use super::fixture::{
+    Replicas, body, default_lws, demo_with, reconcile, revision, running, steady_state,
+    two_ready_groups,
+};
+use super::rollouts::applied;
+use crate::cache::{Cache, Change};
+use crate::controllers::disruption::Budgets;
+use crate::controllers::leaderworkerset::Snapshot;
+use crate::model::Kind;
+use crate::plan::Reason;
+use crate::plan::fixture::{assert_requires_current, executed};
+
+#[track_caller]
+fn assert_requires_current_spec(snapshot: &Snapshot, reason: Reason) {
+    let steps = reconcile(snapshot).plan.plan.steps;
+    assert_requires_current(Kind::LeaderWorkerSet, &steps, reason);
+}
+
+#[test]
+fn scale_up_is_not_reverted() {
+    let scaled = demo_with(json!({"spec": {"replicas": 4}}));
+    let mut snapshot = running(scaled, Replicas(4).partition(0), "NNNN");
+    snapshot.lws = Arc::new(default_lws());
+    assert_requires_current_spec(&snapshot, Reason::LeaderWorkloadDiffers);
+}
+
+#[test]
+fn paused_rollout_is_not_advanced() {
+    let snapshot = running(default_lws(), Replicas(2).partition(1), "ON");
+    assert_requires_current_spec(&snapshot, Reason::LeaderWorkloadDiffers);
+}
+
+#[test]
+fn unready_old_group_is_not_replaced() {
+    let snapshot = applied(running(default_lws(), Replicas(2).partition(1), "oo"));
+    assert_requires_current_spec(&snapshot, Reason::GroupBlocksRollout);
+}
+
+#[test]
+fn template_without_a_stored_revision_is_not_rolled_out() {
+    let newer = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 4}}}));
+    let mut snapshot = two_ready_groups(newer);
+    snapshot.lws = Arc::new(default_lws());
+    assert_requires_current_spec(&snapshot, Reason::LeaderWorkloadDiffers);
+}
+
+#[test]
+fn added_disruption_budget_is_not_deleted() {
+    let spec = json!({"disruptionPolicy": {"maxUnavailable": 1}});
+    let newer = Arc::new(demo_with(json!({"spec": spec})));
+    let mut cache = Cache::default();
+    let creation = Budgets::for_lws(&newer, &cache).unwrap().plan(|_| Some(2));
+    let pdb: PodDisruptionBudget = serde_json::from_value(body(&creation[0].intent)).unwrap();
+    cache.apply_pdbs(Change::Applied(pdb.into()));
+    let mut snapshot = steady_state();
+    snapshot.budgets = Budgets::for_lws(&snapshot.lws, &cache);
+    assert_requires_current_spec(&snapshot, Reason::PdbObsolete);
+}
+
+#[test]
+fn revision_of_a_newer_template_is_not_pruned() {
+    let mut snapshot = steady_state();
+    snapshot
+        .revisions
+        .push(revision(&default_lws(), "newer", 2));
+    let steps = reconcile(&snapshot).status_plan.steps;
+    assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::RevisionObsolete);
+}
+
+#[test]
+fn restart_of_the_manager_and_scale_up_need_no_check() {
+    for replicas in [2, 4] {
+        let mut snapshot = two_ready_groups(default_lws());
+        snapshot.lws = Arc::new(demo_with(json!({"spec": {"replicas": replicas}})));
+        let steps = reconcile(&snapshot).plan.plan.steps;
+        assert_eq!(executed(&steps, &[]), [Reason::LeaderWorkloadDiffers]);
+    }
+}
