@@ -28,7 +28,7 @@ mod selection;
 mod step;
 mod window;
 
-pub use check::{Violation, check};
+pub use check::{Violation, check, finalize};
 use lws_api::disaggregatedset::ScaleDownPolicy;
 pub use selection::{Decision, decide};
 

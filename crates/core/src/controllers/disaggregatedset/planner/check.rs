@@ -38,6 +38,38 @@ pub enum Violation {
 /// # Errors
 /// Returns the first invariant that the step breaks.
 pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
+    check_as(Origin::Planner, rollout, step)
+}
+
+/// Validates `step`, lets `adjust` replace or postpone it, and validates the result, which is the
+/// step to apply.
+///
+/// # Errors
+/// Returns the first invariant that either step breaks.
+pub fn finalize(
+    rollout: &Rollout,
+    step: Step,
+    adjust: impl FnOnce(Step) -> Option<Step>,
+) -> Result<Option<Step>, Violation> {
+    check(rollout, &step)?;
+    let Some(adjusted) = adjust(step) else {
+        return Ok(None);
+    };
+    check_as(Origin::Adjusted, rollout, &adjusted)?;
+    Ok(Some(adjusted))
+}
+
+/// The source of a step. The limits that users set apply to both.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Planner,
+    /// The step accounts for sub-roles that share a child, which the planner takes for independent.
+    /// Holding one back lets the others leave the window, and draining one can free the capacity
+    /// that another needs. Rejecting either would stall the rollout.
+    Adjusted,
+}
+
+fn check_as(origin: Origin, rollout: &Rollout, step: &Step) -> Result<(), Violation> {
     let mut bounds = Bounds::new(rollout, step.active);
     if step.kind == StepKind::Fallback {
         step::lower_floors(&mut bounds);
@@ -48,6 +80,7 @@ pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
         return Err(Violation::Direction);
     }
     let checker = Checker {
+        origin,
         rollout,
         step,
         bounds: &bounds,
@@ -66,6 +99,7 @@ pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
 }
 
 struct Checker<'a> {
+    origin: Origin,
     rollout: &'a Rollout,
     step: &'a Step,
     bounds: &'a Bounds,
@@ -123,6 +157,9 @@ impl Checker<'_> {
     }
 
     fn keeps_window(&self) -> bool {
+        if self.origin == Origin::Adjusted {
+            return true;
+        }
         let size_and_progress = |(row, count): (&RoleBounds, u64)| {
             let progress = count.max(row.target.replicas);
             (scale_up::needed_replicas(self.bounds, row), progress)
@@ -179,7 +216,8 @@ impl Checker<'_> {
 
     fn matches_kind(&self) -> bool {
         let has_old = self.bounds.rows.iter().any(|row| row.old_replicas > 0);
-        let helps_scheduling = || step::frees_capacity(self.bounds, &self.step.old);
+        let helps_scheduling =
+            || self.origin == Origin::Adjusted || step::frees_capacity(self.bounds, &self.step.old);
         match self.step.kind {
             StepKind::Ordinary => true,
             StepKind::Release => !self.grows() && !self.shrinks(),

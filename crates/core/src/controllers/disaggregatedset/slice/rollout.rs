@@ -59,16 +59,16 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
         Decision::Complete => builder.events.push(SliceEvent::Completed),
         Decision::AwaitingReadiness => {}
         Decision::Blocked => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
-        Decision::Step(step) => match planner::check(&rollout, &step) {
-            Ok(()) => {
-                let revisions = &slice_rollout.revisions;
-                match sub_role_drain::protect_other_sub_roles(step, &rollout, &roles, revisions) {
-                    Some(step) => slice_rollout.apply(&step, &roles, &mut builder),
-                    None => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
-                }
+        Decision::Step(step) => {
+            let revisions = &slice_rollout.revisions;
+            let protect =
+                |step| sub_role_drain::protect_other_sub_roles(step, &rollout, &roles, revisions);
+            match planner::finalize(&rollout, step, protect) {
+                Ok(Some(step)) => slice_rollout.apply(&step, &roles, &mut builder),
+                Ok(None) => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
+                Err(violation) => builder.errors.push(violation.into()),
             }
-            Err(violation) => builder.errors.push(violation.into()),
-        },
+        }
     }
     slice_rollout.clean_up(is_complete, &mut builder);
     if is_complete {

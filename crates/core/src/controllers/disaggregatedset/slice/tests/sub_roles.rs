@@ -127,6 +127,52 @@ fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedu
 }
 
 #[test]
+fn step_that_protects_a_sub_role_is_never_rejected() {
+    // Bit n of `broken` is set if the group with ordinal n is unready.
+    let revision = |name: &str, (x, y): (u64, u64), broken: u64| {
+        let mut slice =
+            slice(name, &[("a", x + y)], Vec::new()).with_sub_roles("a", &[("x", x), ("y", y)]);
+        converge_fully(&mut slice);
+        let mut child = slice.children.remove(0);
+        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+        state.initial = Some(5);
+        state.baseline = Counts::parse(r#"{"x":3,"y":2}"#).ok();
+        for (ordinal, group) in &mut state.groups {
+            group.is_ready = broken & (1 << ordinal) == 0;
+        }
+        count_groups(&mut child);
+        child.has_unschedulable_pod = broken != 0;
+        child
+    };
+    let all = |name: &str, sizes: &[(u64, u64)]| -> Vec<Child> {
+        sizes
+            .iter()
+            .flat_map(|(x, y)| {
+                (0..1 << (x + y)).map(move |broken| revision(name, (*x, *y), broken))
+            })
+            .collect()
+    };
+    let targets = all("2", &[(0, 0), (1, 1), (1, 2), (2, 1), (2, 2)]);
+    // Replacing revision 3 is a rollback.
+    for old in ["1", "3"]
+        .into_iter()
+        .flat_map(|name| all(name, &[(3, 2), (2, 2), (3, 1)]))
+    {
+        for target in &targets {
+            for (max_surge, max_unavailable) in [(0, 1), (1, 0), (1, 1)] {
+                let mut slice = slice("2", &[("a", 5)], vec![old.clone(), target.clone()]);
+                slice.roles[0].leaves[0].limits = RoleLimits {
+                    max_surge,
+                    max_unavailable,
+                };
+                let slice = slice.with_sub_roles("a", &[("x", 3), ("y", 2)]);
+                assert_eq!(plan(&slice).errors, [], "{slice:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
     // Draining a broken group of `x` would remove the only ready group of `y`.
     let mut slice = running("1", 2, 3);
