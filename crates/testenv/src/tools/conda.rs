@@ -24,9 +24,8 @@ const MIRROR_VARIABLE: &str = "CONDA_CHANNEL_ALIAS";
 const MICROMAMBA: &str = "micromamba";
 const LOCK_FILE: &str = include_str!("../../../../xtask/tools/conda.lock");
 const DOWNLOAD_ATTEMPTS: usize = 3;
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Ends a download that has stalled. It allows for the largest package at about 50 kB/s.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// How long a download may receive nothing before it is retried.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The archive format of a package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -201,9 +200,8 @@ fn http_client() -> ureq::Agent {
         .build();
     ureq::Agent::config_builder()
         .tls_config(tls)
-        .timeout_connect(Some(RESPONSE_TIMEOUT))
-        .timeout_recv_response(Some(RESPONSE_TIMEOUT))
-        .timeout_recv_body(Some(DOWNLOAD_TIMEOUT))
+        .timeout_connect(Some(IDLE_TIMEOUT))
+        .timeout_per_read(Some(IDLE_TIMEOUT))
         .build()
         .into()
 }
