@@ -243,7 +243,9 @@ impl Suite {
             Self::CertManager => report.step("cert-manager", |report| {
                 Tools::ensure(&Cache::from_env()?, newest, Progress::Lines)?;
                 Tools::ensure_one(Tool::CertManager, Progress::Lines)?;
-                report.tests(e2e(&["packaging"])?.args(["--ignored", "cert_manager::"]))
+                let mut tests = e2e(&["packaging"])?;
+                tests.env(VERSION_VARIABLE, newest.name());
+                report.tests(tests.args(["--ignored", "cert_manager::"]))
             }),
             Self::Monitoring => report.step("monitoring", |report| {
                 Tools::ensure_one(Tool::Promtool, Progress::Lines)?;

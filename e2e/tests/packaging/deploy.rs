@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use lws_testenv::{Cluster, Options, name_in_checkout, workspace_root};
+use lws_testenv::{Cluster, Options, Tools, name_in_checkout, workspace_root};
 use tempfile::TempDir;
 
 use crate::documents::{default_chart, run};
@@ -121,7 +121,10 @@ fn installs_nothing_without_an_image() {
 
 #[test]
 fn installs_the_built_image_and_waits_for_the_rollout() {
-    let options = Options::new(&name_in_checkout("deploy"));
+    let options = Options {
+        kubernetes: Tools::prebuilt_version().unwrap(),
+        ..Options::new(&name_in_checkout("deploy"))
+    };
     let cluster = Cluster::temporary(&options).unwrap();
     let available_container = || {
         let list = cluster
