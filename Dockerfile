@@ -1,17 +1,23 @@
 # Builds the manager image: a static binary that runs as a non-root user.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --tag IMAGE .
+#   docker build --tag IMAGE .
 #
-# Each platform compiles natively. Alpine's Rust targets musl, so the binary is statically linked.
-FROM docker.io/library/rust:1-alpine AS build
+# Only linux/amd64 is tested, with Buildah and local stand-ins for the two base images. See "Image"
+# in docs/getting-started/install.md.
+FROM docker.io/library/rust:1.95-slim-bookworm AS build
 ARG LWS_GIT_VERSION=v0.0.0-main
 ARG LWS_GIT_COMMIT
 ARG LWS_BUILD_DATE=N/A
-RUN apk add --no-cache gcc musl-dev
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --release --package lws --bin lws-manager --target "$(uname -m)-unknown-linux-musl"
-RUN mv target/*/release/lws-manager /manager
+# The caches keep the dependencies between builds. Cargo detects changes by modification time, so
+# without `touch` it could reuse the code of another checkout that was built more recently.
+RUN --mount=type=cache,id=lws-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=lws-target,target=/target,sharing=locked \
+    find . -type f -exec touch {} + \
+    && target="$(rustc --print host-tuple)" \
+    && sh xtask/build-release.sh "$target" --bin lws-manager --target-dir /target \
+    && cp "/target/$target/release/lws-manager" /manager
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /manager /manager

@@ -6,7 +6,7 @@ use lws::flags::Flags;
 use lws::{logging, manager, version};
 use mimalloc::MiMalloc;
 
-/// Uses less CPU than the allocators of glibc and, especially, of musl, which the image uses.
+/// Uses less CPU than glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

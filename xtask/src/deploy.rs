@@ -184,6 +184,8 @@ impl Image {
                 .arg(format!("--build-arg=LWS_GIT_VERSION={VERSION}"))
                 .args(platform.map(|platform| format!("--platform={platform}")))
                 .arg(".")
+                // The Dockerfile's cache mounts need BuildKit, which is opt-in before Docker 23.
+                .env("DOCKER_BUILDKIT", "1")
                 .current_dir(repository::root()),
         )?;
         let id =

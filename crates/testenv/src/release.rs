@@ -8,7 +8,10 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
 use crate::process;
-use crate::workspace::cargo;
+use crate::workspace::{cargo, clear_package_env, workspace_root};
+
+/// The script that holds the flags of the build. The Dockerfile runs it too.
+const SCRIPT: &str = "xtask/build-release.sh";
 
 /// A release build of the manager and the plugin. Linux binaries are statically linked.
 #[derive(Debug)]
@@ -51,13 +54,9 @@ impl ReleaseBuild {
 
     /// Returns the command that runs the build.
     pub fn command(&self) -> Command {
-        let mut command = cargo();
-        command.args(["build", "--locked", "--release", "--target", &self.target]);
-        command.args(["--package", "lws", "--package", "kubectl-lws", "--bins"]);
-        if self.target.contains("-linux-") {
-            // This variable takes precedence over all other sources of compiler flags.
-            command.env("CARGO_ENCODED_RUSTFLAGS", "-Ctarget-feature=+crt-static");
-        }
+        let mut command = Command::new("sh");
+        clear_package_env(command.current_dir(workspace_root()));
+        command.args([SCRIPT, &self.target, "--bins"]);
         command
     }
 

@@ -1,10 +1,11 @@
 //! Checks the Dockerfile against the Deployment and the workspace, without a container engine.
-//! The real-node suite runs the static release binary in an image like its last stage.
+//! The `image` suite builds and runs it.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use lws_testenv::workspace_root;
+use lws_e2e::build_manager;
+use lws_testenv::{ReleaseBuild, workspace_root};
 use serde_json::Value;
 
 use crate::documents::{Documents, default_chart, read, run};
@@ -34,38 +35,54 @@ fn image_provides_the_command_and_user_that_the_deployments_need() {
     assert!(user.parse::<u32>().is_ok_and(|uid| uid != 0), "{user}");
 }
 
-#[test]
-fn cargo_finds_the_binary_in_the_build_context() {
-    let context = tempfile::tempdir().unwrap();
+/// Returns the files and directories that `.dockerignore` admits to the build context.
+fn context() -> Vec<String> {
     let ignore = read(".dockerignore");
-    for name in ignore.lines().filter_map(|line| line.strip_prefix('!')) {
-        symlink(workspace_root().join(name), context.path().join(name)).unwrap();
-    }
-    assert!(context.path().join("Cargo.lock").exists());
-    let metadata = run(lws_testenv::cargo()
-        .args(["metadata", "--no-deps", "--format-version=1"])
-        .current_dir(context.path()));
-    let metadata: Value = serde_json::from_str(&metadata).unwrap();
+    let names = ignore.lines().filter_map(|line| line.strip_prefix('!'));
+    names.map(str::to_owned).collect()
+}
 
+#[test]
+fn image_is_built_by_the_release_script_with_the_tested_rust() {
     let text = read("Dockerfile");
-    let build = instructions(&text, "RUN cargo build")[0];
-    // Returns the entry of `list` whose name is the value of `flag` in the build command.
-    let find_by_flag = |flag: &str, list: &Value| {
-        let name = build
-            .split(' ')
-            .skip_while(|word| *word != flag)
-            .nth(1)
-            .unwrap();
-        let found = list
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|item| item["name"] == name);
-        found
-            .unwrap_or_else(|| panic!("{flag} {name} is not in the context"))
-            .clone()
-    };
-    let package = find_by_flag("--package", &metadata["packages"]);
-    let binary = find_by_flag("--bin", &package["targets"]);
-    assert!(fs::exists(binary["src_path"].as_str().unwrap()).unwrap());
+    let release = ReleaseBuild::host().unwrap().command();
+    let script = release.get_args().next().unwrap().to_str().unwrap();
+    assert!(text.contains(&format!("sh {script} ")), "{script}");
+
+    let base = instructions(&text, "FROM")[0];
+    let version = env!("CARGO_PKG_RUST_VERSION");
+    assert!(base.contains(&format!("/rust:{version}-")), "{base}");
+    assert!(!context().contains(&"rust-toolchain.toml".to_owned()));
+}
+
+#[test]
+fn cargo_can_load_the_workspace_from_the_build_context() {
+    let directory = tempfile::tempdir().unwrap();
+    for name in context() {
+        let link = directory.path().join(&name);
+        fs::create_dir_all(link.parent().unwrap()).unwrap();
+        symlink(workspace_root().join(name), link).unwrap();
+    }
+    assert!(directory.path().join("Cargo.lock").exists());
+    run(lws_testenv::cargo()
+        .args(["metadata", "--no-deps", "--format-version=1"])
+        .current_dir(directory.path()));
+}
+
+#[test]
+fn build_context_has_every_file_that_the_manager_is_compiled_from() {
+    // Cargo lists the sources and included files as a Makefile rule, with escaped spaces.
+    let rule = fs::read_to_string(build_manager().unwrap().with_extension("d")).unwrap();
+    let (_, inputs) = rule.split_once(": ").unwrap();
+    let inputs = inputs.trim().replace("\\ ", "\0");
+    let root = workspace_root().canonicalize().unwrap();
+    let admitted: Vec<_> = context().iter().map(|name| root.join(name)).collect();
+    for input in inputs.split(' ') {
+        let file = root.join(input.replace('\0', " ")).canonicalize().unwrap();
+        assert!(
+            admitted.iter().any(|path| file.starts_with(path)),
+            ".dockerignore excludes {}",
+            file.display()
+        );
+    }
 }
