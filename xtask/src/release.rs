@@ -17,11 +17,12 @@ mod version;
 
 const EXAMPLES: &str = "Examples:
   cargo xtask release 0.2.0
-  cargo xtask release 0.2.0 --target x86_64-unknown-linux-musl,aarch64-unknown-linux-musl
+  cargo xtask release 0.2.0 --output dist --download-url https://example.com/lws/v0.2.0
 
-Linux binaries are statically linked. Another target than the host's needs `rustup target add`, a C
-compiler (CC_<target>) and a linker (CARGO_TARGET_<TARGET>_LINKER). The command updates the files
-that contain the version; commit and tag them afterwards.";
+Linux binaries are statically linked. Only x86_64-unknown-linux-gnu has been built and tested.
+Another target than the host's needs `rustup target add`, a C compiler (CC_<target>) and a linker
+(CARGO_TARGET_<TARGET>_LINKER). The command updates the files that contain the version; commit and
+tag them afterwards.";
 
 /// Arguments of `cargo xtask release`.
 #[derive(clap::Args)]

@@ -68,7 +68,8 @@ pub fn write(
         .context("failed to write the krew manifest")
 }
 
-/// Returns Go's names for the operating system and architecture of a target triple.
+/// Returns Go's names for the operating system and architecture of a target triple. Only
+/// linux/amd64 has been built; the other names serve users who pass `--target`.
 fn platform(target: &str) -> (&str, &str) {
     let mut parts = target.split('-');
     let arch = match parts.next().unwrap_or_default() {
@@ -93,6 +94,7 @@ mod tests {
             let temporary = tempfile::tempdir().unwrap();
             let dir = temporary.path();
             fs::write(dir.join(BINARY), "binary").unwrap();
+            // Nothing is compiled: these targets only exercise the naming.
             let targets = [
                 "x86_64-unknown-linux-musl",
                 "x86_64-unknown-linux-gnu",
