@@ -33,6 +33,7 @@ mod object;
 mod scrape;
 mod state;
 mod tls;
+mod xtask;
 
 pub use background::BackgroundCommand;
 pub use builders::{DsBuilder, LwsBuilder, standalone_pod, unrelated_workload};
@@ -49,3 +50,4 @@ pub use object::{Kind, Object};
 pub use scrape::{Scraper, documented_metrics, scrape};
 pub use state::{Change, GroupStep, NamespaceState, RoleCounts, Verb};
 pub use tls::{connect_insecure, served_certificate};
+pub use xtask::build_xtask;

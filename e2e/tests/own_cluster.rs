@@ -21,6 +21,7 @@ mod operations {
     mod connection;
     mod failed_rollout;
     mod getting_started;
+    mod image;
     mod install;
     mod leader_election;
     mod manager_crash;

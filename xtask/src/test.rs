@@ -7,8 +7,8 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use lws_testenv::{
-    Cache, Cluster, Interrupt, Kubernetes, Options, Progress, Tool, Tools, Vllm, name_in_checkout,
-    prepare_real_node,
+    Cache, Cluster, ImageTools, Interrupt, Kubernetes, Options, Progress, Tool, Tools, Vllm,
+    name_in_checkout, prepare_real_node,
 };
 
 use self::report::Report;
@@ -82,6 +82,8 @@ enum Suite {
     Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
     RealNode,
+    /// `cargo xtask deploy` with Buildah, a registry and a real node. Needs root on Linux.
+    Image,
     /// Real vLLM during rollouts, evictions and process failures. Needs root on Linux.
     Vllm,
     /// Leader election while managers and the API server are killed or paused.
@@ -208,6 +210,10 @@ impl Suite {
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "real_node::"])
+            }),
+            Self::Image => report.step("image", |report| {
+                ImageTools::ensure(Progress::Lines)?;
+                on_dedicated_clusters(report, &["--ignored", "operations::image::"])
             }),
             Self::Vllm => report.step("vLLM", |report| {
                 Vllm::prepare(Progress::Lines)?;

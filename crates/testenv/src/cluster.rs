@@ -291,7 +291,7 @@ impl Cluster {
         self.wait_for_component(component, &mut state)
     }
 
-    /// Imports an image into the real node, which cannot pull images. Fails without a real node.
+    /// Imports an image into the real node, which cannot reach the internet. Fails without one.
     pub fn import_image(&self, image: &Image) -> Result<()> {
         self.running_state()?.process(Component::Node)?;
         node::import(&self.layout, image)
@@ -302,6 +302,16 @@ impl Cluster {
         let pid = self.running_state()?.process(Component::Node)?.id.pid;
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &pid.to_string(), program]);
+        Ok(command)
+    }
+
+    /// Returns a command that runs a program of the host with the real node's network and mounts.
+    /// The program and its children are killed when the node stops.
+    pub(crate) fn command_on_node(&self, program: &str) -> Result<Command> {
+        let pid = self.running_state()?.process(Component::Node)?.id.pid;
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--mount", "--pid"]);
+        command.args(["--target", &pid.to_string(), program]);
         Ok(command)
     }
 

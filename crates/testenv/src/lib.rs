@@ -7,6 +7,7 @@
 //! - [`Manager`] runs `lws-manager` as a local process.
 //! - [`TestEnv`] combines all three, and [`AuditLog`] lists the requests that clients sent.
 //! - [`Vllm`] runs the vLLM examples with the real engine on the real node.
+//! - [`ImageTools`] builds the Dockerfile and serves the image to the real node.
 //!
 //! A local cluster listens on loopback only and ignores `$KUBECONFIG`. Processes are stopped by
 //! their recorded PID and start time, never by name.
@@ -18,6 +19,7 @@ mod cluster;
 mod control_plane;
 mod env;
 mod files;
+mod image_tools;
 mod installation;
 mod interrupt;
 mod kubernetes;
@@ -41,6 +43,7 @@ pub use cache::Cache;
 pub use cluster::{Cluster, Health, Options, TemporaryCluster};
 pub use control_plane::Component;
 pub use env::TestEnv;
+pub use image_tools::ImageTools;
 pub use installation::{Certificates, Installation, InstallationOptions, MANAGER_USER};
 pub use interrupt::Interrupt;
 pub use kubernetes::Kubernetes;

@@ -154,7 +154,7 @@ fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
 }
 
 /// Checks that workers can reach their leader, and that a worker's exit recreates its group.
-fn check_nginx_example(cluster: &Cluster) -> Result<()> {
+pub(super) fn check_nginx_example(cluster: &Cluster) -> Result<()> {
     let set = "leaderworkerset-sample";
     cluster.import_image(&web_server_image()?)?;
     apply(cluster, "examples/nginx")?;
@@ -239,17 +239,19 @@ fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-fn run_workloads(manager: &Image) -> Result<()> {
-    let mut options = Options::new(&name_in_checkout("e2e-real"));
+/// Runs a test on a cluster whose only node is real, and checks that the host is unchanged after it.
+pub(super) fn on_real_node(name: &str, test: impl FnOnce(&Cluster) -> Result<()>) -> Result<()> {
+    let mut options = Options::new(&name_in_checkout(name));
     options.nodes = 0;
     options.real_node = true;
+    let before = host::snapshot()?;
     let cluster = Cluster::temporary(&options)?;
-    install(&cluster, manager)?;
-    check_nginx_example(&cluster)?;
-    logs::check(&cluster, "nginx:1.27")?;
-    check_ray_cluster(&cluster)?;
-    cluster.import_image(&python_image(PYTHON)?)?;
-    check_rendezvous_example(&cluster)
+    test(&cluster)?;
+    drop(cluster);
+    let after = host::snapshot()?;
+    let changes: Vec<_> = before.symmetric_difference(&after).collect();
+    ensure!(changes.is_empty(), "the host changed: {changes:#?}");
+    Ok(())
 }
 
 #[tokio::test]
@@ -258,12 +260,14 @@ async fn release_image_runs_groups_and_leaves_the_host_unchanged() -> Result<()>
     run_exclusively(|| {
         can_run_containers()?;
         let manager = manager_image()?;
-        let before = host::snapshot()?;
-        run_workloads(&manager)?;
-        let after = host::snapshot()?;
-        let changes: Vec<_> = before.symmetric_difference(&after).collect();
-        ensure!(changes.is_empty(), "the host changed: {changes:#?}");
-        Ok(())
+        on_real_node("e2e-real", |cluster| {
+            install(cluster, &manager)?;
+            check_nginx_example(cluster)?;
+            logs::check(cluster, "nginx:1.27")?;
+            check_ray_cluster(cluster)?;
+            cluster.import_image(&python_image(PYTHON)?)?;
+            check_rendezvous_example(cluster)
+        })
     })
     .await
 }

@@ -6,17 +6,13 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use lws_testenv::{Cluster, Options, Tools, name_in_checkout, workspace_root};
+use lws_e2e::build_xtask;
+use lws_testenv::{Cluster, Options, Tools, name_in_checkout};
 use tempfile::TempDir;
 
-use crate::documents::{default_chart, run};
+use crate::documents::default_chart;
 
-static XTASK: LazyLock<PathBuf> = LazyLock::new(|| {
-    run(lws_testenv::cargo()
-        .args(["build", "--bin=xtask"])
-        .current_dir(workspace_root()));
-    std::env::current_exe().unwrap().with_file_name("../xtask")
-});
+static XTASK: LazyLock<PathBuf> = LazyLock::new(|| build_xtask().unwrap());
 
 /// A script that replaces a tool. It logs its command line, fails if that starts with `$FAILING`,
 /// and reports the tool's name as the ID of a built image.

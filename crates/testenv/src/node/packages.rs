@@ -50,6 +50,16 @@ impl Packages {
         names: &["coreutils", "dash", "libstdc++6", "util-linux"],
         with_dependencies: true,
     };
+    /// An image builder and a registry.
+    pub(crate) const IMAGE_TOOLS: Self = Self {
+        names: &["buildah", "docker-registry"],
+        with_dependencies: true,
+    };
+    /// The C compiler and the commands that the Dockerfile expects in its Rust image.
+    pub(crate) const COMPILER: Self = Self {
+        names: &["coreutils", "dash", "findutils", "gcc", "libc6-dev"],
+        with_dependencies: true,
+    };
 
     /// Returns the cache directory of these packages, whether or not it exists.
     pub(crate) fn dir(self, cache: &Cache) -> PathBuf {

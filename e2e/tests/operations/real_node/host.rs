@@ -1,4 +1,4 @@
-//! Records the host state that a kubelet, a container runtime, APT or kubectl would change.
+//! Records the host state that a kubelet, a container runtime, Buildah, APT or kubectl would change.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ const SYSCTLS: [&str; 7] = [
     "vm/overcommit_memory",
     "vm/panic_on_oom",
 ];
-const DIRECTORIES: [&str; 9] = [
+const DIRECTORIES: [&str; 10] = [
     "/etc",
     "/opt",
     "/run",
@@ -25,6 +25,7 @@ const DIRECTORIES: [&str; 9] = [
     "/var/cache",
     "/var/lib",
     "/var/log",
+    "/var/tmp",
 ];
 const PACKAGE_STATE: [&str; 3] = [
     "/var/lib/apt/lists",
