@@ -112,6 +112,10 @@ fn pods_from(list: &str) -> Vec<Arc<Pod>> {
             "ready" => ready(&group),
             "unready" => admitted(&group),
             "terminating" => terminating(&group),
+            "terminating-ready" => Arc::new(Pod {
+                ready: true,
+                ..Pod::clone(&terminating(&group))
+            }),
             "exhausted" => exhausted(&group, age),
             "leaderless-worker" => worker(&group, true),
             "gated" => gated(&group, age),

@@ -704,3 +704,71 @@ proptest! {
         prop_assert!(i32::try_from(result.partition).is_ok() && i32::try_from(result.replicas).is_ok());
     }
 }
+
+fn four_groups(partition: u32) -> StsState {
+    StsState {
+        replicas: 4,
+        partition,
+        desired_replicas: 4,
+        ..StsState::default()
+    }
+}
+
+#[test]
+fn updated_groups_raise_the_baseline_only_at_a_template_change_or_in_a_pause() {
+    for (user_partition, partition, groups, template_changed, expected) in [
+        (0, 0, "NNNN", true, 4),
+        (0, 0, "NNNN", false, 1),
+        (2, 2, "OONN", false, 4),
+        // The rollout has not reached the user's partition yet.
+        (2, 3, "OONN", false, 2),
+        (2, 2, "OOON", false, 3),
+    ] {
+        let limits = config(4, 1, 0).partition(user_partition).limits();
+        let current = StsState {
+            baseline: Some(1),
+            ..four_groups(partition)
+        };
+        let actual = baseline(limits, current, template_changed, &states(groups));
+        assert_eq!(
+            actual, expected,
+            "{user_partition} {partition} {groups} {template_changed}"
+        );
+    }
+}
+
+#[test]
+fn baseline_is_kept_while_missing_groups_would_start_on_the_old_template() {
+    assert_eq!(next(&config(4, 1, 0), 4, 4, "----").0.baseline, Some(4));
+}
+
+#[test]
+fn partition_changes_only_once_the_stateful_set_is_observed() {
+    for (partition, is_edited, is_unobserved, expected) in
+        [(0, true, false, 3), (0, true, true, 0), (4, false, true, 4)]
+    {
+        let current = StsState {
+            is_edited,
+            is_unobserved,
+            ..four_groups(partition)
+        };
+        let step = next_step(
+            config(4, 1, 0).limits(),
+            Some(current),
+            false,
+            &states("OOOO"),
+        );
+        assert_eq!(step.partition, expected, "{current:?}");
+    }
+}
+
+#[test]
+fn restoring_the_replicas_of_the_stateful_set_releases_no_group() {
+    config(4, 2, 0).step((3, 3), "OOO", (4, 3));
+}
+
+#[test]
+fn unready_updated_group_needs_no_on_delete() {
+    let (step, deleted) = next(&config(5, 2, 0).partition(2), 5, 5, "oonOO");
+    assert_eq!((step.on_delete, deleted), (false, vec![]));
+}

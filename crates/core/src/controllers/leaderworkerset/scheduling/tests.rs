@@ -15,17 +15,17 @@ use serde_json::{Value, json};
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::adoption::Orphans;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, cached_map, default_lws, demo_with, leader, reconcile, reconcile_with,
-    rejecting, two_ready_groups, without_children,
+    NOW, Reconciled, cached_map, change_leader_sts, default_lws, demo_with, leader, merged,
+    reconcile, reconcile_with, rejecting, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::native;
-use crate::model::{Capabilities, Lws, PodGroup, ServedKinds, Workload};
-use crate::plan::Intent;
+use crate::model::{Capabilities, Lws, PodGroup, ServedKinds, VolcanoGroup, Workload};
+use crate::plan::{Intent, Reason};
 use crate::scheduling;
 use crate::scheduling::native::resources::{pod_group, workload};
 use crate::scheduling::native::templates;
-use crate::scheduling::{PodGroupScope, pod_group_name, workload_name};
+use crate::scheduling::{GangSnapshot, PodGroupScope, pod_group_name, workload_name};
 
 /// The `spec.scheduling` that makes all pods of the LeaderWorkerSet one gang.
 const LWS_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
@@ -487,5 +487,96 @@ fn workload_name_is_inherited_only_from_a_restored_leader_that_is_not_terminatin
             is_inherited,
             "{name} {deleted:?}"
         );
+    }
+}
+
+#[test]
+fn pod_group_is_kept_while_its_leader_may_be_missing_from_the_cache() {
+    // The unused PodGroup belongs to group 1, whose worker StatefulSet has this owner.
+    for (reported_leaders, owner_kind, owner_uid, deletions) in [
+        (2, "Pod", "demo-1-pod", 1),
+        (1, "Pod", "demo-1-pod", 1),
+        (3, "Pod", "demo-1-pod", 0),
+        (2, "Pod", "uncached", 0),
+        (2, "Job", "uncached", 1),
+    ] {
+        let mut snapshot = two_groups();
+        add_pod_group(
+            &mut snapshot,
+            "old",
+            json!({"metadata": {"labels": {label::GROUP_INDEX: "1"}}}),
+        );
+        snapshot.gangs.unused_since.insert("old".into(), NOW);
+        change_leader_sts(&mut snapshot, |sts| sts.status.replicas = reported_leaders);
+        let workers = Arc::make_mut(snapshot.stateful_sets.get_mut("demo-1").unwrap());
+        let owner = workers.meta.controller_ref.as_mut().unwrap();
+        (owner.kind, owner.uid) = (owner_kind.into(), owner_uid.into());
+        assert_eq!(
+            plan_cleanup(&snapshot, NOW + SignedDuration::from_secs(60)).0,
+            deletions,
+            "{reported_leaders} {owner_kind} {owner_uid}"
+        );
+    }
+}
+
+#[test]
+fn orphaned_workload_is_deleted_only_if_it_duplicates_the_workload_of_this_lws() {
+    let lws = demo_with(with_scheduling("{}"));
+    let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
+    for (has_workload, patch, expected) in [
+        (true, json!({}), vec![Reason::OrphanObsolete]),
+        (false, json!({}), vec![]),
+        (
+            true,
+            json!({"metadata": {"ownerReferences": dependent}}),
+            vec![],
+        ),
+        (true, json!({"metadata": {"name": "other"}}), vec![]),
+        (
+            true,
+            json!({"spec": {"controllerRef": {"name": "other"}}}),
+            vec![],
+        ),
+    ] {
+        let built = |name: &str| workload(&lws, &lws.key().sibling(name), &templates(&lws));
+        let orphan = merged(
+            built("demo-old"),
+            json!({"metadata": {"ownerReferences": null}}),
+        );
+        let mut objects = vec![merged(orphan, patch.clone())];
+        if has_workload {
+            objects.push(built("demo-new"));
+        }
+        let mut cache = Cache::default();
+        for object in objects {
+            let object: api::Workload = serde_json::from_value(object).unwrap();
+            cache.apply_workloads(Change::Applied(object.into()));
+        }
+        let steps = GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &Default::default());
+        let reasons: Vec<_> = steps.iter().map(|step| step.reason).collect();
+        assert_eq!(reasons, expected, "{has_workload} {patch}");
+    }
+}
+
+#[test]
+fn orphaned_volcano_pod_group_of_a_replaced_leader_is_deleted_unless_the_lws_owns_it() {
+    for (identity, expected) in [
+        ("Ordinal", Reason::OrphanAdopted),
+        ("Hash", Reason::OrphanObsolete),
+    ] {
+        let lws = demo_with(merged(
+            with_scheduling("{}"),
+            json!({"spec": {"groupIdentity": identity}}),
+        ));
+        let labels = |revision: &str| json!({label::NAME: "demo", label::GROUP_INDEX: "0", label::REVISION: revision});
+        let meta = json!({"namespace": "ns", "name": "demo-0-old", "labels": labels("old")});
+        let mut cache = Cache::default();
+        cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(
+            &serde_json::from_value(meta).unwrap(),
+        )));
+        let leader = leader("demo-0", labels("new"), true);
+        let steps =
+            GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &[("0", &leader)].into());
+        assert_eq!(steps[0].reason, expected, "{identity}");
     }
 }

@@ -318,3 +318,15 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
         );
     }
 }
+
+#[test]
+fn surge_group_does_not_make_up_for_an_unready_desired_group() {
+    let summary = summarize_groups(&groups("NnN", &[]), limits(2, 2), 3);
+    assert!(!summary.conditions.contains(&AVAILABLE));
+}
+
+#[test]
+fn update_is_not_done_while_a_partition_is_set_even_without_groups() {
+    let is_done = |partition| summarize_groups(&[], limits(0, partition), 0).is_update_done;
+    assert_eq!([0, 1].map(is_done), [true, false]);
+}

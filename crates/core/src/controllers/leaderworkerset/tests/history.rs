@@ -10,7 +10,7 @@ use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, add_group, body, cached_map, converged, demo_with, key_of, merged, reconcile,
+    NOW, Replicas, add_group, body, cached_map, converged, demo_with, key_of, merged, reconcile,
     revision, running, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
@@ -183,4 +183,23 @@ fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
         assert_eq!(spec["leaderWorkerTemplate"][field], Value::Null, "{field}");
     }
     assert_eq!(key_of(&lws(stored)), key_of(&old));
+}
+
+#[test]
+fn revision_is_pruned_once_no_leader_can_need_it() {
+    let mut leaving = converged(two_ready_groups(with_size(3)));
+    add_group(&mut leaving, 2, "old", true);
+    Arc::make_mut(&mut leaving.leaders[2])
+        .meta
+        .deletion_timestamp = Some(NOW);
+    // The StatefulSet is written, and its status in the response is not current.
+    let applying = two_ready_groups(with_size(3));
+    for (mut snapshot, expected) in [(leaving, true), (applying, false)] {
+        snapshot.revisions.push(revision(&with_size(9), "old", 0));
+        let steps = reconcile(&snapshot).status_plan.steps;
+        let is_pruned = steps
+            .iter()
+            .any(|step| step.reason == Reason::RevisionObsolete);
+        assert_eq!(is_pruned, expected);
+    }
 }

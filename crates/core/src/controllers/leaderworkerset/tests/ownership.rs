@@ -7,17 +7,18 @@
 
 use std::sync::Arc;
 
-use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, body, cached_map, default_lws, demo_with, leader, leader_sts, merged, reconcile,
-    running, service, stateful_set,
+    NOW, Replicas, body, cached_map, controlled_by, default_lws, demo_with, leader, leader_sts,
+    merged, reconcile, running, service, stateful_set,
 };
 use crate::cache::{Cache, Change};
-use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
+use crate::controllers::leaderworkerset::{claims, incomplete_owners, observe, plan};
 use crate::model::fixture::ds_with;
 use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim, wire};
+use crate::plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
@@ -25,14 +26,19 @@ use crate::resources::worker_sts::{WorkerSts, worker_sts};
 const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
 
 fn lws_with_claim(storage: &str) -> Lws {
+    patched_lws_with_claim(storage, json!({}))
+}
+
+fn patched_lws_with_claim(storage: &str, patch: Value) -> Lws {
     let claim = json!({"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": storage}}}});
-    demo_with(json!({
+    let lws = json!({
         "metadata": {"labels": {APPLY_SET: "a"}, "annotations": {"argocd.argoproj.io/tracking-id": "b"}},
         "spec": {"leaderWorkerTemplate": {
             "volumeClaimTemplates": [claim],
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": "Delete"},
         }},
-    }))
+    });
+    demo_with(merged(lws, patch))
 }
 
 fn leader_of(index: &str, revision: &str) -> Pod {
@@ -67,9 +73,9 @@ fn owner(kind: &str, name: &str, controller: bool) -> Value {
     json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": "other", "controller": controller})
 }
 
-/// Returns the write to `object` in an LWS of two groups, of which only group 0 has a leader.
-fn step_for(kind: Kind, object: &Value) -> Option<Step> {
-    let (lws, mut cache) = (lws_with_claim("1Gi"), Cache::default());
+/// Caches `lws` and a leader StatefulSet of two groups, of which only group 0 has a leader.
+fn cache_with(lws: Lws) -> Cache {
+    let mut cache = Cache::default();
     cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
     cache.apply_stateful_sets(Change::Applied(leader_sts(
         &lws,
@@ -77,6 +83,16 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
         Replicas(2).partition(0),
     )));
     cache.apply_pods(Change::Applied(leader_of("0", "r")));
+    cache
+}
+
+/// Returns the write to `object` in the [`cache_with`] a claim template.
+fn step_for(kind: Kind, object: &Value) -> Option<Step> {
+    step_in(cache_with(lws_with_claim("1Gi")), kind, object)
+}
+
+/// Adds `object` to the cache, and returns the write to it.
+fn step_in(mut cache: Cache, kind: Kind, object: &Value) -> Option<Step> {
     let meta = serde_json::from_value(object["metadata"].clone()).unwrap();
     match kind {
         Kind::StatefulSet => {
@@ -92,7 +108,9 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
         }
         _ => cache.apply_claims(Change::Applied(VolumeClaim::new(&meta))),
     };
-    let steps = plan(&observe(lws.key(), &cache).unwrap(), NOW).plan.steps;
+    let steps = plan(&observe(default_lws().key(), &cache).unwrap(), NOW)
+        .plan
+        .steps;
     let step = steps.iter().find(|step| {
         let target = step.intent.target();
         target.kind == kind && object["metadata"]["name"] == *target.key.name
@@ -157,6 +175,7 @@ fn deletes_only_orphaned_workers_that_cannot_join_a_leader() {
         ("demo-1-2", "1", json!({label::REVISION: null}), None),
         ("demo-1-2", "1", json!({label::GROUP_KEY: null}), None),
         ("copy-1-2", "1", json!({}), None),
+        ("demo-1-2", "1", json!({label::WORKER_INDEX: "0"}), None),
     ] {
         let worker = json!({
             "metadata": {"labels": {label::WORKER_INDEX: "1", label::GROUP_KEY: "key"}},
@@ -364,6 +383,330 @@ fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
         assert_eq!(
             pod.unwrap()["spec"]["volumes"][0]["name"] == "data",
             has_volume
+        );
+    }
+}
+
+#[test]
+fn orphaned_workers_join_only_a_started_leader_that_they_were_created_for() {
+    let (adopted, deleted) = (Some(Reason::OrphanAdopted), Some(Reason::OrphanObsolete));
+    let started = leader_of("0", "r");
+    let gated = Pod {
+        gates: [REPLACEMENT_GATE.into()].into(),
+        ..started.clone()
+    };
+    let mut terminating = started.clone();
+    terminating.meta.deletion_timestamp = Some(NOW);
+    let mut worker = started.clone();
+    worker.meta.labels = cached_map(json!({
+        label::NAME: "demo", label::WORKER_INDEX: "1", label::GROUP_INDEX: "0",
+        label::GROUP_KEY: "key", label::REVISION: "r",
+    }));
+    for (case, leader, annotations, expected) in [
+        (
+            "same address",
+            &started,
+            json!({annotation::LEADER_ADDRESS: "demo-0.demo-0.ns"}),
+            adopted,
+        ),
+        (
+            "other address",
+            &started,
+            json!({annotation::LEADER_ADDRESS: "demo-0.demo-0.old"}),
+            deleted,
+        ),
+        (
+            "other gang",
+            &started,
+            json!({annotation::WORKLOAD_NAME: "old"}),
+            deleted,
+        ),
+        ("gated", &gated, json!({}), deleted),
+        ("terminating", &terminating, json!({}), None),
+        ("not a leader", &worker, json!({}), deleted),
+    ] {
+        let mut cache = cache_with(lws_with_claim("1Gi"));
+        cache.apply_pods(Change::Applied(leader.clone()));
+        let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+        let orphan = merged(owned_by(workers("0", "r"), Value::Null), patch);
+        let step = step_in(cache, Kind::StatefulSet, &orphan);
+        assert_eq!(step.map(|step| step.reason), expected, "{case}");
+    }
+}
+
+#[test]
+fn orphan_is_adopted_by_a_leader_of_another_name_only_with_hash_identity() {
+    for (identity, expected) in [
+        ("Hash", Reason::OrphanAdopted),
+        ("Ordinal", Reason::OrphanObsolete),
+    ] {
+        let lws = demo_with(json!({"spec": {"groupIdentity": identity}}));
+        let mut leader = leader_of("abc", "r");
+        let orphan = owned_by(replica_service(&lws, &leader), Value::Null);
+        leader.meta.key = lws.key().sibling("demo-5");
+        leader.meta.annotations = cached_map(json!({annotation::GROUP_IDENTITY: identity}));
+        let mut cache = cache_with(lws);
+        cache.apply_pods(Change::Applied(leader));
+        let step = step_in(cache, Kind::Service, &orphan);
+        assert_eq!(step.map(|step| step.reason), Some(expected), "{identity}");
+    }
+}
+
+#[test]
+fn orphan_is_kept_if_it_has_another_owner_or_could_take_claims_with_it() {
+    let labels = json!({label::WORKER_INDEX: "1", label::GROUP_KEY: "key"});
+    let pod = merged(
+        labeled("demo-1-2", "1"),
+        json!({"metadata": {"labels": labels}}),
+    );
+    let pod = owned_by(pod, json!([owner("Job", "job", false)]));
+    assert_eq!(step_for(Kind::Pod, &pod), None);
+
+    // The StatefulSet controller may still apply the retention policy of the previous generation.
+    let orphan = owned_by(workers("1", "r"), Value::Null);
+    let edited = merged(orphan, json!({"metadata": {"generation": 2}}));
+    assert_eq!(step_for(Kind::StatefulSet, &edited), None);
+}
+
+#[test]
+fn worker_stateful_set_is_named_after_its_group_or_its_leader() {
+    for (name, leader, lws, expected) in [
+        ("demo-0", "other", "demo", true),
+        ("leader", "leader", "demo", true),
+        ("leader", "other", "demo", false),
+        ("demo-0", "demo-0", "other", false),
+    ] {
+        let labels = json!({label::NAME: lws});
+        let template = json!({"metadata": {"annotations": {annotation::LEADER_NAME: leader}}});
+        let patch = json!({
+            "metadata": {"name": name, "labels": labels},
+            "spec": {"selector": {"matchLabels": labels}, "template": template},
+        });
+        let sts = stateful_set(merged(workers("0", "r"), patch));
+        assert_eq!(
+            is_worker_sts(&sts, default_lws().key()),
+            expected,
+            "{name} {leader} {lws}"
+        );
+    }
+}
+
+#[test]
+fn object_of_an_lws_with_a_longer_name_is_not_named_after_this_one() {
+    let names = ["demo-a", "demo2-a", "demo"];
+    assert_eq!(
+        names.map(|name| is_named_after(&default_lws(), name)),
+        [true, false, false]
+    );
+}
+
+/// Builds the claim of a worker of group `index`. `controller` is a kind and a UID, and
+/// `deleted_by` the value of the `delete-when-scaled` annotation.
+fn claim(index: &str, controller: Option<(&str, &str)>, deleted_by: Option<&str>) -> Value {
+    let owner = controller.map_or(json!({}), |(kind, uid)| controlled_by(kind, "demo", uid));
+    let metadata = merged(
+        owner,
+        json!({"annotations": {annotation::DELETE_WHEN_SCALED: deleted_by}}),
+    );
+    merged(
+        labeled(&format!("data-demo-{index}-1"), index),
+        json!({"metadata": metadata}),
+    )
+}
+
+const THIS_LWS: Option<(&str, &str)> = Some(("LeaderWorkerSet", "demo-uid"));
+
+fn retention(when_deleted: &str, when_scaled: &str) -> Value {
+    let policy = json!({"whenDeleted": when_deleted, "whenScaled": when_scaled});
+    json!({"spec": {"leaderWorkerTemplate": {"persistentVolumeClaimRetentionPolicy": policy}}})
+}
+
+#[test]
+fn claim_is_deleted_only_once_nothing_wants_or_runs_its_group() {
+    let patched = |patch| cache_with(patched_lws_with_claim("1Gi", patch));
+    let child = |full_size: &str| {
+        patched(json!({"metadata": {
+            "labels": {ds_label::NAME: "llm"}, "annotations": {ds_annotation::INITIAL_REPLICAS: full_size},
+        }}))
+    };
+    let sts = |replicas| leader_sts(&lws_with_claim("1Gi"), "r", Replicas(replicas).partition(0));
+    let [
+        mut surging,
+        mut without_sts,
+        mut with_workers,
+        mut with_leader,
+    ] = [(); 4].map(|()| patched(json!({})));
+    surging.apply_stateful_sets(Change::Applied(sts(3)));
+    without_sts.apply_stateful_sets(Change::Deleted(sts(2)));
+    with_workers.apply_stateful_sets(Change::Applied(stateful_set(workers("2", "r"))));
+    with_leader.apply_pods(Change::Applied(leader_of("2", "r")));
+    let deleted = Some(Reason::ClaimScaledDown);
+    for (case, cache, expected) in [
+        ("scaled down", patched(json!({})), deleted),
+        (
+            "scaled up again",
+            patched(json!({"spec": {"replicas": 3}})),
+            None,
+        ),
+        ("the StatefulSet has more replicas", surging, None),
+        ("the StatefulSet is missing", without_sts, None),
+        ("the workers exist", with_workers, None),
+        ("the leader exists", with_leader, None),
+        ("the role was scaled down", child("2"), deleted),
+        ("a rollout drains the child", child("3"), None),
+    ] {
+        let claim = claim("2", THIS_LWS, Some("demo-uid"));
+        let step = step_in(cache, Kind::PersistentVolumeClaim, &claim);
+        assert_eq!(step.map(|step| step.reason), expected, "{case}");
+    }
+    let terminating = json!({"metadata": {"deletionTimestamp": NOW.to_string()}});
+    let claim = merged(claim("2", THIS_LWS, Some("demo-uid")), terminating);
+    assert_eq!(step_for(Kind::PersistentVolumeClaim, &claim), None);
+}
+
+/// Returns the controller UID and the `delete-when-scaled` annotation that `step` writes.
+fn written_owners(step: Step) -> Value {
+    assert_eq!(
+        (step.reason, step.on_error),
+        (Reason::ClaimDiffers, OnError::Continue)
+    );
+    let metadata = &body(&step.intent)["metadata"];
+    json!([
+        metadata["ownerReferences"][0]["uid"],
+        metadata["annotations"][annotation::DELETE_WHEN_SCALED]
+    ])
+}
+
+#[test]
+fn owner_and_annotation_of_a_claim_follow_the_retention_policy() {
+    let uid = Some("demo-uid");
+    for (when_deleted, when_scaled, claim, expected) in [
+        ("Delete", "Delete", claim("1", THIS_LWS, uid), None),
+        (
+            "Delete",
+            "Delete",
+            claim("1", THIS_LWS, None),
+            Some([uid, uid]),
+        ),
+        (
+            "Retain",
+            "Delete",
+            claim("1", THIS_LWS, uid),
+            Some([None, uid]),
+        ),
+        ("Retain", "Delete", claim("1", None, uid), None),
+        (
+            "Delete",
+            "Retain",
+            claim("1", THIS_LWS, uid),
+            Some([uid, None]),
+        ),
+        ("Delete", "Retain", claim("2", None, uid), Some([uid, None])),
+    ] {
+        let cache = cache_with(patched_lws_with_claim(
+            "1Gi",
+            retention(when_deleted, when_scaled),
+        ));
+        let written = step_in(cache, Kind::PersistentVolumeClaim, &claim).map(written_owners);
+        assert_eq!(
+            written,
+            expected.map(|uids| json!(uids)),
+            "{when_deleted} {when_scaled} {claim}"
+        );
+    }
+}
+
+#[test]
+fn claim_is_not_taken_from_a_leader_stateful_set_that_would_take_it_back() {
+    let of_leaders = Some(("StatefulSet", "demo-workload-uid"));
+    for (deletes_claims, controller, is_patched) in [
+        (true, of_leaders, false),
+        (false, of_leaders, true),
+        (true, None, true),
+    ] {
+        let lws = lws_with_claim("1Gi");
+        let mut sts = leader_sts(&lws, "r", Replicas(2).partition(0));
+        sts.deletes_claims = deletes_claims;
+        let mut cache = cache_with(lws);
+        cache.apply_stateful_sets(Change::Applied(sts));
+        let step = step_in(
+            cache,
+            Kind::PersistentVolumeClaim,
+            &claim("1", controller, None),
+        );
+        assert_eq!(
+            step.is_some(),
+            is_patched,
+            "{deletes_claims} {controller:?}"
+        );
+    }
+}
+
+#[test]
+fn claims_of_a_child_follow_the_policy_of_its_role() {
+    let cache = |parent_kind: &str| {
+        let metadata = merged(
+            controlled_by(parent_kind, "llm", "llm-uid"),
+            json!({"labels": {ds_label::ROLE: "b"}}),
+        );
+        let mut cache = cache_with(patched_lws_with_claim("1Gi", json!({"metadata": metadata})));
+        let role = |name: &str, policy| merged(json!({"name": name}), retention(policy, policy));
+        let roles = json!({"roles": [role("a", "Retain"), role("b", "Delete")]});
+        cache.apply_disaggregated_sets(Change::Applied(ds_with("llm", roles, json!({}))));
+        cache
+    };
+    for (parent_kind, controller, expected) in [
+        ("DisaggregatedSet", THIS_LWS, "llm-uid"),
+        (
+            "DisaggregatedSet",
+            Some(("DisaggregatedSet", "llm-uid")),
+            "llm-uid",
+        ),
+        ("Job", THIS_LWS, "demo-uid"),
+    ] {
+        let step = step_in(
+            cache(parent_kind),
+            Kind::PersistentVolumeClaim,
+            &claim("1", controller, None),
+        );
+        assert_eq!(
+            step.map(written_owners),
+            Some(json!([expected, expected])),
+            "{parent_kind} {controller:?}"
+        );
+    }
+    let without_claims = observe(default_lws().key(), &cache("DisaggregatedSet")).unwrap();
+    assert_eq!(claims::plan(&without_claims), []);
+}
+
+#[test]
+fn claim_without_an_owner_is_not_deleted_with_the_lws() {
+    for (controller, expected) in [(THIS_LWS, true), (None, false)] {
+        let meta = serde_json::from_value(claim("1", controller, None)["metadata"].take()).unwrap();
+        let is_deleted = claims::is_deleted_with(&lws_with_claim("1Gi"), &VolumeClaim::new(&meta));
+        assert_eq!(is_deleted, expected);
+    }
+}
+
+#[test]
+fn leader_workload_is_foreign_unless_this_lws_owns_it_or_will_adopt_or_replace_it() {
+    let lws = default_lws();
+    for (owner, expected) in [
+        (Some(("LeaderWorkerSet", "demo-uid")), false),
+        (Some(("LeaderWorkerSet", "earlier")), false),
+        (None, false),
+        (Some(("Database", "db")), true),
+    ] {
+        let mut sts = leader_sts(&lws, "r", Replicas(2).partition(0));
+        sts.meta.controller_ref = owner.map(|(kind, uid)| {
+            let mut reference = sts.meta.controller_ref.clone().unwrap();
+            (reference.kind, reference.uid) = (kind.into(), uid.into());
+            reference
+        });
+        assert_eq!(
+            has_foreign_workload(&lws, Some(&sts), None),
+            expected,
+            "{owner:?}"
         );
     }
 }

@@ -13,7 +13,10 @@ use super::fixture::{
     NOW, Replicas, cached_map, change_leader_sts, default_lws, demo_with, key_of, reconcile,
     running, two_ready_groups, with_rolling_update,
 };
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::{Snapshot, groups};
+use crate::model::CompactMap;
+use crate::plan::Intent;
+use crate::resources::string_map;
 
 #[test]
 fn template_change_starts_a_rollout() {
@@ -186,5 +189,171 @@ fn invalid_replicas_annotation_is_not_treated_as_scaling() {
             Replicas(2).partition(partition),
             "{text:?}"
         );
+    }
+}
+
+fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
+    let mut entries = string_map(map.iter());
+    entries.insert(key.to_owned(), value.to_owned());
+    *map = CompactMap::all(Some(&entries));
+}
+
+/// Returns the letters of the two groups as the rollout sees them, with `-` for a missing one.
+fn rollout_view(snapshot: &Snapshot) -> String {
+    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default());
+    let states = groups::states(&groups, 2);
+    let letter = |index| match states
+        .get(&index)
+        .map(|state| (state.is_updated, state.is_ready))
+    {
+        Some((true, true)) => 'N',
+        Some((true, false)) => 'n',
+        Some((false, true)) => 'O',
+        Some((false, false)) => 'o',
+        None => '-',
+    };
+    (0..2).map(letter).collect()
+}
+
+#[test]
+fn leader_is_old_after_an_edit_of_the_stateful_set_if_its_status_is_current() {
+    // `hashes` are the `controller-revision-hash` labels, and `update` is `status.updateRevision`.
+    for (groups, hashes, update, has_current_revision, expected, is_edited) in [
+        ("NN", ["a", "b"], "b", true, "ON", true),
+        ("NN", ["b", "b"], "b", true, "NN", false),
+        ("NN", ["", "b"], "b", true, "NN", false),
+        ("NN", ["a", "b"], "", true, "NN", false),
+        ("ON", ["a", "b"], "b", true, "ON", false),
+        ("ON", ["a", "a"], "b", true, "OO", true),
+        // The status describes the old revision.
+        ("ON", ["b", "a"], "b", true, "ON", false),
+        ("NN", ["a", "b"], "b", false, "NN", false),
+    ] {
+        let mut snapshot = running(default_lws(), Replicas(2).partition(0), groups);
+        for (leader, hash) in snapshot.leaders.iter_mut().zip(hashes) {
+            set_entry(
+                &mut Arc::make_mut(leader).meta.labels,
+                label::CONTROLLER_REVISION_HASH,
+                hash,
+            );
+        }
+        change_leader_sts(&mut snapshot, |sts| {
+            sts.status.update_revision = update.into();
+            if !has_current_revision {
+                set_entry(&mut sts.meta.labels, label::REVISION, "old");
+            }
+        });
+        assert_eq!(
+            (
+                &*rollout_view(&snapshot),
+                groups::is_edited(&snapshot, &key_of(&snapshot.lws))
+            ),
+            (expected, is_edited),
+            "{groups} {hashes:?} {update:?} {has_current_revision}"
+        );
+    }
+}
+
+#[test]
+fn group_serves_only_with_a_live_leader_and_matching_workers() {
+    let exhausted = (annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    let other_index = (label::GROUP_INDEX, "7");
+    for (is_terminating, leader_annotation, worker_label, expected) in [
+        (true, None, None, "-N"),
+        (true, Some(exhausted), None, "nN"),
+        (false, None, Some((label::REVISION, "old")), "nN"),
+        (false, None, Some(other_index), "-N"),
+        (
+            false,
+            Some((annotation::SIZE, "1")),
+            Some(other_index),
+            "NN",
+        ),
+    ] {
+        let mut snapshot = two_ready_groups(default_lws());
+        let leader = &mut Arc::make_mut(&mut snapshot.leaders[0]).meta;
+        leader.deletion_timestamp = is_terminating.then_some(NOW);
+        if let Some((key, value)) = leader_annotation {
+            set_entry(&mut leader.annotations, key, value);
+        }
+        if let Some((key, value)) = worker_label {
+            let workers = Arc::make_mut(snapshot.stateful_sets.get_mut("demo-0").unwrap());
+            set_entry(&mut workers.meta.labels, key, value);
+        }
+        assert_eq!(
+            rollout_view(&snapshot),
+            expected,
+            "{is_terminating} {leader_annotation:?} {worker_label:?}"
+        );
+    }
+}
+
+#[test]
+fn group_with_an_old_leader_is_not_updated() {
+    let mut snapshot = two_ready_groups(default_lws());
+    set_entry(
+        &mut Arc::make_mut(&mut snapshot.leaders[0]).meta.labels,
+        label::REVISION,
+        "old",
+    );
+    assert_eq!(reconcile(&snapshot).status()["updatedReplicas"], 1);
+}
+
+fn deleted_leaders(snapshot: &Snapshot) -> Vec<String> {
+    let steps = reconcile(snapshot).plan.plan.steps;
+    steps
+        .iter()
+        .filter(|step| matches!(step.intent, Intent::Delete { .. }))
+        .map(|step| step.intent.target().key.name.to_string())
+        .collect()
+}
+
+#[test]
+fn blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated() {
+    let blocked = applied(running(default_lws(), Replicas(2).partition(1), "oo"));
+    assert_eq!(deleted_leaders(&blocked), ["demo-1"]);
+    let [mut unapplied, mut foreign, mut exhausted] = [(); 3].map(|()| blocked.clone());
+    unapplied.applied = None;
+    Arc::make_mut(&mut foreign.leaders[1]).meta.controller_ref = None;
+    let annotations = &mut Arc::make_mut(&mut exhausted.leaders[1]).meta.annotations;
+    set_entry(annotations, annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    for (case, snapshot) in [
+        ("unapplied", unapplied),
+        ("foreign", foreign),
+        ("exhausted", exhausted),
+    ] {
+        assert_eq!(deleted_leaders(&snapshot), [""; 0], "{case}");
+    }
+}
+
+#[test]
+fn released_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one() {
+    let lws = with_rolling_update(3, json!({"maxUnavailable": 2}));
+    let mut snapshot = running(lws, Replicas(3).partition(1), "OOO");
+    Arc::make_mut(&mut snapshot.leaders[2])
+        .meta
+        .deletion_timestamp = Some(NOW);
+    assert_eq!(deleted_leaders(&applied(snapshot)), ["demo-1"]);
+}
+
+#[test]
+fn group_with_a_ready_leader_and_unready_workers_is_deleted_under_on_delete() {
+    let mut snapshot = running(default_lws(), Replicas(2).partition(2), "oO");
+    Arc::make_mut(&mut snapshot.leaders[0]).ready = true;
+    change_leader_sts(&mut snapshot, |sts| sts.on_delete = true);
+    assert_eq!(deleted_leaders(&applied(snapshot)), ["demo-0"]);
+}
+
+#[test]
+fn on_delete_is_kept_while_needed_and_then_releases_groups_one_at_a_time() {
+    for (groups, strategy, partition) in
+        [("oO", "OnDelete", None), ("OO", "RollingUpdate", Some(1))]
+    {
+        // A StatefulSet with `OnDelete` has no partition.
+        let mut snapshot = running(default_lws(), Replicas(2).partition(0), groups);
+        change_leader_sts(&mut snapshot, |sts| sts.on_delete = true);
+        let written = &reconcile(&snapshot).body("StatefulSet")["spec"]["updateStrategy"];
+        assert_eq!(written["type"], strategy);
+        assert_eq!(written["rollingUpdate"]["partition"].as_i64(), partition);
     }
 }

@@ -70,3 +70,21 @@ fn leader_lacks_no_worker_sts_with_either_name() {
         assert_eq!(owners.get(&snapshot.leaders[0].meta.uid), None, "{name}");
     }
 }
+
+#[test]
+fn worker_of_another_stateful_set_does_not_make_a_group_available() {
+    for (owner, expected) in [
+        ("workers", Some(NOW + SignedDuration::from_secs(10))),
+        ("earlier", None),
+    ] {
+        let (snapshot, mut cache) = group_with_worker_sts(HOSTNAME);
+        let owner = controlled_by("StatefulSet", HOSTNAME, owner);
+        cache.apply_pods(Change::Applied(ready_pod(
+            &format!("{HOSTNAME}-1"),
+            "1",
+            owner,
+        )));
+        let availability = observe(snapshot.lws.key(), &cache).unwrap().availability;
+        assert_eq!(availability.available_at(&snapshot.leaders[0]), expected);
+    }
+}

@@ -495,6 +495,7 @@ fn baseline_is_kept_while_old_groups_may_exist() {
     // The Deployment has generation 1 and 4 replicas.
     for (recorded, pods, observed_generation, updated, expected) in [
         (Some("2"), "4 ready", 1, 4, None),
+        (Some("2"), "4 ready, 1 terminating-outdated", 1, 4, None),
         // The pod cache may be missing an old leader.
         (Some("2"), "4 ready", 0, 4, Some("2")),
         (Some("2"), "3 ready", 1, 3, Some("2")),
@@ -548,6 +549,10 @@ fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
     for (pods, expected) in [
         ("2 ready, 1 unready, 1 unready-outdated", json!(2)),
         ("1 ready, 2 unready, 1 exhausted-outdated", json!(3)),
+        (
+            "2 ready, 1 unready-outdated, 1 terminating-ready-outdated",
+            json!(2),
+        ),
         ("1 ready, 2 unready, 1 ready-outdated", json!("25%")),
         ("1 unready, 3 unready-outdated", json!("25%")),
         // No failed group is left to replace.
@@ -555,5 +560,60 @@ fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
         ("1 ready, 3 unready", json!("25%")),
     ] {
         assert_eq!(max_unavailable_with(pods, 2), expected, "{pods}");
+    }
+}
+
+#[test]
+fn groups_of_a_restored_revision_raise_the_baseline() {
+    let mut snapshot = running(
+        hash_lws(json!({"spec": {"replicas": 4}})),
+        pods_from("3 ready"),
+    );
+    let undone = hash_lws(json!({"spec": {"leaderWorkerTemplate": {"size": 4}}}));
+    snapshot.deployment = Some(Arc::new(parsed_deployment(stored_deployment(&undone))));
+    snapshot
+        .revisions
+        .push(revision(&undone, &key_of(&undone), 2));
+    let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
+    assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "3");
+}
+
+#[test]
+fn min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers() {
+    for (leader, size, min_ready, expected) in [
+        ("ready", 3, 30, Some(150)),
+        ("ready", 1, 30, Some(30)),
+        ("unready", 3, 30, Some(30)),
+        ("terminating-ready", 3, 30, Some(30)),
+        ("ready", 3, 0, None),
+    ] {
+        let spec = json!({"minReadySeconds": min_ready, "leaderWorkerTemplate": {"size": size}});
+        let pods = pods_from(&format!("1 {leader}, 1 ready-outdated"));
+        let mut snapshot = running(hash_lws(json!({"spec": spec})), pods);
+        snapshot.availability.0.insert("g0".into(), None);
+        let written = reconcile(&snapshot).body("Deployment")["spec"]["minReadySeconds"].as_i64();
+        assert_eq!(written, expected, "{leader} of {size} pods");
+    }
+}
+
+#[test]
+fn terminating_group_is_not_available() {
+    let lws = hash_lws(json!({"spec": {"minReadySeconds": 30}}));
+    let snapshot = running(lws, pods_from("1 ready, 1 terminating-ready"));
+    assert_eq!(reconcile(&snapshot).status()["availableReplicas"], 1);
+}
+
+#[test]
+fn old_revision_is_pruned_only_while_no_group_is_exhausted() {
+    for (pods, expected) in [("2 ready", true), ("2 ready, 1 exhausted", false)] {
+        let mut snapshot = running(hash_lws(json!({})), pods_from(pods));
+        snapshot.revisions.push(revision(&snapshot.lws, "r0", 0));
+        snapshot.applied = reconcile(&snapshot).status_plan.applied;
+        let deletion = "delete ControllerRevision revision_obsolete".to_owned();
+        assert_eq!(
+            reconcile(&snapshot).status_writes().contains(&deletion),
+            expected,
+            "{pods}"
+        );
     }
 }

@@ -134,3 +134,16 @@ fn only_a_newer_replica_set_supersedes_an_exhausted_leader() {
         "same ReplicaSet"
     );
 }
+
+#[test]
+fn only_a_later_live_leader_of_the_same_revision_supersedes_an_exhausted_leader() {
+    for newer in [
+        exhausted("g", 20),
+        // It was created in the same second.
+        gated("g", 10),
+        labeled(gated("g", 20), label::REVISION, "r0"),
+    ] {
+        let newer = labeled(newer, label::POD_TEMPLATE_HASH, "rs2");
+        assert!(!is_replaced(&[newer], &exhausted("x", 10)));
+    }
+}
