@@ -33,7 +33,7 @@ fn edited(mut object: Value, edits: &[Edit<'_>]) -> Value {
     object
 }
 
-fn owner(kind: &str, name: &str, uid: &str) -> Value {
+pub(crate) fn owner(kind: &str, name: &str, uid: &str) -> Value {
     let api_version = match kind {
         "Pod" => "v1",
         "LeaderWorkerSet" => "leaderworkerset.x-k8s.io/v1",
@@ -162,12 +162,12 @@ fn retained() -> Edit<'static> {
     ("/metadata/finalizers", json!([BUDGET_FINALIZER]))
 }
 
-fn annotated(key: &'static str, value: &str) -> Edit<'static> {
+pub(crate) fn annotated(key: &'static str, value: &str) -> Edit<'static> {
     let pointer = format!("/metadata/annotations/{}", key.replace('/', "~1"));
     (&*pointer.leak(), value.into())
 }
 
-fn labeled(key: &'static str, value: &str) -> Edit<'static> {
+pub(crate) fn labeled(key: &'static str, value: &str) -> Edit<'static> {
     let pointer = format!("/metadata/labels/{}", key.replace('/', "~1"));
     (&*pointer.leak(), value.into())
 }

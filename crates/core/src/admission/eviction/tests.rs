@@ -3,11 +3,15 @@
 //! `disruptionPolicy`.
 
 use jiff::{SignedDuration, Timestamp};
+use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
 use super::{Decision, Request, decide, is_draining};
-use crate::cache::tests::{Edit, key, leader, lws, pod, terminating, worker, worker_sts};
+use crate::cache::tests::{
+    Edit, annotated, key, labeled, leader, lws, owner, pod, terminating, worker, worker_sts,
+};
 use crate::cache::{Cache, Change};
+use crate::model::fixture::ds;
 use crate::model::wire;
 
 const START: &str = "2026-01-01T00:00:00Z";
@@ -153,5 +157,164 @@ fn node_drain_applies_only_to_pods_that_are_older_than_its_taint() {
     ] {
         let spec = serde_json::from_value(node.clone()).unwrap();
         assert_eq!(is_draining(&spec, at(0)), expected, "{node}");
+    }
+}
+
+#[test]
+fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
+    for (case, pod) in [
+        (
+            "not a member",
+            pod("copy-1", "i", "1", "0", &[terminating()]),
+        ),
+        (
+            "beyond the size",
+            pod(
+                "x-0-2",
+                "i",
+                "2",
+                "0",
+                &[(
+                    "/metadata/ownerReferences",
+                    owner("StatefulSet", "x-0", "a-sts"),
+                )],
+            ),
+        ),
+    ] {
+        let mut cache = running(&[policy()]);
+        cache.apply_pods(Change::Applied(pod.clone()));
+        assert_eq!(
+            evict(&cache, &pod.key().name, None, 0),
+            Decision::Allow,
+            "{case}"
+        );
+    }
+
+    let mut cache = running(&[policy()]);
+    let not_a_leader = leader("0", "a", &[labeled(label::WORKER_INDEX, "1")]);
+    cache.apply_pods(Change::Applied(not_a_leader));
+    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+
+    let cache = running(&[policy(), terminating()]);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+
+    // A Hash group is never replaced by pods of the same names.
+    let cache = running(&[policy(), ("/spec/groupIdentity", json!("Hash"))]);
+    assert_eq!(evict(&cache, "x-1", None, 0), Decision::Allow);
+}
+
+#[test]
+fn worker_that_its_leader_controls_directly_evicts_the_leader() {
+    let mut cache = running(&[policy()]);
+    let owner = ("/metadata/ownerReferences", owner("Pod", "x-0", "a"));
+    cache.apply_pods(Change::Applied(pod("x-0-1", "i", "1", "0", &[owner])));
+    assert_eq!(evict(&cache, "x-0-1", None, 0), evict_leader("a"));
+}
+
+#[test]
+fn disruption_policy_of_a_role_protects_its_child() {
+    let child = [
+        labeled(ds_label::NAME, "pd"),
+        labeled(ds_label::ROLE, "a"),
+        (
+            "/metadata/ownerReferences",
+            owner("DisaggregatedSet", "pd", "pd-uid"),
+        ),
+    ];
+    for (policy, expected) in [
+        (policy().1, evict_leader("a")),
+        (json!(null), Decision::Allow),
+    ] {
+        let mut cache = running(&child);
+        let roles = json!([{"name": "a", "spec": {"disruptionPolicy": policy}}]);
+        cache.apply_disaggregated_sets(Change::Applied(ds("pd", json!({"roles": roles}))));
+        assert_eq!(evict(&cache, "x-0-1", None, 0), expected);
+    }
+}
+
+#[test]
+fn leader_is_evicted_only_if_the_resource_version_of_the_worker_matches() {
+    for (version, expected) in [("1", evict_leader("a")), ("2", Decision::Conflict)] {
+        let request = Request {
+            pod: key("x-0-1"),
+            preconditions: serde_json::from_value(json!({"resourceVersion": version})).unwrap(),
+            is_node_draining: false,
+        };
+        assert_eq!(decide(&request, &running(&[policy()]), at(0)), expected);
+    }
+}
+
+#[test]
+fn terminating_worker_does_not_evict_its_leader() {
+    let mut cache = running(&[policy()]);
+    cache.apply_pods(Change::Applied(worker(
+        "0",
+        "a-worker",
+        "a-sts",
+        &[terminating()],
+    )));
+    for (uid, seconds, expected) in [
+        (Some("a-worker"), 0, Decision::Allow),
+        (None, 30, Decision::Wait),
+        (None, 31, Decision::Allow),
+    ] {
+        assert_eq!(
+            evict(&cache, "x-0-1", uid, seconds),
+            expected,
+            "{uid:?} {seconds}"
+        );
+    }
+}
+
+fn by_eviction() -> Edit<'static> {
+    ("/status/reason", json!("EvictionByEvictionAPI"))
+}
+
+#[test]
+fn replacement_on_a_draining_node_is_evicted_again() {
+    let mut cache = running(&[policy()]);
+    cache.apply_pods(Change::Applied(leader("0", "a", &[by_eviction()])));
+    add_group(&mut cache, "b");
+    assert!(matches!(
+        evict(&cache, "x-0-1", None, 0),
+        Decision::Replaced { .. }
+    ));
+    let request = Request {
+        pod: key("x-0-1"),
+        preconditions: Default::default(),
+        is_node_draining: true,
+    };
+    assert_eq!(decide(&request, &cache, at(0)), evict_leader("b"));
+}
+
+#[test]
+fn only_evictions_of_protected_ordinal_leaders_are_remembered() {
+    let evicted = [by_eviction()];
+    let hash = [by_eviction(), annotated(annotation::GROUP_IDENTITY, "Hash")];
+    for (case, edits, pod, expected) in [
+        ("leader", vec![policy()], leader("0", "a", &evicted), true),
+        ("no policy", vec![], leader("0", "a", &evicted), false),
+        ("Hash", vec![policy()], leader("0", "a", &hash), false),
+        (
+            "worker",
+            vec![policy()],
+            worker("0", "a-worker", "a-sts", &evicted),
+            false,
+        ),
+        (
+            "not a member",
+            vec![policy()],
+            pod("copy", "i", "0", "0", &evicted),
+            false,
+        ),
+    ] {
+        let mut cache = running(&edits);
+        cache.apply_pods(Change::Applied(pod.clone()));
+        cache.apply_pods(Change::Deleted(pod.clone()));
+        assert_eq!(
+            cache.replaces_evicted_leader(&lws(&edits), &pod),
+            expected,
+            "{case}"
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Lookups, and the detection of observed writes. [`super`] explains the fixtures.
 
 use super::*;
-use crate::model::{Kind, Target, Uid};
+use crate::model::{Kind, Target, Uid, VolumeClaim};
 use crate::plan::outcome::{Expectation, Written};
 
 #[test]
@@ -230,4 +230,42 @@ fn relist_shares_only_unchanged_objects_with_the_cache() {
     assert!(Arc::ptr_eq(cached, &leader0(&[]).share(&cache)));
     let changed = leader0(&[terminating()]);
     assert_eq!(*changed.clone().share(&cache), changed);
+}
+
+#[test]
+fn only_workers_count_as_ready_workers() {
+    let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
+    for (worker_index, expected) in [("1", 1), ("0", 0)] {
+        let mut cache = one_group();
+        let edits = [
+            ("/status", ready.clone()),
+            labeled(label::WORKER_INDEX, worker_index),
+        ];
+        cache.apply_pods(Change::Applied(worker0(&edits)));
+        let sts = cache.with_ready_workers(cache.stateful_set(&key("x-0")).unwrap());
+        assert_eq!(
+            sts.status.available, expected,
+            "worker index {worker_index}"
+        );
+    }
+    let leaders = Arc::new(leader_sts(&[("/status/availableReplicas", json!(1))]));
+    assert_eq!(one_group().with_ready_workers(&leaders), leaders);
+}
+
+#[test]
+fn stateful_set_endangers_the_live_claims_that_it_created_and_controls() {
+    for (name, edits, expected) in [
+        ("data-x-0-1", vec![], true),
+        ("data-x-0-1", vec![terminating()], false),
+        ("unrelated", vec![], false),
+    ] {
+        let mut claim = json!({"metadata": metadata(name, "claim")});
+        claim["metadata"]["labels"][label::GROUP_INDEX] = json!("0");
+        claim["metadata"]["ownerReferences"] = owner("StatefulSet", "x-0", "sts0");
+        let meta = serde_json::from_value(edited(claim, &edits)["metadata"].take()).unwrap();
+        let mut cache = one_group();
+        cache.apply_claims(Change::Applied(VolumeClaim::new(&meta)));
+        let sts = cache.stateful_set(&key("x-0")).unwrap();
+        assert_eq!(cache.endangers_claims(sts), expected, "{name} {edits:?}");
+    }
 }

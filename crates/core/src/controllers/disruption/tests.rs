@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cache::Change;
-use crate::controllers::leaderworkerset::tests::fixture::{body, demo_with, merged};
+use crate::controllers::leaderworkerset::tests::fixture::{
+    body, controlled_by, demo_with, leader, merged,
+};
 
 fn lws(policy: Value) -> Arc<Lws> {
     let mut lws = demo_with(json!({}));
@@ -176,5 +178,90 @@ fn ignores_a_pdb_with_an_oversized_selector() {
         let user = json!({"metadata": {"name": "mine"}, "spec": {"selector": selector}});
         let (_, reason) = reconcile(one_at_a_time(), &[owned(json!({})), user]);
         assert_eq!(reason, expected, "{expressions} x {values}");
+    }
+}
+
+#[test]
+fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
+    for metadata in [
+        json!({"name": "of-another-controller"}),
+        json!({"labels": {label::WORKER_INDEX: null}}),
+        json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
+    ] {
+        let (steps, _) = reconcile(Value::Null, &[owned(json!({"metadata": metadata}))]);
+        assert_eq!(reasons(&steps), [], "{metadata}");
+    }
+
+    let copy = owned(json!({"metadata": {"namespace": "other"}}));
+    let copy: PodDisruptionBudget = serde_json::from_value(copy).unwrap();
+    let mut cache = Cache::default();
+    cache.apply_pdbs(Change::Applied(copy.into()));
+    assert_eq!(Budgets::for_lws(&lws(Value::Null), &cache), None);
+}
+
+#[test]
+fn pdb_without_this_owner_is_neither_adopted_nor_replaced_unless_it_is_an_orphan() {
+    let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
+    for (patch, expected, condition) in [
+        (
+            json!({"metadata": {"ownerReferences": dependent}}),
+            vec![],
+            "BudgetUserProvided",
+        ),
+        (
+            json!({"metadata": {"ownerReferences": null}, "spec": {"selector": null}}),
+            vec![],
+            "NameConflict",
+        ),
+        (
+            json!({"metadata": controlled_by("LeaderWorkerSet", "demo", "earlier")}),
+            vec![],
+            "BudgetPending",
+        ),
+        (
+            json!({"metadata": {"name": "other", "ownerReferences": null}, "spec": {"selector": null}}),
+            vec![Reason::PdbMissing],
+            "BudgetPending",
+        ),
+    ] {
+        let (steps, reason) = reconcile(one_at_a_time(), &[owned(patch.clone())]);
+        assert_eq!(
+            (reasons(&steps), &*reason),
+            (expected, condition),
+            "{patch}"
+        );
+    }
+}
+
+#[test]
+fn own_pdb_is_deleted_if_a_users_pdb_selects_one_existing_leader() {
+    for (index, expected) in [("0", vec![Reason::PdbObsolete]), ("1", vec![])] {
+        let selector = json!({"matchLabels": {label::GROUP_INDEX: index}});
+        let user = json!({"metadata": {"name": "mine", "namespace": "ns"}, "spec": {"selector": selector}});
+        let mut cache = Cache::default();
+        for pdb in [owned(json!({"metadata": {"namespace": "ns"}})), user] {
+            let pdb: PodDisruptionBudget = serde_json::from_value(pdb).unwrap();
+            cache.apply_pdbs(Change::Applied(pdb.into()));
+        }
+        let labels =
+            json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0"});
+        cache.apply_pods(Change::Applied(leader("demo-0", labels, true)));
+        let budgets = Budgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
+        assert_eq!(
+            reasons(&budgets.plan(|_| Some(10))),
+            expected,
+            "group {index}"
+        );
+    }
+}
+
+#[test]
+fn child_of_a_disaggregated_set_has_no_pdb_of_its_own() {
+    for (kind, expected) in [("DisaggregatedSet", false), ("Job", true)] {
+        let spec = json!({"disruptionPolicy": one_at_a_time()});
+        let lws =
+            demo_with(json!({"metadata": controlled_by(kind, "parent", "parent"), "spec": spec}));
+        let budgets = Budgets::for_lws(&Arc::new(lws), &Cache::default());
+        assert_eq!(budgets.is_some(), expected, "{kind}");
     }
 }
