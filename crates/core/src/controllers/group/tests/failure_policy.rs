@@ -9,9 +9,10 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, restarted, time,
+    COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, time,
+    unknown_restart_policy,
 };
-use super::node_loss::set_node;
+use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::decision::Decision;
 use crate::model::Kind;
 use crate::plan::Intent;
@@ -301,4 +302,142 @@ fn deleted_leader_is_a_recent_failure_only_if_it_was_disrupted() {
         fixture.reconcile("x-0").plan.failure.unwrap().reason,
         "Test"
     );
+}
+
+#[test]
+fn deadlines_do_not_apply_if_the_restart_policy_never_recreates_groups() {
+    let mut fixture = Fixture::running(json!({
+        "failurePolicy": {"startupDeadlineSeconds": 100},
+        "leaderWorkerTemplate": {"restartPolicy": "None"},
+    }));
+    fixture.now_seconds = 500;
+    assert_eq!(decide(&mut fixture), None);
+}
+
+#[test]
+fn deadline_waits_for_a_lost_node_only_if_the_policy_recreates_its_groups() {
+    for (node_lost, expected) in [
+        (Value::Null, Some(RecreateGroup)),
+        (json!({"forceDeleteAfterSeconds": 20}), Some(RecreateGroup)),
+        (json!({"afterSeconds": 9000}), None),
+    ] {
+        let policy = json!({"startupDeadlineSeconds": 100, "nodeLost": node_lost});
+        let mut fixture = one_pod_per_node(json!({"failurePolicy": policy}));
+        set_node(&mut fixture, "x-0-1", "Unknown", 50);
+        fixture.now_seconds = 500;
+        assert_eq!(decide(&mut fixture), expected, "{node_lost}");
+    }
+}
+
+#[test]
+fn startup_deadline_waits_for_missing_workers() {
+    for (startup_policy, has_worker_sts) in [("LeaderCreated", false), ("LeaderReady", true)] {
+        let policy = json!({"startupDeadlineSeconds": 100});
+        let mut fixture =
+            Fixture::new(json!({"failurePolicy": policy, "startupPolicy": startup_policy}));
+        fixture.add_leader(0);
+        if has_worker_sts {
+            fixture.add_worker_sts(0);
+        }
+        fixture.now_seconds = 500;
+        assert_eq!(decide(&mut fixture), None, "{startup_policy}");
+    }
+}
+
+#[test]
+fn rule_for_an_eviction_applies_after_the_worker_is_gone() {
+    let mut fixture = with_rules();
+    evict(&mut fixture, "x-0-2");
+    fixture.remove(Kind::Pod, "x-0-2");
+    assert_eq!(
+        decide(&mut fixture),
+        Some(RecreateGroupAndIgnoreMaxRestarts)
+    );
+}
+
+#[test]
+fn recorded_failure_waits_while_the_restart_policy_is_unknown() {
+    let mut fixture = with_rules();
+    fixture.restart("x-0");
+    assert_eq!(decide(&mut fixture), Some(RecreateGroup));
+    assert_no_op(&fixture.plan_with(unknown_restart_policy()));
+}
+
+#[test]
+fn backoff_that_predates_the_policy_ends_without_a_recorded_failure() {
+    let mut fixture = with_rules();
+    fixture.annotate(
+        "x-0",
+        annotation::GROUP_RECREATE_PENDING,
+        &time(0).to_string(),
+    );
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
+}
+
+#[test]
+fn ignored_restart_is_recorded_after_the_worker_uids() {
+    let rules = json!([{"action": "Ignore", "containerNames": ["log"]}]);
+    let mut fixture = Fixture::running(json!({"failurePolicy": {"rules": rules}}));
+    exit(&mut fixture, "x-0", 1, &[("log", 1)]);
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.assert_writes("x-0", ["patch Pod x-0"]);
+}
+
+#[test]
+fn eviction_of_a_leader_with_another_owner_is_not_a_recent_failure() {
+    let mut fixture = running(Value::Null);
+    fixture.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "other"));
+    evict(&mut fixture, "x-0");
+    assert_eq!(fixture.reconcile("x-0").plan.failure, None);
+}
+
+#[test]
+fn only_longer_grace_periods_are_shortened() {
+    for (seconds, writes, leader) in [
+        (2, vec!["delete Pod x-0"], None),
+        (
+            3,
+            vec![
+                "patch StatefulSet x-0",
+                "delete Pod x-0-1",
+                "delete Pod x-0-2",
+                "delete Pod x-0",
+            ],
+            Some(2),
+        ),
+    ] {
+        let mut fixture = with_rules();
+        for pod in PODS {
+            fixture.edit_pod(
+                pod,
+                json!({"spec": {"terminationGracePeriodSeconds": seconds}}),
+            );
+        }
+        fixture.restart("x-0");
+        decide(&mut fixture);
+        let result = fixture.reconcile("x-0");
+        assert_eq!(result.writes(), writes);
+        assert_eq!(deletions(&result).last(), Some(&("x-0", leader)));
+    }
+}
+
+#[test]
+fn grace_period_after_a_crash_does_not_apply_to_force_deletions() {
+    for (stuck, expected) in [
+        (
+            "x-0-1",
+            vec![("x-0-2", Some(2)), ("x-0", Some(2)), ("x-0-1", Some(0))],
+        ),
+        // The first deletion is that of the worker StatefulSet.
+        ("x-0", vec![("x-0", None), ("x-0", Some(0))]),
+    ] {
+        let policy = json!({"terminationGracePeriodSeconds": 2, "nodeLost": {"forceDeleteAfterSeconds": 20}});
+        let mut fixture = one_pod_per_node(json!({"failurePolicy": policy}));
+        fixture.restart("x-0");
+        decide(&mut fixture);
+        set_node(&mut fixture, stuck, "Unknown", 0);
+        fixture.terminate(Kind::Pod, stuck);
+        fixture.now_seconds = 1000;
+        assert_eq!(deletions(&fixture.reconcile("x-0")), expected, "{stuck}");
+    }
 }

@@ -5,13 +5,14 @@
 //! *tombstone* is the last observed state of a deleted worker pod. In test names, `after_start` is
 //! the restart policy `RecreateGroupAfterStart`.
 
-use lws_api::names::{annotation, label};
+use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group,
+    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group, time,
 };
 use crate::model::{Kind, Uid};
+use crate::resources::service::replica_service;
 
 fn policy(policy: &str) -> Value {
     json!({"leaderWorkerTemplate": {"restartPolicy": policy}})
@@ -447,4 +448,133 @@ fn changes_by_other_controllers_are_ignored() {
         );
     }
     assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn failed_leader_is_left_to_its_stateful_set() {
+    let mut fixture = running_group();
+    fixture.restart("x-0");
+    fixture.set_phase("x-0", "Failed");
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn after_start_waits_for_a_worker_that_was_never_created() {
+    let mut fixture = Fixture::new(policy("RecreateGroupAfterStart"));
+    fixture.add_leader(0);
+    fixture.add_worker_sts(0);
+    fixture.add_worker(0, 1);
+    fixture.restart("x-0");
+    assert_waits(&fixture.reconcile("x-0"), 10);
+}
+
+#[test]
+fn deleted_worker_of_another_revision_is_not_a_failure() {
+    let mut fixture = running_group();
+    fixture.label("x-0-1", label::REVISION, "other");
+    fixture.remove(Kind::Pod, "x-0-1");
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn recreation_drops_only_the_tombstone_that_caused_it() {
+    let mut fixture = running_group();
+    let first = fixture.uid(Kind::Pod, "x-0-1");
+    fixture.remove(Kind::Pod, "x-0-1");
+    fixture.remove(Kind::Pod, "x-0-2");
+    let handled = fixture.reconcile("x-0").plan.handled_tombstones;
+    assert_eq!(handled, [Uid::from(first.as_str())]);
+}
+
+#[test]
+fn worker_whose_owner_has_only_the_uid_of_the_leader_is_ignored() {
+    let mut fixture = running_group();
+    let leader = fixture.uid(Kind::Pod, "x-0");
+    fixture.set_owners(Kind::StatefulSet, "x-0", &owner("Pod", "other", &leader));
+    fixture.restart("x-0-1");
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn abandoned_finalizer_is_removed_before_a_failure_is_handled() {
+    let mut fixture = running_group();
+    fixture.edit_pod(
+        "x-0-1",
+        json!({"metadata": {"finalizers": [BUDGET_FINALIZER]}}),
+    );
+    fixture.restart("x-0");
+    fixture.assert_writes("x-0", ["patch Pod x-0-1"]);
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
+}
+
+#[test]
+fn workers_of_a_terminating_pod_that_only_resembles_a_leader_are_kept() {
+    let mut fixture = Fixture::running(json!({"podTerminationPolicy": "Parallel"}));
+    fixture.set_owners(Kind::Pod, "x-0", &owner("Job", "job", "job"));
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn leader_that_is_older_than_the_lws_belongs_to_it_only_once_adopted() {
+    // The LeaderWorkerSet was created at second -100.
+    for (created, sts, expected) in [
+        (-101, "leaders", true),
+        (-101, "earlier", false),
+        (-100, "earlier", true),
+    ] {
+        let mut fixture = running_group();
+        let metadata = json!({
+            "creationTimestamp": time(created).to_string(), "ownerReferences": owner("StatefulSet", "x", sts),
+        });
+        fixture.edit_pod("x-0", json!({"metadata": metadata}));
+        let snapshot = fixture.snapshot("x-0");
+        assert_eq!(snapshot.owning_lws().is_some(), expected, "{created} {sts}");
+    }
+}
+
+#[test]
+fn group_beyond_the_replicas_is_still_recreated_while_it_has_workers() {
+    let mut fixture = running_group();
+    fixture.add_group(2);
+    fixture.restart("x-2");
+    fixture.assert_writes("x-2", ["delete Pod x-2"]);
+}
+
+#[test]
+fn recreation_waits_until_claims_are_safe_and_orphans_are_adopted() {
+    for (case, waits) in [
+        ("claims", true),
+        ("claims of a terminating StatefulSet", false),
+        ("claims of another leader", false),
+        ("orphaned StatefulSet", true),
+        ("orphaned Service", true),
+    ] {
+        let mut fixture = running_group();
+        let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0", label::GROUP_KEY: "key-0"});
+        let patch =
+            json!({"metadata": {"labels": labels}, "spec": {"selector": {"matchLabels": labels}}});
+        fixture.edit(Kind::StatefulSet, "x-0", patch);
+        if case.starts_with("claims") {
+            fixture.endanger_claims();
+        }
+        match case {
+            "claims" => {}
+            "claims of a terminating StatefulSet" => fixture.terminate(Kind::StatefulSet, "x-0"),
+            "claims of another leader" => {
+                fixture.set_owners(Kind::StatefulSet, "x-0", &owner("Pod", "x-0", "earlier"))
+            }
+            "orphaned StatefulSet" => fixture.set_owners(Kind::StatefulSet, "x-0", &Value::Null),
+            _ => {
+                fixture.edit_pod("x-0", json!({"spec": {"subdomain": "x-0"}}));
+                let snapshot = fixture.snapshot("x-0");
+                let service = replica_service(&snapshot.lws.unwrap(), &snapshot.leader.unwrap());
+                fixture.put(Kind::Service, service);
+                fixture.set_owners(Kind::Service, "x-0", &Value::Null);
+            }
+        }
+        fixture.restart("x-0");
+        fixture.reconcile("x-0");
+        assert_eq!(fixture.is_terminating(Kind::Pod, "x-0"), !waits, "{case}");
+    }
 }

@@ -5,6 +5,7 @@
 //! simulator (`crates/sim`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1 as apps;
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::cache::{Cache, Change};
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
+use crate::model::unsupported::Unsupported;
 use crate::model::{Kind, ObjectKey, VolcanoGroup, wire};
 use crate::plan::fixture::format_step;
 use crate::plan::{Intent, Propagation, Reason, Step};
@@ -374,6 +376,34 @@ impl Fixture {
         observe(&key(leader), &self.cache).unwrap()
     }
 
+    /// Plans group 0 as if decoding had dropped these parts of the spec.
+    pub fn plan_with(&self, unsupported: Unsupported) -> Reconciled {
+        let mut snapshot = self.snapshot("x-0");
+        Arc::make_mut(snapshot.lws.as_mut().unwrap()).unsupported = unsupported;
+        let plan = plan(&snapshot, time(self.now_seconds));
+        Reconciled { plan }
+    }
+
+    /// Gives the worker StatefulSet of group 0 a policy that deletes its claims with it.
+    pub fn endanger_claims(&mut self) {
+        let spec = json!({
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+        });
+        self.edit(Kind::StatefulSet, "x-0", json!({"spec": spec}));
+    }
+
+    /// Adds a copy of the pod `original` under another name, with a merge patch applied.
+    pub fn copy_pod(&mut self, original: &str, name: &str, patch: Value) {
+        let mut pod = self.pod(original).clone();
+        json_patch::merge(
+            &mut pod,
+            &json!({"metadata": {"name": name, "uid": name}, "spec": {"hostname": name}}),
+        );
+        json_patch::merge(&mut pod, &patch);
+        self.put(Kind::Pod, pod);
+    }
+
     /// Plans the group of `leader` and records the planned writes.
     pub fn reconcile(&mut self, leader: &str) -> Reconciled {
         let now = time(self.now_seconds);
@@ -505,4 +535,10 @@ fn running() -> Value {
 pub fn restarted(name: &str, count: i32) -> Value {
     json!({"name": name, "restartCount": count, "image": "i", "imageID": "i", "ready": true,
         "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled", "finishedAt": time(0).to_string()}}})
+}
+
+/// Describes a spec whose `restartPolicy` this version does not know.
+pub fn unknown_restart_policy() -> Unsupported {
+    let stored = json!({"leaderWorkerTemplate": {"restartPolicy": "Future"}});
+    Unsupported::find(&stored, &json!({"leaderWorkerTemplate": {}}))
 }

@@ -542,3 +542,56 @@ fn snapshot_includes_the_owner_chain() {
     assert_eq!(snapshot.deployment.unwrap().key(), &key("x"));
     assert_eq!(snapshot.leaders, [], "only collected for exhausted groups");
 }
+
+#[test]
+fn exhausted_group_is_kept_if_the_deployment_names_no_revision() {
+    let mut fixture = exhausted(2);
+    set_deployment_revision(&mut fixture, "");
+    assert_no_op(&fixture.reconcile(LEADER));
+}
+
+#[test]
+fn exhausted_group_is_released_after_a_restart_of_the_deployment() {
+    let mut fixture = exhausted(2);
+    fixture.now_seconds = 10;
+    add_leader(&mut fixture, "x-rs-bbbbb", "bb", 3);
+    fixture.label("x-rs-bbbbb", label::POD_TEMPLATE_HASH, "restarted");
+    fixture.reconcile(LEADER);
+    assert!(!fixture.is_retained(LEADER));
+}
+
+#[test]
+fn leader_of_another_deployment_is_not_deleted() {
+    for metadata in [
+        json!({"uid": "recreated"}),
+        json!({"ownerReferences": owner("Database", "db", "db")}),
+    ] {
+        let mut fixture = serving(json!({}));
+        fixture.edit(Kind::Deployment, "x", json!({"metadata": metadata}));
+        fixture.restart(LEADER);
+        fixture.reconcile(LEADER);
+        assert!(!fixture.is_terminating(Kind::Pod, LEADER), "{metadata}");
+    }
+}
+
+#[test]
+fn numeric_group_key_is_not_compared_with_the_replicas() {
+    let mut fixture = hash_lws(json!({}));
+    fixture.set_leader_sts(2, REVISION);
+    add_leader(&mut fixture, LEADER, "12345678", 3);
+    fixture.restart(LEADER);
+    fixture.reconcile(LEADER);
+    assert!(fixture.is_terminating(Kind::Pod, LEADER));
+}
+
+#[test]
+fn group_is_ready_only_while_its_own_workers_are_running() {
+    let mut fixture = serving(json!({}));
+    let worker = format!("{HOST}-1");
+    fixture.copy_pod(&worker, "copy", json!({}));
+    fixture.reconcile(LEADER);
+    assert_eq!(group_ready(&fixture), READY);
+    fixture.set_phase(&worker, "Failed");
+    fixture.reconcile(LEADER);
+    assert_eq!(group_ready(&fixture), NOT_READY);
+}

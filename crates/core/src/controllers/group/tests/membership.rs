@@ -5,7 +5,7 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::fixture::{Fixture, REVISION, key, owner, running_group};
 use super::hash;
@@ -13,17 +13,6 @@ use crate::cache::Change;
 use crate::model::Kind;
 use crate::model::membership::retain_members;
 use crate::model::unsupported::Unsupported;
-
-/// Adds a copy of the pod `original` under another name, with a merge patch applied.
-fn copy(fixture: &mut Fixture, original: &str, name: &str, patch: Value) {
-    let mut pod = fixture.pod(original).clone();
-    json_patch::merge(
-        &mut pod,
-        &json!({"metadata": {"name": name, "uid": name}, "spec": {"hostname": name}}),
-    );
-    json_patch::merge(&mut pod, &patch);
-    fixture.put(Kind::Pod, pod);
-}
 
 /// Counts the leaders as the controllers do, and the members as `kubectl lws` does.
 fn leaders_and_members(fixture: &Fixture) -> (usize, usize) {
@@ -46,7 +35,7 @@ fn copy_of_an_ordinal_leader_is_ignored() {
         ("x-db", hash),
     ] {
         let mut fixture = running_group();
-        copy(&mut fixture, "x-0", name, json!({"metadata": metadata}));
+        fixture.copy_pod("x-0", name, json!({"metadata": metadata}));
         assert!(fixture.reconcile(name).writes().is_empty(), "{name}");
         assert_eq!(leaders_and_members(&fixture), (1, 3), "{name}");
     }
@@ -84,7 +73,7 @@ fn hash_leader_counts_only_if_a_replica_set_owns_or_will_adopt_it() {
     ] {
         let mut fixture = hash::hash_lws(json!({}));
         hash::add_leader(&mut fixture, "x-rs-a", "key", 3);
-        copy(&mut fixture, "x-rs-a", name, json!({"metadata": metadata}));
+        fixture.copy_pod("x-rs-a", name, json!({"metadata": metadata}));
         assert!(fixture.reconcile(name).writes().is_empty(), "{name}");
         assert_eq!(leaders_and_members(&fixture).0, leaders, "{name}");
     }
@@ -110,8 +99,7 @@ fn leader_cannot_choose_the_name_of_its_service_or_worker_sts() {
 fn copy_of_a_worker_never_recreates_the_group() {
     for name in ["x-0-9", "x-0-3", "x-0-0", "x-0-01", "db-1"] {
         let mut fixture = running_group();
-        copy(
-            &mut fixture,
+        fixture.copy_pod(
             "x-0-1",
             name,
             json!({"metadata": {"annotations": {annotation::SIZE: "10"}}}),
@@ -130,7 +118,7 @@ fn copy_of_a_worker_never_recreates_the_group() {
 #[test]
 fn terminating_copy_of_a_worker_does_not_keep_a_leader_gated() {
     let mut fixture = running_group();
-    copy(&mut fixture, "x-0-1", "db-1", json!({}));
+    fixture.copy_pod("x-0-1", "db-1", json!({}));
     fixture.terminate(Kind::Pod, "db-1");
     fixture.remove_group(0);
     fixture.add_leader(0);

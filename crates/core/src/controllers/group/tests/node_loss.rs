@@ -6,10 +6,14 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op, assert_waits, key, owner, time};
+use super::fixture::{
+    Fixture, assert_no_op, assert_waits, key, owner, time, unknown_restart_policy,
+};
 use crate::cache::{Change, Triggers};
+use crate::controllers::group::plan;
+use crate::model::unsupported::Unsupported;
 use crate::model::{Kind, Node, wire};
-use crate::plan::{Intent, Propagation};
+use crate::plan::{Intent, Propagation, Reason};
 
 pub(super) fn node(name: &str, ready: &str, since: i64) -> Node {
     let condition =
@@ -240,4 +244,108 @@ fn pod_is_not_force_deleted_unless_it_is_safe_and_enabled() {
         fixture.now_seconds = 1000;
         assert!(fixture.reconcile("x-0").writes().is_empty(), "{limit}");
     }
+}
+
+#[test]
+fn workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims() {
+    let mut fixture = one_pod_per_node(json!({}));
+    set_node(&mut fixture, "x-0", "Unknown", 0);
+    fixture.terminate(Kind::Pod, "x-0");
+    fixture.endanger_claims();
+    fixture.now_seconds = 1000;
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn orphaning_pod_and_pod_outside_the_group_are_not_force_deleted() {
+    let mut orphaning = stuck("x-0-1");
+    orphaning.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["orphan"]}}));
+    let mut outside = stuck("x-0-1");
+    outside.copy_pod("x-0-1", "copy", json!({}));
+    outside.remove(Kind::Pod, "x-0-1");
+    for mut fixture in [orphaning, outside] {
+        fixture.now_seconds = 1000;
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+}
+
+#[test]
+fn pod_is_not_force_deleted_while_the_failure_handling_is_not_understood() {
+    let mut fixture = stuck("x-0-1");
+    fixture.now_seconds = 1000;
+    for unsupported in [
+        Unsupported::undecodable("invalid type"),
+        unknown_restart_policy(),
+    ] {
+        assert_no_op(&fixture.plan_with(unsupported));
+    }
+}
+
+#[test]
+fn each_force_deletion_depends_only_on_its_own_checks() {
+    let mut fixture = stuck("x-0-1");
+    fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": "x-0-1"}}));
+    fixture.now_seconds = 1000;
+    let result = fixture.reconcile("x-0");
+    let batches: Vec<_> = result.steps().iter().map(|step| step.batch).collect();
+    assert_eq!(batches, [1, 1, 2, 2]);
+    assert!(matches!(
+        result.steps()[1].intent,
+        Intent::Delete {
+            propagation: Propagation::Background,
+            ..
+        }
+    ));
+}
+
+#[test]
+fn recreation_of_a_group_with_a_pod_on_the_lost_node_needs_no_requeue() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.now_seconds = 30;
+    let result = fixture.reconcile("x-0");
+    assert_eq!(
+        (result.writes(), result.requeue_seconds()),
+        (recreation("x-0-1"), None)
+    );
+}
+
+#[test]
+fn crash_is_not_blamed_on_a_node_that_cannot_have_caused_it() {
+    let mut crashed = with_policy();
+    set_node(&mut crashed, "x-0-1", "Unknown", 0);
+    crashed.restart("x-0");
+
+    let mut outage = crashed.clone();
+    set_node(&mut outage, "x-0-2", "Unknown", 0);
+    let mut pending = crashed.clone();
+    pending.set_phase("x-0-1", "Pending");
+    let mut unscheduled = crashed.clone();
+    unscheduled.edit_pod("x-0-1", json!({"spec": {"nodeName": null}}));
+    crashed.remove(Kind::Pod, "x-0-1");
+    let mut earlier = crashed.snapshot("x-0");
+    earlier.tombstones[0].sts_owner.as_mut().unwrap().uid = "earlier-leader".into();
+
+    for (case, snapshot) in [
+        ("most nodes are lost", outage.snapshot("x-0")),
+        ("the pod has not started", pending.snapshot("x-0")),
+        ("the pod has no node", unscheduled.snapshot("x-0")),
+        ("the pod was a worker of an earlier leader", earlier),
+    ] {
+        let steps = plan(&snapshot, time(0)).plan.steps;
+        let reasons: Vec<_> = steps.iter().map(|step| step.reason).collect();
+        assert_eq!(reasons, [Reason::FailureRecorded], "{case}");
+    }
+}
+
+#[test]
+fn deleted_worker_does_not_recreate_a_group_that_tolerates_failures() {
+    let mut fixture = one_pod_per_node(json!({
+        "failurePolicy": {"nodeLost": {"afterSeconds": 30}},
+        "leaderWorkerTemplate": {"restartPolicy": "None"},
+    }));
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.remove(Kind::Pod, "x-0-1");
+    fixture.now_seconds = 1000;
+    assert_no_op(&fixture.reconcile("x-0"));
 }

@@ -8,8 +8,9 @@
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, owner};
-use crate::model::Kind;
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, owner, time};
+use crate::cache::Change;
+use crate::model::{Kind, Meta};
 use crate::plan::Reason;
 use crate::plan::fixture::assert_requires_current;
 
@@ -486,5 +487,51 @@ fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
         fixture.terminate(Kind::StatefulSet, "x");
         fixture.reconcile("x-0");
         assert_eq!(fixture.is_retained("x-0"), retained, "{finalizer}");
+    }
+}
+
+#[test]
+fn exhausted_group_is_released_when_its_namespace_terminates() {
+    let mut fixture = exhausted();
+    let namespace = json!({"name": "ns", "deletionTimestamp": time(0).to_string()});
+    let namespace = Meta::filtered(&serde_json::from_value(namespace).unwrap());
+    fixture.cache.apply_namespaces(Change::Applied(namespace));
+    fixture.assert_writes("x-0", RELEASE_GROUP);
+}
+
+#[test]
+fn exhausted_leader_with_another_owner_is_not_deleted() {
+    let mut fixture = with_budget(json!(0));
+    fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    fixture.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "other"));
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn exhausted_group_is_released_only_once_its_stateful_set_would_replace_it() {
+    let restarted = |observed: i64| json!({"metadata": {"generation": 2}, "status": {"observedGeneration": observed, "updateRevision": "b"}});
+    let on_delete = json!({
+        "metadata": {"labels": {label::REVISION: "r2"}}, "spec": {"updateStrategy": {"type": "OnDelete"}},
+    });
+    for (patch, partition, is_released) in [
+        (restarted(2), 0, true),
+        (restarted(1), 0, false),
+        (on_delete.clone(), 0, true),
+        (on_delete, 1, false),
+        // The StatefulSet is not being deleted.
+        (json!({"metadata": {"finalizers": [FOREGROUND]}}), 0, false),
+    ] {
+        let mut fixture = exhausted();
+        fixture.label("x-0", label::CONTROLLER_REVISION_HASH, "a");
+        fixture.edit_spec(
+            json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}),
+        );
+        fixture.edit(Kind::StatefulSet, "x", patch.clone());
+        fixture.reconcile("x-0");
+        assert_eq!(
+            fixture.is_retained("x-0"),
+            !is_released,
+            "{patch} {partition}"
+        );
     }
 }

@@ -297,3 +297,29 @@ fn group_that_loses_a_node_is_replaced_by_a_new_gang() {
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
     assert_eq!(annotations[annotation::WORKLOAD_NAME], "w.b4m9q");
 }
+
+#[test]
+fn split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own() {
+    for (case, is_recreated) in [
+        ("scheduled copy", true),
+        ("terminating workers", false),
+        ("no gang", false),
+        ("Hash", false),
+    ] {
+        let mut fixture = split("");
+        match case {
+            "scheduled copy" => {
+                fixture.copy_pod("x-0-1", "copy", json!({"spec": {"nodeName": "n"}}))
+            }
+            "terminating workers" => fixture.terminate(Kind::StatefulSet, "x-0"),
+            "no gang" => fixture.annotate("x-0", annotation::WORKLOAD_AWARE_SCHEDULING, ""),
+            _ => fixture.annotate("x-0", annotation::GROUP_IDENTITY, "Hash"),
+        }
+        fixture.reconcile("x-0");
+        assert_eq!(
+            fixture.is_terminating(Kind::Pod, "x-0"),
+            is_recreated,
+            "{case}"
+        );
+    }
+}

@@ -4,10 +4,10 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
-use lws_api::names::annotation::WORKER_UIDS;
+use lws_api::names::annotation::{RECREATE_AFTER_START, WORKER_UIDS};
 use serde_json::{Value, json};
 
-use super::fixture::{COUNT_AND_DELETE, Fixture, key};
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits, key};
 use crate::model::Kind;
 
 const ON_RESTART: &str = "RecreateGroupOnPodRestart";
@@ -97,6 +97,7 @@ fn invalid_worker_uids_annotation_is_replaced() {
         format!("other-{RECORD}"),
         format!("{RECORD}:stopped"),
         RECORD.replace(":2", ":0"),
+        RECORD.replace("1eb7", "wxyz"),
     ] {
         let mut fixture = group(ON_RESTART);
         fixture.reconcile("x-0");
@@ -120,4 +121,50 @@ fn group_restored_from_a_backup_is_recorded_again_without_failing() {
     assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
     assert_ne!(record(&fixture), annotations[WORKER_UIDS]);
     assert!(fixture.reconcile("x-0").plan.plan.is_idle());
+}
+
+#[test]
+fn pod_beyond_the_recorded_workers_is_not_a_failure() {
+    let mut fixture = group(ON_RESTART);
+    fixture.reconcile("x-0");
+    fixture.add_worker(0, 3);
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn worker_lost_before_the_group_started_waits_for_the_start() {
+    let mut fixture = group(ON_RESTART);
+    fixture.set_phase("x-0-1", "Pending");
+    fixture.reconcile("x-0");
+    fixture.annotate_lws(RECREATE_AFTER_START, "true");
+    fixture.remove(Kind::Pod, "x-0-2");
+    restart_manager(&mut fixture);
+    assert_waits(&fixture.reconcile("x-0"), 10);
+}
+
+#[test]
+fn tombstone_that_predates_the_record_counts_only_if_failures_before_the_start_do() {
+    for (policy, is_recreated) in [(ON_RESTART, true), (AFTER_START, false)] {
+        let mut standby = group(policy);
+        standby.remove(Kind::Pod, "x-0-1");
+        standby.add_worker(0, 1);
+        let mut active = standby.clone();
+        restart_manager(&mut active);
+        active.reconcile("x-0");
+        standby.put(Kind::Pod, active.pod("x-0").clone());
+        standby.reconcile("x-0");
+        assert_eq!(
+            standby.is_terminating(Kind::Pod, "x-0"),
+            is_recreated,
+            "{policy}"
+        );
+    }
+}
+
+#[test]
+fn tombstone_of_a_recorded_worker_names_the_failed_pod() {
+    let mut fixture = group(AFTER_START);
+    fixture.reconcile("x-0");
+    fixture.remove(Kind::Pod, "x-0-1");
+    assert_eq!(fixture.reconcile("x-0").plan.failure.unwrap().pod, "x-0-1");
 }
