@@ -157,4 +157,70 @@ mod tests {
         cache.apply_leader_worker_sets(Change::Applied((*child.lws).clone()));
         assert!(steps(&cache).is_empty());
     }
+
+    #[test]
+    fn retained_claim_is_deleted_or_released_according_to_the_policy_of_its_role() {
+        let (deleted, released) = (Some(Reason::ClaimScaledDown), Some(Reason::ClaimDiffers));
+        let uid = "nginx-disagg-uid";
+        let owner = |uid: &str| json!([{"apiVersion": "v1", "kind": "DisaggregatedSet", "name": "nginx-disagg", "uid": uid, "controller": true}]);
+        // Without a patch, the DisaggregatedSet owns and has annotated the claim. Slice 1 is removed.
+        for (when_deleted, when_scaled, slice, patch, expected) in [
+            ("Delete", "Delete", "1", json!({}), deleted),
+            (
+                "Delete",
+                "Delete",
+                "1",
+                json!({"ownerReferences": null}),
+                deleted,
+            ),
+            ("Delete", "Delete", "0", json!({}), None),
+            ("Delete", "Delete", "1", json!({"annotations": null}), None),
+            (
+                "Delete",
+                "Delete",
+                "1",
+                json!({"ownerReferences": owner("other")}),
+                None,
+            ),
+            ("Delete", "Delete", "1", json!({"name": "unrelated"}), None),
+            (
+                "Delete",
+                "Delete",
+                "1",
+                json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
+                None,
+            ),
+            ("Delete", "Retain", "1", json!({}), released),
+            ("Delete", "Retain", "1", json!({"annotations": null}), None),
+            ("Retain", "Delete", "0", json!({}), released),
+            (
+                "Retain",
+                "Delete",
+                "0",
+                json!({"ownerReferences": null}),
+                None,
+            ),
+        ] {
+            let policy = json!({"whenDeleted": when_deleted, "whenScaled": when_scaled});
+            let template = json!({"persistentVolumeClaimRetentionPolicy": policy});
+            let ds = nginx(json!({}), json!({"leaderWorkerTemplate": template}));
+            let mut metadata = json!({
+                "namespace": "ns", "name": "data-child-0", "ownerReferences": owner(uid),
+                "labels": {label::NAME: "child", label::WORKER_INDEX: "0",
+                    ds_label::NAME: "nginx-disagg", ds_label::ROLE: "decode", ds_label::SLICE: slice},
+                "annotations": {annotation::DELETE_WHEN_SCALED: uid},
+            });
+            json_patch::merge(&mut metadata, &patch);
+            let mut cache = Cache::default();
+            cache.apply_claims(Change::Applied(VolumeClaim::new(
+                &serde_json::from_value(metadata).unwrap(),
+            )));
+            let steps = Claims::observe(&ds, &Children::default(), &cache).plan(&ds);
+            assert_eq!(
+                steps.last().map(|step| step.reason),
+                expected,
+                "{policy} {slice} {patch}"
+            );
+        }
+    }
 }

@@ -143,6 +143,8 @@ fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
         ("ready ready unready", 1, 1),
         ("unready ready ready", 0, 1),
         ("unready ready", 1, 2),
+        // The last group is surge.
+        ("ready unready unready ready", 2, 1),
     ] {
         let fixture = Fixture::new(3, 3).leaders(leaders);
         let observation = fixture.observed();
@@ -397,6 +399,12 @@ fn hash_groups_above_the_replicas_of_their_replica_set_are_not_committed() {
         (2, vec![("c-a", 2, "ready ready unready")], (2, 1)),
         (2, vec![("c-a", 2, "ready ready terminating")], (3, 2)),
         (2, vec![("c-a", 2, "ready ready failed")], (2, 2)),
+        (2, vec![("c-a", 2, "unready ready ready")], (2, 1)),
+        (
+            2,
+            vec![("c-a", 2, "terminating ready ready unready")],
+            (3, 1),
+        ),
         (
             3,
             vec![("c-a", 1, "ready ready"), ("c-b", 2, "ready unready")],
@@ -453,4 +461,51 @@ fn huge_group_size_does_not_cause_unbounded_work() {
     let size = json!({"metadata": {"annotations": {annotation::SIZE: i32::MAX.to_string()}}});
     fixture.add_pod("c-0", "leaders", true, size);
     assert_eq!(fixture.ready_and_committed(), (0, 0));
+}
+
+#[test]
+fn desired_groups_that_do_not_serve_are_unready() {
+    for (leaders, expected) in [
+        ("ready ready", 0),
+        ("ready", 1),
+        ("ready unready", 1),
+        ("ready terminating", 1),
+        ("ready unready ready", 1),
+    ] {
+        assert_eq!(
+            Fixture::new(2, 2).leaders(leaders).observed().unready(),
+            expected,
+            "{leaders}"
+        );
+    }
+    let mut fixture = Fixture::new(1, 1);
+    let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    fixture.add_pod("c-0", "leaders", true, exhausted);
+    assert_eq!(fixture.observed().unready(), 1);
+    let without_workload = observe(&fixture.child, &Cache::default()).unwrap();
+    assert_eq!(without_workload.unready(), 1);
+}
+
+#[test]
+fn no_unready_group_is_known_to_be_removed_first_until_the_replicas_are_observed() {
+    let observation = Fixture::new(3, 2).leaders("ready unready").observed();
+    assert_eq!(observation.unready_tail(GroupIdentity::Ordinal), 0);
+}
+
+#[test]
+fn only_the_workers_of_the_groups_own_stateful_set_count() {
+    for (name, owner, patch, counts) in [
+        ("c-0-2", "c-0-set", terminating(), (1, 0)),
+        ("c-0-2", "earlier-set", json!({}), (0, 0)),
+        // This pod is beyond the group's size.
+        ("c-0-3", "c-0-set", terminating(), (1, 1)),
+    ] {
+        let mut fixture = group_of_three(json!({}), true);
+        fixture.add_pod(name, owner, true, patch);
+        assert_eq!(fixture.ready_and_committed(), counts, "{name} of {owner}");
+    }
+    assert_eq!(
+        group_of_three(other_owner(), true).ready_and_committed(),
+        (0, 0)
+    );
 }

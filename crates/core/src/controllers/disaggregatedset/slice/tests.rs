@@ -704,3 +704,27 @@ fn unknown_readiness_blocks_sub_role_changes() {
     assert_eq!(slice_plan.actions, []);
     assert!(slice_plan.needs_requeue);
 }
+
+#[test]
+fn terminating_old_child_is_not_deleted_again() {
+    let children = vec![
+        child("1", "a", 2, 0),
+        child("2", "a", 2, 0),
+        child("3", "a", 2, 2),
+    ];
+    let mut slice = slice("3", &[("a", 2)], children);
+    slice.child("1-a").is_terminating = true;
+    assert_eq!(plan(&slice).actions, [delete("2-a")]);
+}
+
+#[test]
+fn target_without_children_is_not_a_rollback() {
+    let slice = slice("2", &[("a", 2)], vec![child("1", "a", 2, 2)]);
+    assert!(!planner_input(&slice).1.unwrap().is_rollback);
+}
+
+#[test]
+fn spec_without_roles_reports_no_start_of_a_rollout() {
+    let slice = slice("2", &[], vec![child("1", "a", 2, 2)]);
+    assert!(!plan(&slice).events.contains(&SliceEvent::Started));
+}

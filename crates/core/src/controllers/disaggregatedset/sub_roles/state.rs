@@ -323,4 +323,39 @@ mod tests {
         assert_eq!(unobserved.healthy("x"), 0, "any group may be removed");
         assert!(!unobserved.is_observed);
     }
+
+    /// Builds the state of 3 ready groups of the sub-role `x`.
+    fn three_groups() -> SubRoleState {
+        SubRoleState {
+            replicas: 3,
+            current_counts: counts(r#"{"x":3}"#),
+            groups: (0..3)
+                .map(|key| (key, LabeledGroup::healthy(Some("x".into()))))
+                .collect(),
+            ..SubRoleState::default()
+        }
+    }
+
+    #[test]
+    fn soaking_and_leaving_groups_are_not_available() {
+        let mut state = three_groups();
+        state.soaking.insert(0);
+        state.groups.get_mut(&1).unwrap().will_remain = false;
+        assert_eq!(state.available("x"), 1);
+    }
+
+    #[test]
+    fn terminating_group_cannot_remain() {
+        let mut state = three_groups();
+        state.groups.get_mut(&0).unwrap().is_terminating = true;
+        assert_eq!(state.candidates(&counts(r#"{"x":3}"#).unwrap()).count(), 2);
+    }
+
+    #[test]
+    fn scale_down_of_a_replica_set_may_cost_a_ready_group_wherever_the_unready_one_is() {
+        let mut state = three_groups();
+        state.is_hash = true;
+        state.groups.get_mut(&2).unwrap().is_ready = false;
+        assert_eq!(state.floor_at(&counts(r#"{"x":2}"#).unwrap()).get("x"), 1);
+    }
 }

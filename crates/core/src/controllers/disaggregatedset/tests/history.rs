@@ -7,6 +7,7 @@ use std::sync::Arc;
 use lws_api::names::{annotation, ds_annotation};
 use serde_json::{Value, json};
 
+use super::deletions::unknown;
 use super::fixture::{
     built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
 };
@@ -247,4 +248,21 @@ fn undo_rejects_invalid_data() {
     Arc::make_mut(&mut observed.revisions[0]).data = Arc::new(Value::Null);
     let error = undo_patch(&observed.ds, &observed.children, &entries(&observed)[0]).unwrap_err();
     assert_eq!(error.to_string(), "revision 1 does not contain valid roles");
+}
+
+#[test]
+fn history_is_unchanged_while_a_rollout_setting_is_unknown() {
+    let mut ds = version(2);
+    ds.unsupported = unknown("rolloutStrategy", "type");
+    let observed = recorded(ds, children(&version(2)), &[version(1)]);
+    assert_eq!(writes(&observed), []);
+}
+
+#[test]
+fn history_is_unchanged_until_its_orphans_are_adopted() {
+    let mut observed = recorded(version(2), vec![], &[version(1)]);
+    let meta = &mut Arc::make_mut(&mut observed.revisions[0]).meta;
+    (meta.controller_ref, meta.has_owners) = (None, false);
+    let reasons: Vec<_> = writes(&observed).iter().map(|step| step.reason).collect();
+    assert_eq!(reasons, [Reason::OrphanAdopted]);
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::fixture::{built_child, nginx, patched, snapshot};
+use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, body, planned, rolling};
+use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{Snapshot, plan, plan_status};
 use crate::model::{Ds, Phase};
 use crate::plan::Reason;
@@ -173,5 +174,26 @@ fn progress_deadline_is_that_of_the_roles_that_the_rollout_waits_for() {
             has_condition(&ds, "Stalled")
         });
         assert_eq!(stalls_at, expected, "{ds_seconds:?} {prefill} {decode}");
+    }
+}
+
+#[test]
+fn only_ready_groups_of_the_target_wait_for_min_ready_seconds() {
+    let mut ds = nginx(json!({}), json!({}));
+    ds.spec.min_ready_seconds = Some(30);
+    let observed = rolling(&ds, [(1, 1), (1, 1)]);
+    for (revision, is_ready, expected) in [
+        (HASH, true, true),
+        (HASH, false, false),
+        ("old", true, false),
+    ] {
+        let child = built_child(&ds, 0, revision, "decode");
+        let mut group = labeled_group("x", 0, &[""]);
+        group.is_ready = is_ready;
+        assert_eq!(
+            is_soaking(&observed, &child, &group, at(0)),
+            expected,
+            "{revision} {is_ready}"
+        );
     }
 }

@@ -5,6 +5,7 @@
 //! same page explains the kinds of step.
 
 use super::super::StepKind::{Bootstrap, Fallback, Ordinary, Release};
+use super::super::bounds::{Bounds, Revision};
 use super::super::*;
 use super::fixture::{Slice, counts};
 
@@ -601,4 +602,291 @@ fn roles_added_and_removed_relative_to_different_revisions_are_not_a_rename() {
     assert_eq!(slice.reconcile(), "ordinary, active B");
     // A rename would start the last role with one group instead of `maxSurge` groups.
     assert_eq!(slice.target, counts("1/0/2"));
+}
+
+impl State {
+    fn baseline(self, baseline: &'static str) -> Self {
+        Self { baseline, ..self }
+    }
+
+    fn limits(self, limits: &[(u64, u64)]) -> Self {
+        let limits = limits.to_vec();
+        Self { limits, ..self }
+    }
+
+    fn unschedulable(self, unschedulable: &'static [usize]) -> Self {
+        Self {
+            unschedulable,
+            ..self
+        }
+    }
+
+    fn immediate(self) -> Self {
+        let policy = ScaleDownPolicy::Immediate;
+        Self { policy, ..self }
+    }
+
+    fn bounds(&self) -> Bounds {
+        Bounds::new(&self.rollout(), Some(0))
+    }
+}
+
+/// Returns the next replicas of the old revision that drains, and of the target.
+fn next_counts(rollout: &Rollout) -> Option<(Vec<u64>, Vec<u64>)> {
+    match decide(rollout) {
+        Decision::Step(step) => Some((step.old, step.target)),
+        _ => None,
+    }
+}
+
+#[test]
+fn role_above_its_ceiling_drains_ahead_only_if_the_capacity_is_needed() {
+    state(
+        "3/2",
+        (1, 0),
+        some_ready("3/2", "2/2"),
+        some_ready("0/2", "0/1"),
+    )
+    .limits(&[(1, 0), (0, 2)])
+    .assert_step(Ordinary, "3/1", "1/2");
+    // A removed role has no ceiling.
+    state(
+        "0/1/3",
+        (0, 2),
+        some_ready("3/0/3", "3/0/1"),
+        ready("0/0/0"),
+    )
+    .baseline("3/0/3")
+    .limits(&[(0, 2), (0, 2), (2, 0)])
+    .assert_step(Ordinary, "2/0/3", "0/0/2");
+}
+
+#[test]
+fn rollback_to_a_target_that_does_not_serve_keeps_a_partly_ready_old_revision() {
+    let mut rollout = state(
+        "2/2",
+        (0, 1),
+        some_ready("2/1", "2/0"),
+        some_ready("1/1", "1/0"),
+    )
+    .baseline("2/1")
+    .rollout();
+    rollout.is_rollback = true;
+    assert_eq!(next_counts(&rollout), Some((counts("1/1"), counts("1/1"))));
+}
+
+#[test]
+fn role_that_loses_no_group_does_not_block_the_drain_of_another() {
+    state(
+        "0/2",
+        (1, 0),
+        ("2/2", "2/2", "2/1"),
+        some_ready("0/1", "0/0"),
+    )
+    .baseline("2/2")
+    .assert_step(Ordinary, "1/2", "0/1");
+}
+
+#[test]
+fn target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again() {
+    let at = |sizes, old, target| state(sizes, (2, 0), old, target);
+    at("2/1", some_ready("2/1", "0/1"), some_ready("1/1", "1/0"))
+        .assert_step(Ordinary, "2/1", "2/1");
+    // The first role of the old revision has been drained.
+    at("1/1", ready("0/1"), some_ready("1/1", "0/1")).assert_step(Ordinary, "0/0", "1/1");
+    // The old revision never had the first role.
+    at("1/1", some_ready("0/1", "0/0"), some_ready("1/1", "0/1"))
+        .baseline("0/1")
+        .assert_blocked();
+}
+
+#[test]
+fn target_keeps_its_groups_within_max_surge_or_while_scale_downs_are_deferred() {
+    let above_desired = state("1/1", (1, 0), ready("0/1"), ready("0/2")).baseline("0/1");
+    above_desired.assert_step(Ordinary, "0/1", "1/2");
+    above_desired
+        .limits(&[(0, 2), (2, 0)])
+        .immediate()
+        .assert_step(Ordinary, "0/1", "1/2");
+}
+
+#[test]
+fn old_revision_without_ready_groups_drains_before_a_newer_one() {
+    let slice = Slice::new("1", (1, 1))
+        .old("B", "1", "1")
+        .broken("A", "1", "1");
+    let Decision::Step(step) = decide(&slice.rollout()) else {
+        panic!("no step");
+    };
+    assert_eq!(step.active, Some(1));
+}
+
+#[test]
+fn fallback_gives_up_no_group_that_the_limits_protect() {
+    // The last group of a role stays, even if it is unready.
+    state("1", (1, 0), some_ready("1", "0"), some_ready("2", "0"))
+        .unschedulable(&[0])
+        .assert_blocked();
+    // So does that of a removed role whose successor does not serve.
+    let rename = |old, target| {
+        state("0/2", (0, 1), old, target)
+            .baseline(old.0)
+            .unschedulable(&[1])
+    };
+    rename(some_ready("2/0", "1/0"), some_ready("0/1", "0/0")).assert_blocked();
+    // The successor forbids unavailable groups.
+    rename(ready("3/0"), some_ready("0/2", "0/0"))
+        .limits(&[(0, 2), (1, 0)])
+        .immediate()
+        .assert_blocked();
+    // The groups of both roles together are within `maxSurge`.
+    let mut within_surge = rename(some_ready("3/0", "2/0"), some_ready("0/1", "0/0"))
+        .limits(&[(1, 1), (1, 1)])
+        .rollout();
+    within_surge.is_rollback = true;
+    assert_eq!(decide(&within_surge), Decision::Blocked);
+    // Only the role that can be scheduled would be drained.
+    state(
+        "2/3",
+        (0, 2),
+        ("1/3", "2/3", "1/3"),
+        some_ready("2/1", "0/0"),
+    )
+    .limits(&[(0, 2), (1, 0)])
+    .unschedulable(&[0])
+    .assert_blocked();
+}
+
+#[test]
+fn fallback_lowers_a_floor_to_zero_only_to_end_an_outage() {
+    let floors = |state: State| {
+        let mut bounds = state.bounds();
+        step::lower_floors(&mut bounds);
+        let floors = Vec::from_iter(bounds.rows.iter().map(|row| row.floor));
+        (floors, bounds.allows_outage)
+    };
+    // The first role allows an outage, and the second has a floor of 1.
+    for (old_ready, target, unschedulable, expected) in [
+        ("0/1", "0/2", &[1][..], "0/0"),
+        ("1/1", "0/2", &[1], "0/1"),
+        ("0/1", "0/2", &[], "0/1"),
+        ("0/1", "0/1", &[1], "0/1"),
+    ] {
+        let state = state(
+            "1/1",
+            (0, 1),
+            some_ready("1/1", old_ready),
+            some_ready(target, "0/0"),
+        )
+        .limits(&[(0, 1), (1, 0)])
+        .unschedulable(unschedulable);
+        assert_eq!(
+            floors(state),
+            (counts(expected), true),
+            "{old_ready} {target} {unschedulable:?}"
+        );
+    }
+    for (desired, baseline, old, target, expected, allows_outage) in [
+        // A successor keeps its last group.
+        ("0/2", "2/0", "2/0", "0/1", "0/1", false),
+        // `maxUnavailable` covers only a removed role that is already drained.
+        ("0/0/2", "1/3/0", "0/3/0", "0/0/0", "0/1/1", false),
+        // The second role allows an outage already.
+        ("0/1/3", "1/1/0", "1/1/0", "0/0/0", "0/0/1", true),
+    ] {
+        let state = state(desired, (0, 1), ready(old), ready(target)).baseline(baseline);
+        assert_eq!(
+            floors(state),
+            (counts(expected), allows_outage),
+            "{desired}"
+        );
+    }
+}
+
+#[test]
+fn removed_role_is_released_only_for_a_successor_that_cannot_grow() {
+    for (desired, old, target, expected) in [
+        ("0/2", "2/0", some_ready("0/0", "0/0"), "1/0"),
+        // The successor has its group, and the last role is the one that cannot grow.
+        ("0/1/2", "2/0/2", some_ready("0/1/0", "0/0/0"), "2/0/1"),
+    ] {
+        let rollout = state(desired, (0, 1), ready(old), target)
+            .baseline(old)
+            .rollout();
+        let released = step::release(&rollout, 0).map(|step| step.old);
+        assert_eq!(released, Some(counts(expected)), "{desired}");
+    }
+}
+
+#[test]
+fn drain_that_takes_the_last_ready_group_of_a_required_role_is_unsafe() {
+    let mut bounds = state("0/2", (1, 0), some_ready("2/2", "1/2"), ready("0/0"))
+        .baseline("2/2")
+        .bounds();
+    assert!(!drain::is_safe(&bounds, &[1, 2]));
+    // A role without replicas has no ready group, whichever groups are known to be unready.
+    bounds.rows[0].active.unready_tail = 2;
+    bounds.rows[1].floor = 1;
+    assert!(drain::is_safe(&bounds, &[1, 1]));
+    assert!(!drain::is_safe(&bounds, &[0, 1]));
+}
+
+#[test]
+fn groups_of_roles_that_nothing_requires_do_not_count_as_serving() {
+    let drained = Revision {
+        baselines: vec![0],
+        groups: groups(("0", "1", "0")),
+    };
+    assert_eq!(Vec::from_iter(drained.serving(|groups| groups.ready)), [0]);
+    let removed = state("0/2", (1, 0), ready("2/2"), ready("0/0"))
+        .baseline("2/2")
+        .bounds();
+    assert_eq!(
+        Vec::from_iter(removed.rows.iter().map(|row| row.total_serving)),
+        [0, 2]
+    );
+}
+
+#[test]
+fn target_shrinks_only_while_its_remaining_groups_are_known_to_serve() {
+    for (target, expected) in [
+        (ready("1/2"), Some("0/2")),
+        (("1/2", "1/2", "1/0"), None),
+        // There is nothing to remove.
+        (ready("0/2"), None),
+    ] {
+        let state = state("0/2", (1, 0), ready("0/0"), target);
+        let shrunk = scale_down::towards(&state.rollout(), &state.bounds(), |row| row.role.desired);
+        assert_eq!(shrunk, expected.map(counts), "{target:?}");
+    }
+}
+
+#[test]
+fn scale_down_never_adds_groups() {
+    let bounds = state("2", (1, 0), ready("0"), ready("1")).bounds();
+    assert_eq!(
+        scale_down::scaled_down(ScaleDownPolicy::Immediate, &bounds.rows[0]),
+        1
+    );
+}
+
+#[test]
+fn only_successors_of_a_target_that_does_not_serve_are_trimmed() {
+    for (target_ready, expected) in [("0/3/0", "1/1/2"), ("0/3/1", "1/3/2")] {
+        let bounds = state(
+            "0/1/3",
+            (0, 1),
+            ready("1/0/0"),
+            some_ready("1/3/2", target_ready),
+        )
+        .baseline("1/0/0")
+        .bounds();
+        let trimmed = Vec::from_iter(
+            bounds
+                .rows
+                .iter()
+                .map(|row| scale_down::trimmed(&bounds, row)),
+        );
+        assert_eq!(trimmed, counts(expected), "{target_ready}");
+    }
 }

@@ -2,7 +2,11 @@
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *slice*, *child* and related terms.
 
+use super::super::plan_roles::plan_roles;
+use super::super::revisions::Revisions;
+use super::super::sub_role_drain::protect_other_sub_roles;
 use super::*;
+use crate::controllers::disaggregatedset::planner::{Step, StepKind};
 
 fn ready(slice: &Slice, name: &str) -> u64 {
     slice
@@ -258,4 +262,92 @@ fn old_revision_drains_with_its_recorded_sub_roles() {
             assert!(old.all(|child| names(child) == recorded), "{slice:?}");
         });
     }
+}
+
+#[test]
+fn nothing_is_drained_until_every_group_has_its_sub_role_label() {
+    let mut slice = running("1", 2, 0);
+    slice.revision = "2".into();
+    slice.children.extend(running("2", 2, 0).children);
+    let target = slice.child("2-a").sub_role_state.as_mut().unwrap();
+    target
+        .as_mut()
+        .unwrap()
+        .groups
+        .get_mut(&0)
+        .unwrap()
+        .sub_role = None;
+    slice.apply(&plan(&slice));
+    let old = slice.child("1-a").valid_sub_role_state().unwrap();
+    assert_eq!((old.replicas, &old.plan), (4, &None));
+}
+
+/// Builds a rollout to revision 2. `old` and `target` are the size and the unready groups of
+/// [`running`], and `limits` is `(maxSurge, maxUnavailable)`.
+fn rolling(old: (u64, u64), target: (u64, u64), limits: (u64, u64)) -> Slice {
+    let mut slice = running("1", old.0, old.1);
+    slice.roles = running("1", 2, 0).roles;
+    for leaf in &mut slice.roles[0].leaves {
+        (leaf.limits.max_surge, leaf.limits.max_unavailable) = limits;
+    }
+    slice.revision = "2".into();
+    slice
+        .children
+        .extend(running("2", target.0, target.1).children);
+    slice
+}
+
+#[test]
+fn broken_groups_are_drained_if_no_sub_role_has_a_ready_group_to_lose() {
+    let mut slice = rolling((1, 2), (0, 0), (0, 1));
+    slice.apply(&plan(&slice));
+    let old = slice.child("1-a").valid_sub_role_state().unwrap();
+    assert_eq!(
+        old.plan
+            .as_ref()
+            .or(old.current_counts.as_ref())
+            .unwrap()
+            .sum(),
+        0
+    );
+}
+
+#[test]
+fn growth_within_max_surge_proceeds_while_the_drain_is_postponed() {
+    let mut slice = rolling((2, 2), (0, 0), (1, 0));
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.events, []);
+    slice.apply(&slice_plan);
+    assert_eq!(slice.child("2-a").replicas, 2);
+}
+
+#[test]
+fn postponed_drain_proceeds_only_if_the_group_above_max_surge_is_unschedulable() {
+    for is_unschedulable in [true, false] {
+        let mut slice = rolling((2, 3), (1, 2), (0, 1));
+        slice.child("2-a").has_unschedulable_pod = is_unschedulable;
+        let events = plan(&slice).events;
+        let falls_back = matches!(events[..], [SliceEvent::AvailabilityFallback { .. }]);
+        assert_eq!(falls_back, is_unschedulable, "{events:?}");
+    }
+}
+
+#[test]
+fn drain_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready() {
+    // The drain of `x` removes a ready group of `y`, which the spec no longer has.
+    let slice = rolling((2, 2), (2, 0), (1, 0));
+    let mut rollout = planner_input(&slice).1.unwrap();
+    rollout.roles[1].desired = 0;
+    let step = Step {
+        kind: StepKind::Ordinary,
+        active: Some(0),
+        old: vec![1, 2],
+        target: vec![2, 2],
+    };
+    let revisions = Revisions::new(&slice);
+    let roles = plan_roles(&slice, &revisions);
+    assert_eq!(
+        protect_other_sub_roles(step.clone(), &rollout, &roles, &revisions),
+        Some(step)
+    );
 }

@@ -1,0 +1,130 @@
+//! The conditions under which children are deleted.
+
+use std::sync::Arc;
+
+use lws_api::names::label;
+use serde_json::json;
+
+use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstream_child};
+use super::reconcile::{HASH, planned, rolling, status_steps};
+use crate::cache::{Cache, Change};
+use crate::controllers::disaggregatedset::Snapshot;
+use crate::controllers::disaggregatedset::claims::Claims;
+use crate::model::unsupported::Unsupported;
+use crate::model::{Ds, VolumeClaim};
+use crate::plan::{Intent, Propagation, Reason};
+
+fn default_ds() -> Ds {
+    nginx(json!({}), json!({}))
+}
+
+/// Builds a snapshot with these `(revision, role)` children, and a child of a removed slice.
+fn with_removed_slice(ds: Ds, children: &[(&str, &str)]) -> Snapshot {
+    let mut all = vec![built_child(&ds, 1, HASH, "decode")];
+    for (revision, role) in children {
+        all.push(child("nginx-disagg", 0, revision, role, json!({})));
+    }
+    snapshot(ds, all)
+}
+
+fn count(observed: &Snapshot, reason: Reason) -> usize {
+    let steps = planned(observed).plan.steps;
+    steps.iter().filter(|step| step.reason == reason).count()
+}
+
+/// Describes a spec in which `<parent>.<field>` has an unknown value.
+pub(super) fn unknown(parent: &str, field: &str) -> Unsupported {
+    Unsupported::find(&json!({parent: {field: "Future"}}), &json!({parent: {}}))
+}
+
+#[test]
+fn drained_child_is_not_deleted_while_it_owns_a_claim() {
+    let mut observed = rolling(&default_ds(), [(0, 1), (0, 2)]);
+    assert_eq!(count(&observed, Reason::RevisionDrained), 2);
+    let name = "nginx-disagg-0-old-decode";
+    let metadata = json!({
+        "namespace": "ns", "name": format!("data-{name}-0"),
+        "labels": {label::NAME: name, label::WORKER_INDEX: "0"},
+        "ownerReferences": [{"apiVersion": "v1", "kind": "StatefulSet", "name": name, "uid": "leaders", "controller": true}],
+    });
+    let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+    let mut cache = Cache::default();
+    cache.apply_claims(Change::Applied(claim));
+    observed.claims = Claims::observe(&observed.ds, &observed.children, &cache);
+    assert_eq!(count(&observed, Reason::RevisionDrained), 1);
+}
+
+#[test]
+fn child_is_deleted_in_the_foreground_only_for_parallel_termination() {
+    for (policy, expected) in [
+        ("Parallel", Propagation::Foreground),
+        ("Sequential", Propagation::Background),
+    ] {
+        let ds = nginx(json!({}), json!({"podTerminationPolicy": policy}));
+        let steps = planned(&with_removed_slice(ds, &[])).plan.steps;
+        let propagation = steps.iter().find_map(|step| match step.intent {
+            Intent::Delete { propagation, .. } => Some(propagation),
+            _ => None,
+        });
+        assert_eq!(propagation, Some(expected));
+    }
+}
+
+#[test]
+fn nothing_is_deleted_until_orphans_are_adopted() {
+    let mut observed = with_removed_slice(default_ds(), &[]);
+    let child = built_child(&observed.ds, 0, HASH, "decode");
+    observed.orphans = vec![patched(&child, json!({"metadata": {"ownerReferences": null}})).lws];
+    assert_eq!(count(&observed, Reason::OrphanAdopted), 1);
+    assert_eq!(count(&observed, Reason::SliceRemoved), 0);
+}
+
+#[test]
+fn nothing_is_adopted_while_the_spec_is_undecodable() {
+    let mut ds = default_ds();
+    ds.unsupported = Unsupported::undecodable("invalid type");
+    let children = ["prefill", "decode"].map(|role| upstream_child(&ds, 0, "69150551", role));
+    let orphan = patched(&children[0], json!({"metadata": {"ownerReferences": null}}));
+    let mut with_orphan = snapshot(ds.clone(), vec![]);
+    with_orphan.orphans = vec![orphan.lws];
+    for observed in [with_orphan, snapshot(ds, children.to_vec())] {
+        assert_eq!(planned(&observed).plan.steps, []);
+    }
+}
+
+#[test]
+fn nothing_is_deleted_while_an_own_scaler_is_undecodable() {
+    for (owner, deletions) in [("nginx-disagg", 0), ("other", 1)] {
+        let mut scaler = scaler(owner, "decode", "", 1);
+        Arc::make_mut(&mut scaler).unsupported = Unsupported::undecodable("invalid type");
+        let mut observed = with_removed_slice(default_ds(), &[]);
+        observed.scalers = vec![scaler];
+        assert_eq!(count(&observed, Reason::SliceRemoved), deletions, "{owner}");
+    }
+}
+
+#[test]
+fn unknown_rollout_setting_pauses_deletions_unless_every_role_has_its_target_child() {
+    for (children, deletions) in [
+        (vec![(HASH, "prefill"), (HASH, "decode")], 1),
+        (vec![(HASH, "prefill"), (HASH, "other")], 0),
+        (vec![(HASH, "prefill"), ("old", "decode")], 0),
+    ] {
+        let mut ds = default_ds();
+        ds.unsupported = unknown("rolloutStrategy", "type");
+        let observed = with_removed_slice(ds, &children);
+        assert_eq!(
+            count(&observed, Reason::SliceRemoved),
+            deletions,
+            "{children:?}"
+        );
+    }
+}
+
+#[test]
+fn status_does_not_wait_for_scalers_while_scaling_is_paused() {
+    let mut ds = default_ds();
+    ds.spec.roles[0].scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
+    ds.unsupported = unknown("scaling", "mode");
+    assert!(!status_steps(&snapshot(ds, vec![])).is_empty());
+}
