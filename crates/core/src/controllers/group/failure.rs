@@ -186,7 +186,7 @@ fn existing_pod_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailu
         .snapshot
         .workers
         .iter()
-        .filter(|pod| has_failed(pod) && group.has_worker(pod));
+        .filter(|pod| group.has_worker(pod));
     std::iter::once(group.leader)
         .chain(workers)
         .flat_map(|pod| {

@@ -46,8 +46,7 @@ impl<'a> WorkerRecord<'a> {
 
     /// Returns whether all recorded workers still exist.
     pub(super) fn is_intact(&self, group: &Group<'_>) -> bool {
-        let workers = workers(group, self.count);
-        workers.len() == self.count && digest(&workers) == self.digest
+        digest(&workers(group, self.count)) == self.digest
     }
 }
 

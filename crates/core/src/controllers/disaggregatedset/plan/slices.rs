@@ -202,7 +202,6 @@ impl<'a> PlanBuilder<'a> {
                 if let Some(child) = slice
                     .by_name
                     .get(&child)
-                    .filter(|child| !child.is_terminating())
                     .filter(|child| !self.snapshot.claims.block_deletion(child))
                 {
                     let event = events::deleted_drained(self.ds(), child);

@@ -67,10 +67,6 @@ fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
 /// Returns the lowest count of each role that keeps the serving and ready groups that [`is_safe`]
 /// requires.
 pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
-    let nothing = vec![0; bounds.rows.len()];
-    if is_safe(bounds, &nothing) {
-        return nothing;
-    }
     let needs = bounds.rows.iter().map(|row| {
         let kept = if bounds.allows_outage {
             0
@@ -83,7 +79,7 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
     // If any role depends on this revision, every required role must keep a ready group in it.
     let must_serve = needs.iter().any(|need| *need > 0);
     let lowest = bounds.rows.iter().zip(needs).map(|(row, need)| {
-        let stays_complete = must_serve && row.baseline > 0 && row.active.replicas > 0;
+        let stays_complete = must_serve && row.baseline > 0;
         let serving = need.max(u64::from(stays_complete));
         let needed_ready = row.total_ready.min(row.floor);
         let needed_ready = needed_ready.saturating_sub(row.committed_elsewhere);
@@ -146,14 +142,10 @@ fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
 /// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
 /// remaining groups would hold capacity without serving.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
-    let has_replicas = |row: &RoleBounds| row.baseline > 0 && row.active.replicas > 0;
-    let mut pairs = bounds.rows.iter().zip(counts.iter());
-    if bounds.allows_outage || pairs.all(|(row, count)| !has_replicas(row) || *count == 0) {
+    if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
     }
     for (row, count) in bounds.rows.iter().zip(counts) {
-        if has_replicas(row) {
-            *count = (*count).max(1);
-        }
+        *count = (*count).max(row.active.replicas.min(1));
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn protect_other_sub_roles(
             .zip(&step.target)
             .any(|(role, next)| role.target.replicas != *next)
     };
-    if safe == step || drains || resizes(&safe) {
+    if drains || resizes(&safe) {
         return Some(safe);
     }
     let is_surge_stuck = targets().zip(&safe.old).any(|(role, old)| {
