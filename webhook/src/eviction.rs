@@ -306,3 +306,6 @@ fn eviction(leader: &ObjectKey, uid: &Uid, options: &DeleteOptions) -> Eviction 
 fn timed_out() -> Outcome {
     Outcome::Error("timed out waiting for the API server".to_owned())
 }
+
+#[cfg(test)]
+mod tests;

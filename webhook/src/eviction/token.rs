@@ -34,6 +34,12 @@ impl Token {
         parse(presented).is_some_and(|presented| *self.0.lock() == Some(presented))
     }
 
+    /// Sets the token without a webhook configuration.
+    #[cfg(test)]
+    pub fn set(&self, token: &str) {
+        *self.0.lock() = parse(token);
+    }
+
     /// Watches the webhook configuration indefinitely, and adds a token whenever it has none.
     pub async fn maintain(&self, client: Client) {
         let [(kind, name), _] = CONFIGURATIONS;

@@ -1,0 +1,164 @@
+//! The API requests and the response for an eviction of the worker `x-0-1`, whose leader is `x-0`.
+
+use std::convert::Infallible;
+
+use http_body_util::BodyExt;
+use serde_json::{Value, json};
+
+use super::*;
+
+const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+
+/// The endpoint, with an API server that answers every read with `object`.
+struct Fixture {
+    evictions: Arc<Evictions>,
+    /// The path and the body of each API request.
+    requests: Arc<Mutex<Vec<(String, Value)>>>,
+}
+
+impl Fixture {
+    fn new(object: Value, decide: impl Fn(&Request) -> Decision + Send + Sync + 'static) -> Self {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let recorded = requests.clone();
+        let api_server = move |request: axum::http::Request<kube::client::Body>| {
+            let (recorded, object) = (recorded.clone(), object.clone());
+            async move {
+                let path = request.uri().path().to_owned();
+                let body = request.into_body().collect().await.unwrap().to_bytes();
+                let response = if body.is_empty() {
+                    object
+                } else {
+                    json!({"status": "Success", "code": 201})
+                };
+                let body = serde_json::from_slice(&body).unwrap_or_default();
+                recorded.lock().push((path, body));
+                Ok::<_, Infallible>(Response::new(Body::from(response.to_string())))
+            }
+        };
+        let client = Client::new(tower::service_fn(api_server), "default");
+        let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
+        let evictions = Evictions::new(client, metrics, decide);
+        evictions.token.set(TOKEN);
+        Self {
+            evictions,
+            requests,
+        }
+    }
+
+    /// Sends a review with a merge patch for its request. Returns `allowed` or the denial's code.
+    async fn evict(&self, token: &str, patch: Value) -> String {
+        let mut request = json!({"uid": "u", "namespace": "ns", "name": "x-0-1", "object": {}});
+        json_patch::merge(&mut request, &patch);
+        let body = Body::from(json!({"request": request}).to_string());
+        let response = match self.evictions.respond(token, body).await {
+            Ok(response) => response,
+            Err(code) => return format!("HTTP {}", code.as_u16()),
+        };
+        let bytes = to_bytes(response.into_body(), MAX_BODY_BYTES)
+            .await
+            .unwrap();
+        let review: Value = serde_json::from_slice(&bytes).unwrap();
+        if review["response"]["allowed"] == true {
+            "allowed".to_owned()
+        } else {
+            review["response"]["status"]["code"].to_string()
+        }
+    }
+
+    fn paths(&self) -> Vec<String> {
+        self.requests
+            .lock()
+            .iter()
+            .map(|(path, _)| path.clone())
+            .collect()
+    }
+}
+
+const LEADER_EVICTION: &str = "/api/v1/namespaces/ns/pods/x-0/eviction";
+
+fn evict_leader(_: &Request) -> Decision {
+    Decision::EvictLeader(ObjectKey::new("ns", "x-0"), "leader-uid".into())
+}
+
+#[tokio::test]
+async fn only_the_api_server_can_have_a_leader_evicted() {
+    let fixture = Fixture::new(Value::Null, evict_leader);
+    assert_eq!(fixture.evict(&"0".repeat(32), json!({})).await, "HTTP 403");
+    assert!(fixture.paths().is_empty());
+}
+
+#[tokio::test]
+async fn eviction_of_the_leader_is_a_dry_run_if_that_of_the_worker_is() {
+    let in_options = json!({"object": {"deleteOptions": {"dryRun": ["All"]}}});
+    for (patch, dry_run, expected) in [
+        (json!({}), Value::Null, "429"),
+        (json!({"dryRun": true}), json!(["All"]), "allowed"),
+        (in_options, json!(["All"]), "allowed"),
+    ] {
+        let fixture = Fixture::new(Value::Null, evict_leader);
+        assert_eq!(
+            fixture.evict(TOKEN, patch.clone()).await,
+            expected,
+            "{patch}"
+        );
+        assert_eq!(fixture.paths(), [LEADER_EVICTION]);
+        let options = fixture.requests.lock()[0].1["deleteOptions"].clone();
+        assert_eq!(options["dryRun"], dry_run, "{patch}");
+        assert_eq!(options["preconditions"], json!({"uid": "leader-uid"}));
+    }
+}
+
+#[tokio::test]
+async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
+    let read = "/api/v1/nodes/n";
+    for (node, is_cordoned, paths, expected) in [
+        ("n", true, vec![read, LEADER_EVICTION], "429"),
+        ("n", false, vec![read], "404"),
+        ("", true, vec![], "404"),
+    ] {
+        let object = json!({"metadata": {}, "spec": {"unschedulable": is_cordoned}});
+        let fixture = Fixture::new(object, move |request| {
+            if request.is_node_draining {
+                return evict_leader(request);
+            }
+            Decision::Replaced {
+                node: node.into(),
+                created: jiff::Timestamp::UNIX_EPOCH,
+            }
+        });
+        assert_eq!(
+            fixture.evict(TOKEN, json!({})).await,
+            expected,
+            "{node:?} {is_cordoned}"
+        );
+        assert_eq!(fixture.paths(), paths);
+    }
+}
+
+#[tokio::test]
+async fn uncached_pod_is_evicted_only_if_it_belongs_to_no_lws() {
+    let member = json!({"leaderworkerset.sigs.k8s.io/name": "x"});
+    for (labels, expected) in [(member, "429"), (json!({}), "allowed")] {
+        let pod = json!({"metadata": {"namespace": "ns", "name": "x-0-1", "labels": labels}});
+        let fixture = Fixture::new(pod, |_| Decision::Uncached);
+        assert_eq!(fixture.evict(TOKEN, json!({})).await, expected, "{labels}");
+    }
+}
+
+#[tokio::test]
+async fn leader_is_not_evicted_while_its_eviction_or_too_many_others_are_in_flight() {
+    let others = |namespace: &str| {
+        let names = (0..MAX_REQUESTS_PER_NAMESPACE).map(|index| format!("other-{index}"));
+        names.map(|name| ObjectKey::new(namespace, &name)).collect()
+    };
+    for (in_flight, evictions) in [
+        (BTreeSet::from([ObjectKey::new("ns", "x-0")]), 0),
+        (others("ns"), 0),
+        (others("other"), 1),
+    ] {
+        let fixture = Fixture::new(Value::Null, evict_leader);
+        *fixture.evictions.in_flight.lock() = in_flight;
+        assert_eq!(fixture.evict(TOKEN, json!({})).await, "429");
+        assert_eq!(fixture.paths().len(), evictions);
+    }
+}
