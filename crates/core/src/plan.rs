@@ -482,3 +482,13 @@ pub struct PlanError {
     /// The retry delay, or `None` for exponential backoff.
     pub retry_after: Option<Duration>,
 }
+
+impl PlanError {
+    /// Creates an error that is retried with the work queue's backoff.
+    pub fn new(message: String) -> Self {
+        Self {
+            message,
+            retry_after: None,
+        }
+    }
+}

@@ -23,5 +23,5 @@ pub use self::native::parent::Parent;
 pub(crate) use self::native::parent::TemplateSource;
 pub(crate) use self::native::pod_groups::DesiredPodGroup;
 pub use self::native::templates::Template;
-pub(crate) use self::plan::{GangReadiness, GroupInput, LwsInput, Ordinals};
+pub(crate) use self::plan::{GangReadiness, GroupGangPlan, GroupInput, LwsInput, Ordinals};
 pub use self::snapshot::GangSnapshot;

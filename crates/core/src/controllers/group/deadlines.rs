@@ -2,30 +2,27 @@
 //!
 //! Both use the pod condition `ContainersReady`. `Ready` also depends on readiness gates and the
 //! node's heartbeat, so with it a control plane outage could cause every group to be recreated.
-//!
-//! A node is *lost* if it is not Ready or was deleted.
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
-use super::failure::{FailureKind, PodFailure};
-use super::{Group, due_or_requeue, steps};
+use super::context::Group;
+use super::detect::{FailureKind, PodFailure};
+use super::steps;
+use super::timers::Timers;
 use crate::model::{Kind, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Plan, Reason, Step};
+use crate::plan::{Reason, Step};
 
 /// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
 /// deadline expires.
-pub(super) fn check<'a>(
-    group: &Group<'a>,
-    now: Timestamp,
-    plan: &mut Plan,
-) -> Option<PodFailure<'a>> {
-    let policy = group
-        .policy()
-        .filter(|policy| !awaits_node(group, policy))?;
+pub(super) fn exceeded<'a>(group: &Group<'a>, timers: &mut Timers) -> Option<PodFailure<'a>> {
+    let policy = group.policy()?;
+    if awaits_node(group, policy) {
+        return None;
+    }
     let unready = group.members().filter(|pod| !pod.containers_ready);
     let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
     let unready_since = pod.conditions.containers_unready_since();
@@ -39,8 +36,10 @@ pub(super) fn check<'a>(
         let seconds = policy.startup_deadline_seconds?;
         (FailureKind::StartupDeadline, seconds, start)
     };
-    let delay = SignedDuration::from_secs(seconds.into());
-    due_or_requeue(start, delay, now, plan).then(|| PodFailure::new(pod, kind))
+    if !timers.has_expired(start, SignedDuration::from_secs(seconds.into())) {
+        return None;
+    }
+    Some(PodFailure::new(pod, kind))
 }
 
 /// Returns whether the group has a lost node and either `nodeLost` handles it or most of the
@@ -81,11 +80,17 @@ pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
         && !was_ready(leader)
         && is_complete(group)
         && group.members().all(|pod| pod.containers_ready);
-    is_due.then(|| {
-        let uid = leader.meta.uid.as_str().to_owned();
-        let body = MetadataPatch::annotation(annotation::GROUP_WAS_READY, Some(uid)).body();
-        steps::patch(Kind::Pod, &leader.meta, body, Reason::StartupCompleted)
-    })
+    if !is_due {
+        return None;
+    }
+    let uid = leader.meta.uid.as_str().to_owned();
+    let body = MetadataPatch::annotation(annotation::GROUP_WAS_READY, Some(uid)).body();
+    Some(steps::patch(
+        Kind::Pod,
+        &leader.meta,
+        body,
+        Reason::StartupCompleted,
+    ))
 }
 
 fn was_ready(leader: &Pod) -> bool {

@@ -3,7 +3,8 @@
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 use lws_api::names::annotation;
 
-use super::{Group, steps};
+use super::context::Group;
+use super::steps;
 use crate::model::{Pod, Restart};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;

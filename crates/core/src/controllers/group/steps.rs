@@ -6,16 +6,19 @@ use serde_json::Value;
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
 
-/// Deletes a pod with foreground propagation.
-pub(super) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
-    let intent = Intent::Delete {
+/// Deletes a pod. Without `grace_period_seconds`, the one in its spec applies.
+pub(super) fn delete_pod(
+    pod: &Pod,
+    propagation: Propagation,
+    grace_period_seconds: Option<u32>,
+) -> Intent {
+    Intent::Delete {
         target: target(Kind::Pod, &pod.meta),
         uid: pod.meta.uid.clone(),
         resource_version: None,
-        propagation: Propagation::Foreground,
-        grace_period_seconds: None,
-    };
-    Step::new(reason, intent)
+        propagation,
+        grace_period_seconds,
+    }
 }
 
 /// Deletes a StatefulSet with foreground propagation, unless it has changed. It may have been

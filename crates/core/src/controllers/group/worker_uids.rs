@@ -5,7 +5,8 @@
 
 use lws_api::names::{annotation, label};
 
-use super::{Group, failure, steps};
+use super::context::Group;
+use super::steps;
 use crate::model::identity::sha256_hex;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::{Phase, Pod};
@@ -53,9 +54,7 @@ impl<'a> WorkerRecord<'a> {
 /// Returns the patch that records the workers of a complete group that has no record yet.
 pub(super) fn record(group: &Group<'_>) -> Option<Step> {
     let leader = group.leader;
-    if !group.spec.leader_worker_template.recreates_groups()
-        || WorkerRecord::parse(leader).is_some()
-    {
+    if !group.recreates_on_failure() || WorkerRecord::parse(leader).is_some() {
         return None;
     }
     let size = group.annotated_size(leader);
@@ -66,7 +65,7 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
         return None;
     }
     let started = group.members().all(|pod| pod.phase != Phase::Pending);
-    if !started && failure::waits_for_start(group) {
+    if !started && group.waits_for_start() {
         return None;
     }
     let revision = leader.meta.label(label::REVISION);

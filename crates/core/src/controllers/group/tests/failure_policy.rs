@@ -13,7 +13,7 @@ use super::fixture::{
     unknown_restart_policy,
 };
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::controllers::group::decision::Decision;
+use crate::controllers::group::recorded_failure::RecordedFailure;
 use crate::model::Kind;
 use crate::plan::Intent;
 
@@ -68,7 +68,7 @@ fn evict(fixture: &mut Fixture, pod: &str) {
 /// Reconciles group 0 and returns the action that is stored on its leader.
 fn decide(fixture: &mut Fixture) -> Option<FailureAction> {
     fixture.reconcile("x-0");
-    Decision::read(&fixture.snapshot("x-0").leader.unwrap()).map(|decision| decision.action)
+    RecordedFailure::read(&fixture.snapshot("x-0").leader.unwrap()).map(|decision| decision.action)
 }
 
 /// Returns the name and the grace period in seconds of each deletion.

@@ -1,52 +1,43 @@
 //! The per-group headless Service of `subdomainPolicy: UniquePerReplica`.
-//!
-//! [`Ownership`] defines when an existing Service is owned, leftover or foreign.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
 
-use super::workers::missing_address_error;
-use super::{Group, name_conflict, requeue};
+use super::obstacle::{Obstacle, check_child_name};
+use crate::controllers::group::context::Group;
+use crate::controllers::group::timers::Timers;
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Step};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::service::{repair, replica_selector, replica_service};
 
-/// Creates or repairs the Service. Returns `Break` if it is unusable, because the workers could not
-/// resolve their leader.
-pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+/// Creates or repairs the Service. Fails if it is unusable, because the workers could not resolve
+/// their leader.
+pub(super) fn ensure(group: &Group<'_>, timers: &mut Timers) -> Result<Option<Step>, Obstacle> {
     match group.spec.subdomain_policy() {
-        SubdomainPolicy::Shared => return ControlFlow::Continue(()),
+        SubdomainPolicy::Shared => return Ok(None),
         SubdomainPolicy::UniquePerReplica => {}
     }
     if group.leader.subdomain.is_empty() {
-        plan.errors.push(missing_address_error(group.leader));
-        return ControlFlow::Break(());
+        return Err(Obstacle::missing_address(group.leader));
     }
     let Some(service) = &group.snapshot.service else {
-        group.check_child_name("subdomain", &group.leader.subdomain, plan)?;
-        plan.steps.push(create(group));
-        return ControlFlow::Continue(());
+        check_child_name(group, "subdomain", &group.leader.subdomain)?;
+        return Ok(Some(create(group)));
     };
     match classify(&service.meta, &group.controller()) {
-        Ownership::Owned if !service.meta.is_terminating() => {
-            plan.steps.extend(repair_step(group, service));
-            ControlFlow::Continue(())
-        }
+        Ownership::Owned if !service.meta.is_terminating() => Ok(repair_step(group, service)),
         Ownership::Owned | Ownership::Leftover => {
-            requeue(plan, Duration::from_secs(1));
-            ControlFlow::Break(())
+            timers.requeue(Duration::from_secs(1));
+            Err(Obstacle::Pending)
         }
-        Ownership::Foreign => {
-            let message = conflict_message(group);
-            plan.events.push(failure(group).with_cause(&message));
-            plan.errors.push(name_conflict(message));
-            ControlFlow::Break(())
-        }
+        Ownership::Foreign => Err(Obstacle::NameConflict {
+            failure: Box::new(failure(group)),
+            message: conflict_message(group),
+        }),
     }
 }
 

@@ -4,7 +4,7 @@
 //! created immediately, the StatefulSet controller would hit name conflicts and back off, which
 //! stalls large rollouts.
 
-use super::Group;
+use crate::controllers::group::context::Group;
 use crate::model::Pod;
 
 /// The availability of a group's worker names.

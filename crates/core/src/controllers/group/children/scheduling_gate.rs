@@ -1,41 +1,37 @@
 //! Keeps the scheduling gate of a leader with `groupIdentity: Ordinal` until the previous group
 //! with its index is gone, so that the two do not compete for capacity.
-//!
-//! A *leftover* StatefulSet is terminating or belongs to a previous leader of the same name.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::annotation;
 
-use super::{Group, requeue};
+use super::obstacle::Obstacle;
+use crate::controllers::group::context::Group;
+use crate::controllers::group::timers::Timers;
 use crate::model::membership::is_worker;
 use crate::model::{Pod, StatefulSet};
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Plan, scheduling_gate};
+use crate::plan::{Step, scheduling_gate};
 
-/// Removes the leader's scheduling gate, or returns `Break` if it must stay. A gated leader gets no
-/// workers.
-pub(super) fn remove_gate(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+/// Removes the leader's scheduling gate if it has one. Fails while the gate must stay, because a
+/// gated leader gets no workers.
+pub(super) fn remove(group: &Group<'_>, timers: &mut Timers) -> Result<Option<Step>, Obstacle> {
     let leader = group.leader;
     if !leader.is_gated() {
-        return ControlFlow::Continue(());
+        return Ok(None);
     }
     match group.lws.spec.group_identity() {
         GroupIdentity::Ordinal => {}
         // The LeaderWorkerSet controller removes these gates, because it must consider all groups.
-        GroupIdentity::Hash => return ControlFlow::Break(()),
+        GroupIdentity::Hash => return Err(Obstacle::Pending),
     }
     if has_predecessor(group) {
-        plan.events
-            .push(scheduling_gate::deferred(group.lws, leader, 1));
-        requeue(plan, Duration::from_secs(10));
-        return ControlFlow::Break(());
+        timers.requeue(Duration::from_secs(10));
+        let event = scheduling_gate::deferred(group.lws, leader, 1);
+        return Err(Obstacle::Event(Box::new(event)));
     }
-    plan.steps
-        .push(scheduling_gate::remove_gate(group.lws, leader));
-    ControlFlow::Continue(())
+    Ok(Some(scheduling_gate::remove_gate(group.lws, leader)))
 }
 
 /// Returns whether workers of an earlier leader exist, or a StatefulSet that can create them.

@@ -1,20 +1,17 @@
 //! Detects the failure, if any, that requires a group to be recreated.
 //!
-//! The restart policy is that of the group's revision. The caller has already handled terminating
-//! leaders, and [`super::restart`] applies `maxGroupRestarts` and the backoff afterwards.
-//!
-//! A *tombstone* is the last observed state of a deleted worker pod.
+//! The restart policy is that of the group's revision.
 
 use std::cmp::Reverse;
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
-use lws_api::leaderworkerset::RestartPolicy;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
+use super::context::Group;
+use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::worker_uids::WorkerRecord;
-use super::{Group, error, rules};
 use crate::cache::{Tombstone, leader_name};
 use crate::model::{Lws, Phase, Pod, Restart, Uid};
 use crate::plan::events::{Action, Event};
@@ -52,7 +49,10 @@ impl<'a> PodFailure<'a> {
     }
 
     fn restarted(group: &Group<'_>, pod: &'a Pod) -> Option<Self> {
-        let (action, restart) = rules::worst_restart(group, pod).filter(|_| pod.has_restarted())?;
+        if !pod.has_restarted() {
+            return None;
+        }
+        let (action, restart) = rules::worst_restart(group, pod)?;
         Some(Self {
             pod,
             kind: FailureKind::Restarted,
@@ -110,7 +110,7 @@ pub(super) struct Detection<'a> {
 /// selects one failure. Recreating the group resolves the other failures too.
 pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
-    if !group.spec.leader_worker_template.recreates_groups() {
+    if !group.recreates_on_failure() {
         detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
         return detection;
     }
@@ -121,12 +121,13 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let record = WorkerRecord::parse(group.leader);
     let has_started = record.is_some_and(|record| record.started);
     let has_lost_worker = record.is_some_and(|record| !record.is_intact(group));
-    let is_starting = |pod: &Pod| waits_for_start(group) && !has_started && is_pending(group, pod);
-    let (postponed, mut failures): (Vec<_>, Vec<_>) =
-        existing_pod_failures(group).partition(|failed| is_starting(failed.pod));
+    let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
+    let (postponed, mut failures): (Vec<_>, Vec<_>) = existing_pod_failures(group)
+        .into_iter()
+        .partition(|failed| is_starting(failed.pod));
     detection.needs_recheck = !postponed.is_empty();
     // A newly elected manager can still hold tombstones from before the group started.
-    let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
+    let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
         if belongs_to_group(group, tombstone) && !deleted_before_start {
@@ -169,33 +170,33 @@ pub(super) fn unschedulable_member(group: &Group<'_>) -> Option<Event> {
 /// Returns an error for each failed worker whose leader cannot be determined. Such pods were
 /// created by hand and have no revision, so the restart policy of the current spec applies.
 pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<PlanError> {
-    let failed = snapshot
+    if !lws.spec.leader_worker_template.recreates_groups() {
+        return Vec::new();
+    }
+    snapshot
         .workers
         .iter()
-        .filter(|pod| has_failed(pod) && leader_name(pod).is_none());
-    failed
-        .filter(|_| lws.spec.leader_worker_template.recreates_groups())
-        .map(|pod| error(format!("parsing pod name for pod {}", pod.key().name)))
+        .filter(|pod| has_failed(pod) && leader_name(pod).is_none())
+        .map(|pod| PlanError::new(format!("parsing pod name for pod {}", pod.key().name)))
         .collect()
 }
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
 /// termination would recreate every replacement group.
-fn existing_pod_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailure<'a>> {
+fn existing_pod_failures<'a>(group: &Group<'a>) -> Vec<PodFailure<'a>> {
     let workers = group
         .snapshot
         .workers
         .iter()
         .filter(|pod| group.has_worker(pod));
-    std::iter::once(group.leader)
-        .chain(workers)
-        .flat_map(|pod| {
-            let deleted = pod
-                .meta
-                .is_terminating()
-                .then(|| PodFailure::deleted(group, pod));
-            deleted.into_iter().chain(PodFailure::restarted(group, pod))
-        })
+    let mut failures = Vec::new();
+    for pod in std::iter::once(group.leader).chain(workers) {
+        if pod.meta.is_terminating() {
+            failures.push(PodFailure::deleted(group, pod));
+        }
+        failures.extend(PodFailure::restarted(group, pod));
+    }
+    failures
 }
 
 /// Selects the failure to act on: the one with the most severe action, and of those the earliest.
@@ -232,13 +233,6 @@ fn has_failed(pod: &Pod) -> bool {
     pod.meta.is_terminating() || pod.has_restarted()
 }
 
-/// Returns whether failures only count once every pod of the group has started.
-pub(super) fn waits_for_start(group: &Group<'_>) -> bool {
-    let annotations = &group.lws.meta.annotations;
-    group.spec.leader_worker_template.restart_policy() == RestartPolicy::RecreateGroupAfterStart
-        || annotations.get(annotation::RECREATE_AFTER_START).is_some()
-}
-
 /// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
 /// unless a pod of the same name has replaced it.
 fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
@@ -267,8 +261,10 @@ impl Cause {
             FailureKind::RecreatePending => CauseEvent::BackoffEnded,
             FailureKind::WorkerLost => CauseEvent::WorkerLost,
         };
-        let is_disrupted = matches!(event, CauseEvent::Disrupted(_));
-        let container = failed.restart.filter(|_| !is_disrupted).cloned();
+        let container = match event {
+            CauseEvent::Disrupted(_) => None,
+            _ => failed.restart.cloned(),
+        };
         Self {
             pod: pod.key().name.clone(),
             node: pod.node.clone(),

@@ -9,45 +9,53 @@ use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
 use serde_json::json;
 
-use super::{Group, GroupSnapshot, node_loss, steps, workers};
+use super::context::Group;
+use super::node_loss::LostPod;
+use super::snapshot::GroupSnapshot;
+use super::steps;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
-use crate::plan::{Intent, Plan, Reason, Step, Subresource};
+use crate::plan::{Intent, Reason, Step, Subresource};
 
-/// Updates the conditions that differ from the readiness of the group.
-pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
+/// Updates the conditions that differ from the readiness of the group. `creates_workers` says
+/// whether the same reconcile creates the worker StatefulSet.
+pub(super) fn sync(group: &Group<'_>, creates_workers: bool, now: Timestamp) -> Vec<Step> {
     let (snapshot, leader) = (group.snapshot, group.leader);
     let sts = snapshot.owned_worker_sts();
     if !can_serve(snapshot) {
+        let mut steps = close_if_broken(snapshot, now);
         // An absent condition also closes the gate, so only the leader gets an initial value. With
         // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove
         // the scheduling gate and so change the resourceVersion.
-        let has_workers = sts.is_some() || (leader.is_hash() && workers::creates_sts(plan));
-        mark_unready_if_broken(snapshot, now, plan);
+        let has_workers = sts.is_some() || (leader.is_hash() && creates_workers);
         if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
-            plan.steps.push(set_condition(leader, false, now));
+            steps.push(set_condition(leader, false, now));
         }
-        return;
+        return steps;
     }
     // The workers of a previous leader have the same names, so only owned ones can open a gate. An
     // open gate does not depend on owners, which may be uncached or awaiting adoption.
     let is_owned = |pod: &Pod| sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
-    if named_workers(snapshot).all(is_owned) {
-        // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
-        // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
-        // until the workers are ready.
-        let is_updated = sts.is_none_or(StatefulSet::has_one_revision);
-        let pods = named_workers(snapshot).chain(is_updated.then_some(leader.as_ref()));
-        let closed = pods.filter(|pod| pod.has_group_gate && pod.group_ready != Some(true));
-        plan.steps
-            .extend(closed.map(|pod| set_condition(pod, true, now)));
+    if !named_workers(snapshot).all(is_owned) {
+        return Vec::new();
     }
+    // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
+    // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
+    // until the workers are ready.
+    let mut pods: Vec<&Pod> = named_workers(snapshot).collect();
+    if sts.is_none_or(StatefulSet::has_one_revision) {
+        pods.push(leader);
+    }
+    pods.into_iter()
+        .filter(|pod| pod.has_group_gate && pod.group_ready != Some(true))
+        .map(|pod| set_condition(pod, true, now))
+        .collect()
 }
 
 /// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
-pub(super) fn mark_unready_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
+pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp) -> Vec<Step> {
     let Some(lws) = snapshot.owning_lws() else {
-        return;
+        return Vec::new();
     };
     // A terminating pod has already left the endpoints.
     let open: Vec<_> = snapshot
@@ -56,11 +64,12 @@ pub(super) fn mark_unready_if_broken(snapshot: &GroupSnapshot, now: Timestamp, p
         .filter(|pod| !pod.meta.is_terminating())
         .filter(|pod| is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
         .collect();
-    if !open.is_empty() && !can_serve(snapshot) {
-        plan.steps.extend(verify_unready(snapshot, &open));
-        plan.steps
-            .extend(open.iter().map(|pod| set_condition(pod, false, now)));
+    if open.is_empty() || can_serve(snapshot) {
+        return Vec::new();
     }
+    let mut steps = Vec::from_iter(verify_unready(snapshot, &open));
+    steps.extend(open.iter().map(|pod| set_condition(pod, false, now)));
+    steps
 }
 
 /// Returns whether every member exists and can serve.
@@ -104,11 +113,15 @@ fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
         return None;
     }
     let Some(unready) = members().find(|pod| !is_running_and_ready(pod)) else {
-        return members().find_map(|pod| node_loss::verify_node(snapshot, pod));
+        let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
+        return Some(lost.verify_node());
     };
     // The first write already has a precondition on its own pod.
+    if open.first()?.key() == unready.key() {
+        return None;
+    }
     let intent = Intent::assert_unchanged(Kind::Pod, &unready.meta, Subresource::None);
-    (open.first()?.key() != unready.key()).then(|| Step::new(Reason::WorkersUnready, intent))
+    Some(Step::new(Reason::WorkersUnready, intent))
 }
 
 fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
@@ -118,7 +131,11 @@ fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
         ("False", "WorkerStatefulSetNotReady")
     };
     // A stale snapshot must not mark a serving group as unready.
-    let resource_version = (!is_ready).then(|| pod.meta.resource_version.clone());
+    let resource_version = if is_ready {
+        None
+    } else {
+        Some(pod.meta.resource_version.clone())
+    };
     let intent = Intent::SetCondition {
         target: steps::pod(pod),
         uid: pod.meta.uid.clone(),

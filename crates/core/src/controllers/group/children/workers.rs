@@ -1,8 +1,5 @@
 //! Creates the worker StatefulSet of a group.
-//!
-//! [`Ownership`] defines when an existing StatefulSet is owned, leftover or foreign.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,80 +8,95 @@ use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
 use super::name_conflicts::{NameAvailability, check_worker_names};
-use super::{Group, error, name_conflict, placement, requeue, scheduling};
-use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Target};
+use super::obstacle::{Obstacle, check_child_name};
+use super::{placement, pod_groups};
+use crate::controllers::group::context::Group;
+use crate::controllers::group::timers::Timers;
+use crate::model::{Kind, ObjectKey, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, Plan, PlanError, Reason, Step};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
-/// Returns `Break` if the leader is really a worker. If the cluster ignores `spec.ordinals.start`
-/// of StatefulSets, the first worker gets index 0, looks like a leader, and would start an endless
+/// What the worker StatefulSet of a group needs.
+pub(in crate::controllers::group) enum Workers {
+    /// The Service, a PodGroup or the leader's scheduling gate is in the way.
+    Unprepared(Obstacle),
+    /// The prerequisites are met, but the StatefulSet cannot be created yet.
+    Blocked(Obstacle),
+    Create(Box<Step>),
+    /// The StatefulSet exists, or the group needs none. An existing one is never updated, because a
+    /// rollout replaces the whole group.
+    Unchanged,
+    /// The StatefulSet exists, and its pods wait in another gang than their leader.
+    InAnotherGang,
+}
+
+impl Workers {
+    pub(in crate::controllers::group) fn is_created_now(&self) -> bool {
+        matches!(self, Self::Create(_))
+    }
+}
+
+/// Fails if the leader is really a worker. If the cluster ignores `spec.ordinals.start` of
+/// StatefulSets, the first worker gets index 0, looks like a leader, and would start an endless
 /// chain of StatefulSets.
-pub(super) fn check_not_a_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+pub(super) fn check_not_a_worker(group: &Group<'_>) -> Result<(), Obstacle> {
     if group
         .leader
         .meta
         .annotation(annotation::LEADER_NAME)
         .is_empty()
     {
-        return ControlFlow::Continue(());
+        return Ok(());
     }
     // The wording is that of the upstream Go controller.
-    plan.events.push(group.failed_create(format!(
+    Err(Obstacle::Event(Box::new(group.failed_create(format!(
         "leader pod {} contains mistake annotation '{}': requires Kubernetes ≥v1.27 or v1.26 with StatefulSetStartOrdinal feature",
         group.leader.key(),
         annotation::LEADER_NAME
-    )));
-    ControlFlow::Break(())
+    )))))
 }
 
-/// Creates the worker StatefulSet once its preconditions hold. An existing one is never updated,
-/// because a rollout replaces the whole group.
-pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> ControlFlow<()> {
-    if group.size() == 1 || waits_for_leader(group) {
-        return ControlFlow::Break(());
+/// Decides what the worker StatefulSet needs, once its prerequisites are met.
+pub(super) fn assess(group: &Group<'_>, timers: &mut Timers) -> Result<Workers, Obstacle> {
+    if group.size() == 1 {
+        return Ok(Workers::Unchanged);
+    }
+    if waits_for_leader(group) {
+        return Err(Obstacle::Pending);
     }
     if let Some(sts) = &group.snapshot.worker_sts {
-        return check_existing(group, sts, plan);
+        return assess_existing(group, sts, timers);
     }
     // Workers must match their leader's revision, so the current template cannot be used instead.
     if group.snapshot.revision.is_none() {
-        requeue(plan, RETRY_DELAY);
-        return ControlFlow::Break(());
+        timers.requeue(RETRY_DELAY);
+        return Err(Obstacle::Pending);
     }
     if group.leader.hostname.is_empty() || group.leader.subdomain.is_empty() {
-        plan.errors.push(missing_address_error(group.leader));
-        return ControlFlow::Break(());
+        return Err(Obstacle::missing_address(group.leader));
     }
-    group.check_child_name("hostname", &group.leader.hostname, plan)?;
-    let topology = placement::topology(group, plan)?;
+    check_child_name(group, "hostname", &group.leader.hostname)?;
+    let topology = placement::topology(group)?;
     match check_worker_names(group) {
-        NameAvailability::Free => match recreate_delay(group, now) {
-            Some(remaining) => requeue(plan, remaining),
-            None => plan.steps.push(create(group, topology)),
-        },
-        NameAvailability::AwaitingDeletion => {}
+        NameAvailability::Free => {}
+        NameAvailability::AwaitingDeletion => return Err(Obstacle::Pending),
         NameAvailability::Foreign(pod) => {
             let sts = worker_sts_name(group.leader);
-            report_conflict(
-                group,
-                format!("pod {} is not controlled by statefulset {sts}", pod.key()),
-                plan,
-            );
+            let message = format!("pod {} is not controlled by statefulset {sts}", pod.key());
+            return Err(name_conflict(group, message));
         }
     }
-    ControlFlow::Continue(())
-}
-
-/// Returns whether `plan` creates a worker StatefulSet.
-pub(super) fn creates_sts(plan: &Plan) -> bool {
-    let mut steps = plan.steps.iter();
-    steps.any(|step| step.reason == Reason::WorkerStsMissing)
+    if let Some(remaining) = recreate_delay(group, timers.now) {
+        timers.requeue(remaining);
+        return Err(Obstacle::Pending);
+    }
+    Ok(Workers::Create(Box::new(create(group, topology))))
 }
 
 /// Returns the remaining delay before a deleted worker StatefulSet is recreated.
@@ -111,23 +123,33 @@ fn waits_for_leader(group: &Group<'_>) -> bool {
 }
 
 /// Checks the existing StatefulSet that has the desired name.
-fn check_existing(group: &Group<'_>, sts: &StatefulSet, plan: &mut Plan) -> ControlFlow<()> {
+fn assess_existing(
+    group: &Group<'_>,
+    sts: &StatefulSet,
+    timers: &mut Timers,
+) -> Result<Workers, Obstacle> {
     match classify(&sts.meta, &group.controller()) {
-        Ownership::Owned => scheduling::recreate_if_split(group, sts, plan),
-        Ownership::Leftover => requeue(plan, RETRY_DELAY),
-        Ownership::Foreign => report_conflict(group, conflict_message(group), plan),
+        Ownership::Owned if pod_groups::waits_in_another_gang(group, sts) => {
+            Ok(Workers::InAnotherGang)
+        }
+        Ownership::Owned => Ok(Workers::Unchanged),
+        Ownership::Leftover => {
+            timers.requeue(RETRY_DELAY);
+            Err(Obstacle::Pending)
+        }
+        Ownership::Foreign => Err(name_conflict(group, conflict_message(group))),
     }
-    ControlFlow::Break(())
 }
 
-/// Reports that an object with another owner has a required name.
-fn report_conflict(group: &Group<'_>, message: String, plan: &mut Plan) {
-    plan.events.push(failure(group).with_cause(&message));
-    plan.errors.push(name_conflict(message));
+fn name_conflict(group: &Group<'_>, message: String) -> Obstacle {
+    Obstacle::NameConflict {
+        failure: Box::new(failure(group)),
+        message,
+    }
 }
 
 fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
-    let pod_group = scheduling::worker_pod_group(group);
+    let pod_group = pod_groups::worker_pod_group(group);
     let template = WorkerSts {
         lws: group.lws,
         spec: &group.spec,
@@ -171,12 +193,4 @@ fn conflict_message(group: &Group<'_>) -> String {
         key(group),
         group.leader.key().name
     )
-}
-
-/// Builds the error for a leader without a DNS name.
-pub(super) fn missing_address_error(leader: &Pod) -> PlanError {
-    error(format!(
-        "leader pod {} has no hostname or subdomain",
-        leader.key()
-    ))
 }

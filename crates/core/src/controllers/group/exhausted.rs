@@ -1,35 +1,86 @@
-//! Terminates, retains and releases groups that exhausted their restart budget.
-//!
-//! A finalizer retains the terminated pods. They use no resources, but block a replacement until
-//! the user requests recovery, or a rollout or scale-down removes the group.
-//!
-//! The *restart budget* is `maxGroupRestarts`. To *release* a pod is to remove that finalizer. The
-//! *leader workload* is the StatefulSet or Deployment that runs the leader pods.
+//! Stops, retains and releases the groups that may not be recreated any more.
 
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::json;
 
-use super::decision::Decision;
+use super::context::Group;
+use super::recorded_failure::RecordedFailure;
 use super::snapshot::GroupSnapshot;
-use super::{Group, error, steps};
+use super::{recreate, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet};
 use crate::plan::events::Action;
 use crate::plan::{Cause, PlanError, Reason, Step};
 
+/// What an exhausted group needs.
+///
+/// A group is *exhausted* once it has failed with none of its `maxGroupRestarts` left, or has
+/// matched a `FailGroup` rule. Its pods are deleted, but a finalizer *retains* their objects. They
+/// use no resources and block a replacement until they are *released*, which removes the finalizer.
+pub(super) enum Exhausted<'a> {
+    /// The leader is marked but not deleted, because [`stop`] was interrupted.
+    FinishStopping,
+    /// The user requested recovery, or a rollout or scale-down removes the group.
+    Release {
+        /// The restart counts without that of the group, unless they stay as they are.
+        counts: Option<RestartCounts>,
+        retained: Vec<&'a Pod>,
+    },
+}
+
+/// Decides what an exhausted group needs, if anything. If the leader workload no longer owns the
+/// leader, the group can be released but is never deleted.
+pub(super) fn assess<'a>(group: &Group<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
+    let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
+    let release = |counts: Option<RestartCounts>| {
+        let retained = retained_pods(snapshot);
+        if counts.is_none() && retained.is_empty() {
+            return None;
+        }
+        Some(Exhausted::Release { counts, retained })
+    };
+    if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
+        return Ok(match lws.spec.group_identity() {
+            // The LeaderWorkerSet controller prunes the restart count.
+            GroupIdentity::Ordinal => release(None),
+            // Clear the restart count, which a later leader would inherit. Malformed counts must
+            // not block the release.
+            GroupIdentity::Hash => release(cleared_counts(lws, leader).unwrap_or_default()),
+        });
+    }
+    let is_terminating = leader.meta.is_terminating();
+    if is_terminating && leader.meta.annotation(annotation::RECOVER) == "true" {
+        return Ok(release(cleared_counts(lws, leader)?));
+    }
+    if !is_terminating && snapshot.is_leader_owned(lws) {
+        return Ok(Some(Exhausted::FinishStopping));
+    }
+    Ok(None)
+}
+
+/// Returns the restart counts without that of the leader's group, or `None` if it has none.
+fn cleared_counts(lws: &Lws, leader: &Pod) -> Result<Option<RestartCounts>, PlanError> {
+    let mut counts = counts(lws, leader)?;
+    let revision = leader.meta.label(label::REVISION);
+    if !counts.clear(revision, leader.meta.label(label::GROUP_INDEX)) {
+        return Ok(None);
+    }
+    Ok(Some(counts))
+}
+
 /// Parses the restart counts. `leader` is only used in the error message.
 pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
     let context = "reading persisted group restart count";
     RestartCounts::from_lws(lws)
-        .map_err(|cause| error(format!("{context} for {}: {cause}", leader.key().name)))
+        .map_err(|cause| PlanError::new(format!("{context} for {}: {cause}", leader.key().name)))
 }
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed.
-pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
+pub(super) fn stop(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
     steps.extend(
@@ -40,7 +91,7 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
                 steps::patch_pod(pod, body, Reason::BudgetExhausted)
             }),
     );
-    let summary = match Decision::read(leader).map(|decision| decision.action) {
+    let summary = match RecordedFailure::read(leader).map(|recorded| recorded.action) {
         Some(FailureAction::FailGroup) => "A FailGroup rule matched",
         _ => "Restart budget exhausted",
     };
@@ -49,11 +100,12 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
         group.index()
     );
     let event = group.warning("ReplicaRestartBudgetExceeded", Action::Delete, note);
-    steps.push(
-        steps::delete_pod(leader, Reason::BudgetExhausted)
-            .event_on_success(event)
-            .caused_by(cause),
-    );
+    steps.extend(recreate::delete_group(
+        group,
+        Reason::BudgetExhausted,
+        event,
+        cause,
+    ));
     steps
 }
 
@@ -91,27 +143,36 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
         .filter(move |pod: &&Pod| pod.meta.label(label::REVISION) == revision)
 }
 
-/// Removes the finalizers. The leader is last, or its replacement would start while the old workers
-/// still hold their names.
-pub(super) fn release(snapshot: &GroupSnapshot) -> Vec<Step> {
-    let Some(leader) = &snapshot.leader else {
-        return snapshot.pods().filter_map(release_pod).collect();
+/// Returns the pods to release. The leader is last, or its replacement would start while the old
+/// workers still hold their names.
+pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
+    let Some(leader) = snapshot.leader.as_deref() else {
+        return snapshot.pods().filter(|pod| is_retained(pod)).collect();
     };
-    let workers = members(snapshot, leader).filter(|pod| pod.meta.uid != leader.meta.uid);
-    workers
-        .filter_map(release_pod)
-        .chain(release_pod(leader))
+    members(snapshot, leader)
+        .filter(|pod| pod.meta.uid != leader.meta.uid)
+        .chain([leader])
+        .filter(|pod| is_retained(pod))
         .collect()
 }
 
-/// Releases retained pods that have no exhausted leader, for example because a user removed the
+/// Returns the retained pods that have no exhausted leader, for example because a user removed the
 /// leader's finalizers. They could never be recovered, and would block the replacement group.
-pub(super) fn release_abandoned(snapshot: &GroupSnapshot) -> Vec<Step> {
+pub(super) fn abandoned_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     if snapshot.leader.as_deref().is_some_and(Pod::is_exhausted) {
         return Vec::new();
     }
-    let pods = snapshot.workers.iter().chain(&snapshot.leader);
-    pods.filter_map(|pod| release_pod(pod)).collect()
+    snapshot
+        .workers
+        .iter()
+        .chain(&snapshot.leader)
+        .map(AsRef::as_ref)
+        .filter(|pod| is_retained(pod))
+        .collect()
+}
+
+fn is_retained(pod: &Pod) -> bool {
+    pod.meta.has_finalizer(BUDGET_FINALIZER)
 }
 
 /// Returns whether the foreground deletion of the leader's workload waits for this group. The
@@ -126,51 +187,16 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     workloads.any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
 }
 
-fn release_pod(pod: &Pod) -> Option<Step> {
-    pod.meta.has_finalizer(BUDGET_FINALIZER).then(|| {
+/// Removes the finalizer and the annotations of an exhausted group from each pod.
+pub(super) fn release(retained: &[&Pod]) -> Vec<Step> {
+    let release_pod = |pod: &&Pod| {
         let body = json!({"metadata": {
             "finalizers": without_budget_finalizer(pod),
             "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
         }});
         steps::patch_pod(pod, body, Reason::GroupReleased)
-    })
-}
-
-/// Plans the next steps for an exhausted group. If the leader workload no longer owns the leader,
-/// the group can be released but is never deleted.
-pub(super) fn reconcile_exhausted(group: &Group<'_>) -> Result<Vec<Step>, PlanError> {
-    let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
-    if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
-        return Ok(match lws.spec.group_identity() {
-            // The LeaderWorkerSet controller prunes the restart count.
-            GroupIdentity::Ordinal => release(snapshot),
-            // Clear the restart count, which a later leader would inherit. Malformed counts must
-            // not block the release.
-            GroupIdentity::Hash => {
-                recover(snapshot, lws, leader).unwrap_or_else(|_| release(snapshot))
-            }
-        });
-    }
-    let is_terminating = leader.meta.is_terminating();
-    if is_terminating && leader.meta.annotation(annotation::RECOVER) == "true" {
-        recover(snapshot, lws, leader)
-    } else if !is_terminating && snapshot.is_leader_owned(lws) {
-        // Resume an interrupted termination.
-        Ok(exhaust(group, None))
-    } else {
-        Ok(Vec::new())
-    }
-}
-
-/// Clears the restart count before releasing the pods, so that the new group starts at 0.
-fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step>, PlanError> {
-    let mut counts = counts(lws, leader)?;
-    let cleared = counts.clear(
-        leader.meta.label(label::REVISION),
-        leader.meta.label(label::GROUP_INDEX),
-    );
-    let clear = cleared.then(|| steps::patch_lws(lws, counts.patch(), Reason::GroupReleased));
-    Ok(clear.into_iter().chain(release(snapshot)).collect())
+    };
+    retained.iter().map(release_pod).collect()
 }
 
 /// Returns whether a scale-down or a rollout requires the group to be removed now.
@@ -207,7 +233,7 @@ fn is_ordinal_group_obsolete(
     leader: &Pod,
 ) -> Result<bool, PlanError> {
     let index = leader.meta.group_index().ok_or_else(|| {
-        error(format!(
+        PlanError::new(format!(
             "parsing group index for pod {}: {:?} is not a valid index",
             leader.key().name,
             leader.meta.label(label::GROUP_INDEX)

@@ -1,0 +1,66 @@
+//! The reasons for which a child of a group cannot be created yet.
+
+use std::time::Duration;
+
+use crate::controllers::group::context::Group;
+use crate::model::Pod;
+use crate::model::membership::is_group_name;
+use crate::plan::events::Event;
+use crate::plan::{Plan, PlanError};
+
+/// The retry interval after a name conflict. The deletion of the other object may not trigger a
+/// reconcile.
+const CONFLICT_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A reason for which a child cannot be created yet, by how it is reported.
+pub(in crate::controllers::group) enum Obstacle {
+    /// A routine wait, which a watch event or a timer ends.
+    Pending,
+    /// A wait that the user should know about.
+    Event(Box<Event>),
+    /// An error that is logged and retried.
+    Error(PlanError),
+    /// An object with another owner has a required name.
+    NameConflict {
+        /// The event for the failed creation, without the cause.
+        failure: Box<Event>,
+        message: String,
+    },
+}
+
+impl Obstacle {
+    pub(super) fn missing_address(leader: &Pod) -> Self {
+        let message = format!("leader pod {} has no hostname or subdomain", leader.key());
+        Self::Error(PlanError::new(message))
+    }
+
+    /// Adds the event and the error that report the obstacle.
+    pub(in crate::controllers::group) fn report(self, plan: &mut Plan) {
+        match self {
+            Self::Pending => {}
+            Self::Event(event) => plan.events.push(*event),
+            Self::Error(error) => plan.errors.push(error),
+            Self::NameConflict { failure, message } => {
+                plan.events.push(failure.with_cause(&message));
+                plan.errors.push(PlanError {
+                    message,
+                    retry_after: Some(CONFLICT_RETRY_INTERVAL),
+                });
+            }
+        }
+    }
+}
+
+/// Fails unless `name` is `<LeaderWorkerSet>-<group index>`.
+///
+/// `name` is the leader's hostname or subdomain, after which the worker StatefulSet or the Service
+/// is named. Without this check, anyone who can create a pod could choose those names.
+pub(super) fn check_child_name(group: &Group<'_>, field: &str, name: &str) -> Result<(), Obstacle> {
+    if is_group_name(name, &group.leader.meta) {
+        return Ok(());
+    }
+    Err(Obstacle::Event(Box::new(group.failed_create(format!(
+        "The {field} {name:?} of leader pod {} is not the name of its group",
+        group.leader.key().name
+    )))))
+}

@@ -1,0 +1,70 @@
+//! The failure that is stored on a leader before the response to it starts.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use lws_api::failure::FailureAction;
+use lws_api::names::annotation;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::context::Group;
+use super::detect::{FailureKind, PodFailure};
+use super::steps;
+use crate::model::{Kind, Pod};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::{Cause, Intent, Reason, Step, Subresource};
+
+/// The content of the leader's `group-failure` annotation: a failure, and the action that
+/// `failurePolicy` selected for it.
+///
+/// The action can take many writes, and they delete the pods whose status shows the failure. With
+/// this record, any later reconcile can carry it out, even after another manager has taken over.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct RecordedFailure {
+    /// The UID of the leader. A copy of the annotation on another pod has no effect.
+    leader: String,
+    pub time: Time,
+    pub action: FailureAction,
+    pub cause: Cause,
+}
+
+impl RecordedFailure {
+    /// Reads the leader's record, unless it is malformed or belongs to another pod.
+    pub(super) fn read(leader: &Pod) -> Option<Self> {
+        let text = leader.meta.annotations.get(annotation::GROUP_FAILURE)?;
+        let record: Self = serde_json::from_str(text).ok()?;
+        if record.leader != leader.meta.uid.as_str() {
+            return None;
+        }
+        Some(record)
+    }
+}
+
+/// Stores a failure on the leader.
+pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp) -> Vec<Step> {
+    let mut steps = Vec::new();
+    // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
+    // The patch of the leader has its own precondition.
+    if matches!(
+        failed.kind,
+        FailureKind::StartupDeadline | FailureKind::UnreadyDeadline
+    ) && !failed.pod.is_leader()
+    {
+        let check = Intent::assert_unchanged(Kind::Pod, &failed.pod.meta, Subresource::None);
+        steps.push(Step::new(Reason::WorkersUnready, check));
+    }
+    let record = json!(RecordedFailure {
+        leader: group.leader.meta.uid.as_str().to_owned(),
+        time: Time(now),
+        action: failed.action,
+        cause: Cause::from_failure(failed),
+    });
+    let body =
+        MetadataPatch::annotation(annotation::GROUP_FAILURE, Some(record.to_string())).body();
+    steps.push(steps::patch_pod(
+        group.leader,
+        body,
+        Reason::FailureRecorded,
+    ));
+    steps
+}

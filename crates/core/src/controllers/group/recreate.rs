@@ -1,0 +1,143 @@
+//! The writes that take a group down. They delete the leader with foreground propagation, which
+//! keeps it until its workers are gone.
+
+use serde_json::json;
+
+use super::context::Group;
+use super::detect::{FailureKind, PodFailure};
+use super::node_loss::LostPod;
+use super::recorded_failure::RecordedFailure;
+use super::steps;
+use crate::model::{Kind, Pod};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Cause, CauseEvent, OnError, Propagation, Reason, Step};
+
+/// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
+pub(super) enum Recreation<'a> {
+    /// A Hash leader is Failed or Succeeded. Its ReplicaSet creates a replacement but never deletes
+    /// the old pod, whose workers would keep running while the replacement keeps its scheduling
+    /// gate.
+    LeaderTerminated,
+    /// A pod is on a lost node.
+    NodeLost(LostPod<'a>),
+    /// The workers join another gang than their leader, as those of earlier versions did.
+    SplitGang,
+}
+
+impl Recreation<'_> {
+    /// Returns the pod failure behind the recreation, if there is one.
+    pub(super) fn cause(&self, group: &Group<'_>) -> Option<Cause> {
+        match self {
+            Self::LeaderTerminated => Some(terminal_cause(group)),
+            Self::NodeLost(lost) => Some(lost.cause()),
+            Self::SplitGang => None,
+        }
+    }
+
+    pub(super) fn steps(&self, group: &Group<'_>) -> Vec<Step> {
+        match self {
+            Self::LeaderTerminated => {
+                after_failure(group, terminal_cause(group), Reason::LeaderTerminated)
+            }
+            Self::NodeLost(lost) => {
+                let mut steps = vec![lost.verify_node()];
+                steps.extend(after_failure(group, lost.cause(), Reason::NodeLost));
+                steps
+            }
+            Self::SplitGang => {
+                let sts = group.snapshot.owned_worker_sts();
+                let note = format!(
+                    "Worker statefulset {} was created by a previous LWS version and its workers do not join the PodGroups of leader pod {}, deleted the leader pod to recreate group {}",
+                    sts.map_or("", |sts| &sts.key().name),
+                    group.leader.key().name,
+                    group.index()
+                );
+                let event = group.event("RecreateGroup", Action::Delete, note);
+                delete_group(group, Reason::GroupSplit, event, None)
+            }
+        }
+    }
+}
+
+fn terminal_cause(group: &Group<'_>) -> Cause {
+    Cause::from_failure(&PodFailure::new(group.leader, FailureKind::Terminal))
+}
+
+/// Recreates a group in which a pod failed.
+pub(super) fn after_failure(group: &Group<'_>, cause: Cause, reason: Reason) -> Vec<Step> {
+    // The note says "Worker pod" even for a failed leader, as in the upstream Go controller,
+    // because users match on that text.
+    let note = format!(
+        "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
+        cause.pod,
+        group.leader.key().name,
+        group.index()
+    );
+    let event = group.event("RecreateGroup", Action::Delete, note);
+    delete_group(group, reason, event, Some(cause))
+}
+
+/// Deletes the leader and records `event`. Every deletion of a live leader is built here.
+///
+/// After a crash, `failurePolicy.terminationGracePeriodSeconds` shortens the grace period of the
+/// pods. A second deletion does not shorten a termination that the kubelet has started, so the
+/// workers are then deleted before their leader, whose deletion starts the garbage collector.
+pub(super) fn delete_group(
+    group: &Group<'_>,
+    reason: Reason,
+    event: Event,
+    cause: Option<Cause>,
+) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let mut leader_grace_period = None;
+    if let Some(seconds) = crash_grace_period(group) {
+        let is_longer =
+            |pod: &Pod| pod.grace_period_seconds > seconds && !pod.meta.is_terminating();
+        let workers: Vec<_> = group
+            .members()
+            .filter(|pod| !pod.is_leader() && is_longer(pod))
+            .collect();
+        if !workers.is_empty() {
+            steps.extend(shorten_replacements(group, seconds));
+        }
+        for pod in workers {
+            let delete = steps::delete_pod(pod, Propagation::Background, Some(seconds));
+            steps.push(Step::new(Reason::GroupCrashed, delete));
+        }
+        if is_longer(group.leader) {
+            leader_grace_period = Some(seconds);
+        }
+    }
+    let delete = steps::delete_pod(group.leader, Propagation::Foreground, leader_grace_period);
+    steps.push(
+        Step::new(reason, delete)
+            .event_on_success(event)
+            .caused_by(cause),
+    );
+    steps
+}
+
+/// Returns the grace period of the failure policy, in seconds, if a container has crashed.
+fn crash_grace_period(group: &Group<'_>) -> Option<u32> {
+    let policy = group.lws.spec.failure_policy.as_ref()?;
+    let seconds = policy.termination_grace_period_seconds?;
+    if RecordedFailure::read(group.leader)?.cause.event != CauseEvent::Restarted {
+        return None;
+    }
+    // With 0, the pods would be removed while their containers still run.
+    Some(seconds.max(1).unsigned_abs())
+}
+
+/// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
+/// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
+/// update.
+fn shorten_replacements(group: &Group<'_>, seconds: u32) -> Option<Step> {
+    let sts = group.snapshot.owned_worker_sts()?;
+    let body = json!({"spec": {
+        "updateStrategy": {"type": "OnDelete", "rollingUpdate": null},
+        "template": {"spec": {"terminationGracePeriodSeconds": seconds}},
+    }});
+    let step = steps::patch(Kind::StatefulSet, &sts.meta, body, Reason::GroupCrashed);
+    // An admission policy that rejects the patch must not prevent the recovery.
+    Some(step.on_error(OnError::Continue))
+}
