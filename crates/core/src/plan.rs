@@ -235,6 +235,22 @@ pub enum OnError {
     SkipBatch,
 }
 
+/// What the result of a step means for the status of a LeaderWorkerSet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Stores or checks the restart counts. The status patch needs the resourceVersion of the
+    /// response.
+    RestartCounts,
+    /// Writes the leader workload. The response is newer than the snapshot.
+    LeaderWorkload,
+    /// Writes the Service without which the pods cannot resolve each other.
+    SharedService,
+    /// Writes the gang scheduling Workload that the leader workload requires.
+    GangWorkload,
+    /// Writes a PodGroup that the leader workload requires.
+    GangPodGroup,
+}
+
 /// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
@@ -242,6 +258,8 @@ pub struct Step {
     pub intent: Intent,
     /// The reason, for logs and metrics.
     pub reason: Reason,
+    /// What the result means for the status, if more than success or failure.
+    pub purpose: Option<Purpose>,
     /// The pod failure that caused the write, for the log.
     pub cause: Option<Cause>,
     /// The events to record if this reconcile performs the write.
@@ -262,6 +280,7 @@ impl Step {
         Self {
             intent,
             reason,
+            purpose: None,
             cause: None,
             on_success: Vec::new(),
             on_failure: None,
@@ -269,6 +288,13 @@ impl Step {
             on_error: OnError::Stop,
             batch: 0,
         }
+    }
+
+    /// Sets what the result means for the status.
+    #[must_use]
+    pub fn purpose(mut self, purpose: Purpose) -> Self {
+        self.purpose = Some(purpose);
+        self
     }
 
     /// Sets the pod failure that caused the write.
@@ -466,8 +492,8 @@ impl Plan {
 /// A write that failed or could not be attempted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedWrite {
-    /// The reason for the write.
-    pub reason: Reason,
+    /// The purpose of the write, if it has one.
+    pub purpose: Option<Purpose>,
     /// The event that names the write, without the error.
     pub event: Event,
     /// The error message.

@@ -22,6 +22,7 @@ pub(crate) mod ordinal;
 mod plan;
 pub(crate) mod plan_builder;
 mod progress;
+mod results;
 pub mod revision;
 mod rollback;
 pub mod rollout;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::model::{Target, Uid};
+use crate::plan::Step;
 use crate::plan::events::Event;
 
 /// The category of a failed request, which determines how it is retried.
@@ -95,6 +96,27 @@ impl Outcome {
     pub fn is_complete(&self) -> bool {
         self.failure.is_none() && !self.conflict && !self.stopped
     }
+
+    /// Pairs each of the executed `steps` with its result.
+    pub(crate) fn results<'a>(&'a self, steps: &'a [Step]) -> impl Iterator<Item = StepResult<'a>> {
+        steps.iter().enumerate().map(|(position, step)| StepResult {
+            step,
+            response: self.responses.get(position).and_then(Option::as_ref),
+            error: self.errors.get(&position).map(String::as_str),
+            is_first_failure: self.failed_at == Some(position),
+        })
+    }
+}
+
+/// The result of one step. A skipped step has neither a response nor an error.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StepResult<'a> {
+    pub step: &'a Step,
+    /// The object that the step wrote or accepted.
+    pub response: Option<&'a Value>,
+    pub error: Option<&'a str>,
+    /// Whether [`Outcome::failure`] is the failure of this step.
+    pub is_first_failure: bool,
 }
 
 /// Parts of the messages of dry-run denials that are unrelated to the pod template. The API server

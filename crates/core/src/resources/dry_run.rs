@@ -149,22 +149,21 @@ pub(crate) enum Verdict {
 impl Verdict {
     /// Reads the result from the `outcome` of executing `steps`.
     pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
-        let is_dry_run = |step: &Step| step.reason == Reason::TemplateChanged;
-        let Some(last) = steps.iter().rposition(is_dry_run) else {
+        let dry_runs: Vec<_> = outcome
+            .results(steps)
+            .filter(|result| matches!(result.step.intent, Intent::DryRun { .. }))
+            .collect();
+        let Some(last) = dry_runs.last() else {
             return Self::NotPlanned;
         };
         if let Some(message) = &outcome.rejected_dry_run {
             return Self::Rejected(Rejection::from_response(message));
         }
-        if outcome.responses.get(last).is_some_and(Option::is_some) {
+        if last.response.is_some() {
             return Self::Passed;
         }
-        let failed = outcome
-            .errors
-            .iter()
-            .find(|(position, _)| steps.get(**position).is_some_and(is_dry_run));
-        match failed {
-            Some((_, error)) => Self::ServerError(error.clone()),
+        match dry_runs.iter().find_map(|result| result.error) {
+            Some(error) => Self::ServerError(error.to_owned()),
             None => Self::NotReached,
         }
     }
@@ -220,7 +219,7 @@ impl Verdict {
             return None;
         };
         Some(FailedWrite {
-            reason: Reason::TemplateChanged,
+            purpose: None,
             event: Event::warning(lws, "FailedUpdate", Action::Update, prefix(revision)),
             error: error.clone(),
         })

@@ -7,6 +7,7 @@ use crate::model::{Lws, Uid};
 use crate::plan::conditions::put;
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
+use crate::plan::{Purpose, Step};
 use crate::scheduling::{SchedulingError, SchedulingReason};
 
 const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";
@@ -14,8 +15,6 @@ const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";
 /// The planning results that determine the condition once the plan has been executed.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(crate) struct SchedulingStatus {
-    /// The index of each scheduling step in the plan, and the reason to report if it fails.
-    pub steps: Vec<(usize, SchedulingReason)>,
     /// An error found during planning.
     pub error: Option<SchedulingError>,
     /// Whether some objects are left to a later reconcile.
@@ -24,16 +23,51 @@ pub(crate) struct SchedulingStatus {
     pub unused: Vec<Uid>,
 }
 
+/// The result of the writes that the leader workload requires.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Prerequisites {
+    /// None of them failed or was skipped because of a failure.
+    Written,
+    /// One of them was the first step to fail.
+    Failed(SchedulingError),
+    /// Another step failed first, and they did not all succeed.
+    Unknown,
+}
+
+impl Prerequisites {
+    /// Reads the result from the `outcome` of executing `steps`.
+    pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
+        let (Some(failure), Some(_)) = (&outcome.failure, outcome.failed_at) else {
+            return Self::Written;
+        };
+        let mut prerequisites = Self::Written;
+        for result in outcome.results(steps) {
+            let reason = match result.step.purpose {
+                Some(Purpose::GangWorkload) => SchedulingReason::WorkloadCreateFailed,
+                Some(Purpose::GangPodGroup) => SchedulingReason::PodGroupCreateFailed,
+                _ => continue,
+            };
+            if result.is_first_failure {
+                return Self::Failed(SchedulingError::new(reason, failure.message.clone()));
+            }
+            if result.response.is_none() {
+                prerequisites = Self::Unknown;
+            }
+        }
+        prerequisites
+    }
+}
+
 impl SchedulingStatus {
     /// Updates the condition if its state is known. Returns a warning if it changed and is False.
     pub fn update_condition(
         &self,
         lws: &Lws,
-        outcome: &Outcome,
+        prerequisites: &Prerequisites,
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let result = self.result(outcome)?;
+        let result = self.result(prerequisites)?;
         let (status, reason, message) = match &result {
             Ok(()) => (
                 "True",
@@ -54,27 +88,22 @@ impl SchedulingStatus {
         let stored = lws.status.conditions.iter().find(has_type);
         put(conditions, condition);
         let has_changed = conditions.iter().find(has_type) != stored;
-        (has_changed && result.is_err())
-            .then(|| Event::warning(lws, reason, Action::Create, message))
+        if !has_changed || result.is_ok() {
+            return None;
+        }
+        Some(Event::warning(lws, reason, Action::Create, message))
     }
 
     /// Returns `None` if the scheduling steps were skipped or more are still to come.
-    fn result(&self, outcome: &Outcome) -> Option<Result<(), SchedulingError>> {
+    fn result(&self, prerequisites: &Prerequisites) -> Option<Result<(), SchedulingError>> {
         if let Some(error) = &self.error {
             return Some(Err(error.clone()));
         }
-        let failed = outcome.failed_at.zip(outcome.failure.as_ref());
-        let Some((at, failure)) = failed else {
-            return (!self.is_unfinished).then_some(Ok(()));
-        };
-        let failed_step = self.steps.iter().find(|(step, _)| *step == at);
-        if let Some((_, reason)) = failed_step {
-            return Some(Err(SchedulingError::new(*reason, failure.message.clone())));
+        match prerequisites {
+            Prerequisites::Failed(error) => Some(Err(error.clone())),
+            Prerequisites::Unknown => None,
+            Prerequisites::Written if self.is_unfinished => None,
+            Prerequisites::Written => Some(Ok(())),
         }
-        let all_executed = self.steps.iter().all(|(step, _)| {
-            let response = outcome.responses.get(*step);
-            response.is_some_and(Option::is_some)
-        });
-        (all_executed && !self.is_unfinished).then_some(Ok(()))
     }
 }

@@ -12,7 +12,7 @@ use super::error::{SchedulingError, SchedulingReason};
 use super::snapshot::GangSnapshot;
 use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::{Action, Event};
-use crate::plan::{OnError, Plan, PlanError, Step};
+use crate::plan::{OnError, Plan, PlanError, Purpose, Step};
 
 /// A LeaderWorkerSet whose leader workload (StatefulSet or Deployment) is about to be written.
 pub(crate) struct LwsInput<'a> {
@@ -67,16 +67,16 @@ pub(crate) enum GangReadiness {
 pub(crate) struct LwsGangPlan {
     pub plan: Plan,
     pub readiness: GangReadiness,
-    /// The input of the status condition. Its step indexes refer to `plan`.
+    /// The input of the status condition.
     pub status: SchedulingStatus,
 }
 
 impl LwsGangPlan {
-    /// Adds a step whose failure skips the leader workload and is reported with `reason`.
-    pub(super) fn require(&mut self, step: Option<Step>, reason: SchedulingReason) {
+    /// Adds a step whose failure skips the leader workload and is reported in the condition.
+    pub(super) fn require(&mut self, step: Option<Step>, purpose: Purpose) {
         if let Some(step) = step {
-            self.status.steps.push((self.plan.steps.len(), reason));
-            self.plan.steps.push(step.on_error(OnError::SkipToStatus));
+            let step = step.purpose(purpose).on_error(OnError::SkipToStatus);
+            self.plan.steps.push(step);
         }
     }
 

@@ -1,7 +1,4 @@
 //! Explains why a LeaderWorkerSet does not reach its desired state.
-//!
-//! An *exhausted* group is stopped because it exceeded `maxGroupRestarts`. A *revision key* is the
-//! value of the `template-revision-hash` label.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +15,8 @@ use crate::plan::conditions::{
     Cause, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
 };
 use crate::plan::events::{Action, Event};
-use crate::plan::outcome::{Outcome, exceeds_quota};
-use crate::plan::{FailedWrite, Plan, Reason};
+use crate::plan::outcome::exceeds_quota;
+use crate::plan::{FailedWrite, Purpose};
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,9 +56,11 @@ pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Ki
         let kind = missing_child(snapshot, leader, cache)?;
         Some((leader.meta.uid.clone(), kind))
     });
-    let workloads = stateful_sets.chain(replica_sets);
-    let workloads = workloads.map(|uid| (uid.clone(), Kind::Pod));
-    workloads.chain(leaders).collect()
+    stateful_sets
+        .chain(replica_sets)
+        .map(|uid| (uid.clone(), Kind::Pod))
+        .chain(leaders)
+        .collect()
 }
 
 fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kind> {
@@ -83,24 +82,10 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
         || (is_exclusive && leader.node.is_empty())
         || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
     let has_workers = cache.worker_sts_of(leader).is_some();
-    (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
-}
-
-/// Lists the blocked and failed writes of a reconcile that count as a `ReplicaFailure`.
-pub(super) fn failed_writes(plan: &Plan, outcome: &Outcome) -> Vec<FailedWrite> {
-    let attempted = outcome.errors.iter().filter_map(|(position, error)| {
-        let step = plan.steps.get(*position)?;
-        Some(FailedWrite {
-            reason: step.reason,
-            event: step.on_failure.clone()?,
-            error: error.clone(),
-        })
-    });
-    // Gang scheduling reports its failures with other reasons, in a condition of its own.
-    (plan.blocked_writes.iter().cloned())
-        .chain(attempted)
-        .filter(|write| matches!(write.event.reason, "FailedCreate" | "FailedUpdate"))
-        .collect()
+    if has_workers || workers_wait || leader.group_size()? <= 1 {
+        return None;
+    }
+    Some(Kind::StatefulSet)
 }
 
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
@@ -110,8 +95,11 @@ pub(super) fn diagnose(
     revision_key: &str,
     failed_writes: &[FailedWrite],
 ) {
-    let leaders = snapshot.leaders.iter();
-    summary.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
+    summary.unschedulable = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| pod.is_unschedulable())
+        .count();
     let other_failure = snapshot.create_failure.as_ref();
     summary.failure = match failed_writes.first() {
         Some(write) => Some(stable_cause(&snapshot.lws, write)),
@@ -122,12 +110,10 @@ pub(super) fn diagnose(
         .any(|write| exceeds_quota(&write.error))
         || other_failure.is_some_and(|failure| exceeds_quota(&failure.message));
     // Without their Service, ready pods cannot resolve each other.
-    let lacks_service = failed_writes.iter().any(|write| {
-        matches!(
-            write.reason,
-            Reason::ServiceMissing | Reason::ServiceDiffers
-        )
-    }) || other_failure.is_some_and(|failure| failure.kind == Kind::Service);
+    let lacks_service = failed_writes
+        .iter()
+        .any(|write| write.purpose == Some(Purpose::SharedService))
+        || other_failure.is_some_and(|failure| failure.kind == Kind::Service);
     if lacks_service {
         for condition in summary.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
             *condition = PROGRESSING;
@@ -187,41 +173,52 @@ pub(super) fn set_conditions(
     generation: i64,
     now: Timestamp,
 ) {
-    // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
-    let is_reconciling = summary.stalled.is_none() && !summary.conditions.contains(&AVAILABLE);
-    let reconciling = is_reconciling.then(|| {
-        let is_updating = summary.conditions.contains(&UPDATING);
-        let activity = if is_updating { UPDATING } else { PROGRESSING };
-        let (ready, updated, desired) = (summary.ready, summary.updated, summary.desired);
-        let mut counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
-        if summary.available < ready {
-            counts.push_str(&format!(", {} available", summary.available));
-        }
-        summary
-            .failure
-            .clone()
-            .unwrap_or_else(|| Cause::new(activity.reason, counts))
-    });
-    let quota = summary.exceeds_quota.then(|| {
-        Cause::new(
-            QUOTA_EXCEEDED,
-            "A ResourceQuota rejects a pod or another object of the set",
-        )
-    });
+    let quota = if summary.exceeds_quota {
+        let message = "A ResourceQuota rejects a pod or another object of the set";
+        Some(Cause::new(QUOTA_EXCEEDED, message))
+    } else {
+        None
+    };
     for (kind, cause) in [
         (REPLICA_FAILURE, summary.failure.clone()),
         (QUOTA_EXCEEDED, quota),
         (STALLED, summary.stalled.clone()),
-        (RECONCILING, reconciling),
+        (RECONCILING, reconciling(summary)),
     ] {
         set_or_remove(conditions, kind, cause, generation, now);
     }
+}
+
+/// Returns the cause of `Reconciling`, or `None` if the set is stalled or available.
+fn reconciling(summary: &StatusSummary) -> Option<Cause> {
+    // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
+    if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
+        return None;
+    }
+    if let Some(failure) = &summary.failure {
+        return Some(failure.clone());
+    }
+    let is_updating = summary.conditions.contains(&UPDATING);
+    let activity = if is_updating { UPDATING } else { PROGRESSING };
+    let (ready, updated, desired) = (summary.ready, summary.updated, summary.desired);
+    let mut counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
+    if summary.available < ready {
+        counts.push_str(&format!(", {} available", summary.available));
+    }
+    Some(Cause::new(activity.reason, counts))
 }
 
 /// Repeats a new failure to create pods as an event of the LeaderWorkerSet.
 pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Event> {
     let (lws, failure) = (&*snapshot.lws, snapshot.create_failure.as_ref()?);
     let is_new = find_true(&lws.status.conditions, REPLICA_FAILURE).is_none();
-    (is_new && failure.kind == Kind::Pod)
-        .then(|| Event::warning(lws, "FailedCreate", Action::Create, &failure.message))
+    if !is_new || failure.kind != Kind::Pod {
+        return None;
+    }
+    Some(Event::warning(
+        lws,
+        "FailedCreate",
+        Action::Create,
+        &failure.message,
+    ))
 }

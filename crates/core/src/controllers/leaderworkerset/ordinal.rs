@@ -85,7 +85,7 @@ impl<'a> OrdinalPlanner<'a> {
             .extend(groups::mislabeled_leaders(self.builder.snapshot));
         self.builder.check_template();
         self.builder.create_revision();
-        let lws_patch_step = self.prune_restart_counts();
+        let patches_counts = self.prune_restart_counts();
         let (readiness, scheduling) = self.builder.prepare_gangs(Some(self.next), now);
         let workload = match readiness {
             GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref())),
@@ -100,7 +100,7 @@ impl<'a> OrdinalPlanner<'a> {
         let status_input = StatusInput {
             revision_key: revision.key,
             group_input: plan::GroupStatusInput::Ordinal(group_input),
-            lws_patch_step,
+            patches_counts,
             workload,
             scheduling,
         };
@@ -139,16 +139,18 @@ impl<'a> OrdinalPlanner<'a> {
         self.builder.ensure_service();
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
-        if workload.step.is_none() {
+        if !workload.is_planned {
             self.replace_blocked_groups();
         }
         workload
     }
 
     /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
-    /// count of 0. Returns the index of the step.
-    fn prune_restart_counts(&mut self) -> Option<usize> {
-        let mut counts = self.builder.restart_counts()?;
+    /// count of 0. Returns whether they are patched.
+    fn prune_restart_counts(&mut self) -> bool {
+        let Some(mut counts) = self.builder.restart_counts() else {
+            return false;
+        };
         self.builder.plan.warnings.extend(
             counts
                 .invalid_keys()
@@ -156,10 +158,11 @@ impl<'a> OrdinalPlanner<'a> {
         );
         let active = self.next.replicas.max(self.limits.desired_replicas);
         if !counts.keep_groups_below(active) {
-            return None;
+            return false;
         }
         let step = write_restart_counts(self.builder.lws, &counts, Reason::CountsObsolete);
-        Some(self.builder.push(step.on_error(OnError::SkipToStatus)))
+        self.builder.push_counts_patch(step);
+        true
     }
 
     /// Replaces old groups that are due for an update but that the StatefulSet controller skips.

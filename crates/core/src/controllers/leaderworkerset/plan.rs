@@ -2,8 +2,6 @@
 //!
 //! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
 //! replaced. The status is planned afterwards, from the outcome of these writes.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 use std::time::Duration;
 
@@ -44,8 +42,9 @@ pub(super) struct StatusInput {
     /// The `template-revision-hash` label of the current revision.
     pub revision_key: String,
     pub group_input: GroupStatusInput,
-    /// Index of the step that patches the LWS itself and so changes its resource version.
-    pub lws_patch_step: Option<usize>,
+    /// Whether a step stores or checks the restart counts, which shows that the cached LWS is
+    /// current.
+    pub patches_counts: bool,
     /// `None` if gang scheduling blocks the leader workload.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
@@ -62,8 +61,8 @@ pub(super) enum GroupStatusInput {
 /// The planned write of the leader workload.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct WorkloadWrite {
-    /// Index of the step; `None` if the write is unnecessary or blocked.
-    pub step: Option<usize>,
+    /// False if the write is unnecessary or blocked.
+    pub is_planned: bool,
     /// Hash of the desired object.
     pub desired_hash: u64,
 }

@@ -1,8 +1,5 @@
 //! The steps of a LeaderWorkerSet (LWS) reconcile that do not depend on `groupIdentity`: ownership,
 //! revision, leader workload and Service.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods. A *revision
-//! key* is the value of the `template-revision-hash` label.
 
 mod ownership;
 mod service;
@@ -25,7 +22,8 @@ use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::{check_owner, controller};
 use crate::plan::{
-    FailedWrite, Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource,
+    FailedWrite, Intent, OnAlreadyExists, OnError, Plan, PlanError, Purpose, Reason, Step,
+    Subresource,
 };
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
@@ -67,11 +65,10 @@ impl<'a> PlanBuilder<'a> {
     /// Stays on the revision of the leader workload, and reports the template change that is not
     /// rolled out because the spec has unsupported values.
     fn keep_revision(&mut self) {
-        let Some(workload) = self
-            .workload
-            .owned()
-            .filter(|_| self.revision.template_changed)
-        else {
+        if !self.revision.template_changed {
+            return;
+        }
+        let Some(workload) = self.workload.owned() else {
             return;
         };
         let key = workload.meta.label(label::REVISION);
@@ -81,7 +78,7 @@ impl<'a> PlanBuilder<'a> {
         self.revision.key = key.to_owned();
         self.revision.template_changed = false;
         self.report_blocked(
-            Reason::LeaderWorkloadDiffers,
+            Purpose::LeaderWorkload,
             events::leaders_not_updated(self.lws, self.kind),
             self.lws.unsupported.message(),
         );
@@ -157,8 +154,9 @@ impl<'a> PlanBuilder<'a> {
             .filter(|workload| is_current(workload.meta))
             .map(|workload| workload.has_parallel_termination());
         let from_leader = || {
-            let mut leaders = self.snapshot.leaders.iter();
-            leaders
+            self.snapshot
+                .leaders
+                .iter()
                 .find(|leader| is_current(&leader.meta))
                 .map(|leader| has_parallel_termination(&leader.meta.annotations))
         };
@@ -185,38 +183,45 @@ impl<'a> PlanBuilder<'a> {
             *template = crate::revision::without_nulls(stored);
         }
         let desired_hash = hash(&desired);
-        let step = match self.workload {
+        let is_planned = match self.workload {
             WorkloadOwnership::Owned(workload)
                 if workload.is_unchanged_since(self.snapshot.applied.as_ref(), desired_hash) =>
             {
-                None
+                false
             }
             WorkloadOwnership::Owned(workload) => {
                 self.check_before_adoption(workload);
                 if removes_groups || self.revision.template_changed {
                     require_current_spec(&mut self.plan.steps, self.lws);
                 }
-                Some(self.apply(workload, desired, on_update))
+                self.apply(workload, desired, on_update);
+                true
             }
             WorkloadOwnership::Missing if is_paused => {
                 self.report_blocked(
-                    Reason::LeaderWorkloadMissing,
+                    Purpose::LeaderWorkload,
                     events::leaders_not_created(self.lws, self.kind),
                     self.lws.unsupported.message(),
                 );
-                None
+                false
             }
-            WorkloadOwnership::Missing => Some(self.create(desired)),
+            WorkloadOwnership::Missing => {
+                self.create(desired);
+                true
+            }
             WorkloadOwnership::Foreign => {
                 self.report_blocked(
-                    Reason::LeaderWorkloadMissing,
+                    Purpose::LeaderWorkload,
                     events::leaders_not_created(self.lws, self.kind),
                     events::workload_name_conflict(self.lws, self.kind),
                 );
-                None
+                false
             }
         };
-        WorkloadWrite { step, desired_hash }
+        WorkloadWrite {
+            is_planned,
+            desired_hash,
+        }
     }
 
     /// Verifies that the cached LWS is current before it adopts `workload`. The LWS may just have
@@ -231,7 +236,7 @@ impl<'a> PlanBuilder<'a> {
         self.push(Step::new(Reason::LeaderWorkloadOrphaned, intent));
     }
 
-    fn create(&mut self, body: Value) -> usize {
+    fn create(&mut self, body: Value) {
         let on_already_exists = OnAlreadyExists::AcceptIfControlled {
             controller: controller(self.lws),
             foreign: events::workload_name_conflict(self.lws, self.kind),
@@ -243,6 +248,7 @@ impl<'a> PlanBuilder<'a> {
             upgrade_managed_fields: true,
         };
         let step = Step::new(Reason::LeaderWorkloadMissing, intent)
+            .purpose(Purpose::LeaderWorkload)
             .event_on_success(events::created_leaders(
                 self.lws,
                 self.kind,
@@ -250,10 +256,10 @@ impl<'a> PlanBuilder<'a> {
             ))
             .event_on_failure(events::leaders_not_created(self.lws, self.kind))
             .on_error(OnError::Continue);
-        self.push(step)
+        self.push(step);
     }
 
-    fn apply(&mut self, workload: LeaderWorkload<'_>, body: Value, on_update: Vec<Event>) -> usize {
+    fn apply(&mut self, workload: LeaderWorkload<'_>, body: Value, on_update: Vec<Event>) {
         let upgrade_managed_fields =
             workload.needs_managed_fields_upgrade || workload.meta.controller_ref.is_none();
         // After a restart, the initial LIST can be older than the last write, and applying a step
@@ -268,21 +274,22 @@ impl<'a> PlanBuilder<'a> {
             upgrade_managed_fields,
         };
         let mut step = Step::new(Reason::LeaderWorkloadDiffers, intent)
+            .purpose(Purpose::LeaderWorkload)
             .event_on_failure(events::leaders_not_updated(self.lws, self.kind))
             .on_error(OnError::Continue);
         step.on_success = on_update;
-        self.push(step)
+        self.push(step);
     }
 
     /// Reports a write that cannot be attempted, and schedules a retry.
-    fn report_blocked(&mut self, reason: Reason, event: Event, error: String) {
+    fn report_blocked(&mut self, purpose: Purpose, event: Event, error: String) {
         self.plan.events.push(event.clone().with_cause(&error));
         self.plan.errors.push(PlanError {
             message: error.clone(),
             retry_after: Some(BLOCKED_RETRY_DELAY),
         });
         self.plan.blocked_writes.push(FailedWrite {
-            reason,
+            purpose: Some(purpose),
             event,
             error,
         });
@@ -299,10 +306,15 @@ impl<'a> PlanBuilder<'a> {
         Target::new(kind, self.lws.key().clone())
     }
 
-    /// Appends a step and returns its index.
-    pub fn push(&mut self, step: Step) -> usize {
+    /// Appends a step that stores or checks the restart counts. Its failure skips the remaining
+    /// writes, which rely on the counts.
+    pub fn push_counts_patch(&mut self, patch: Step) {
+        let patch = patch.purpose(Purpose::RestartCounts);
+        self.push(patch.on_error(OnError::SkipToStatus));
+    }
+
+    pub fn push(&mut self, step: Step) {
         self.plan.steps.push(step);
-        self.plan.steps.len() - 1
     }
 }
 

@@ -1,6 +1,4 @@
 //! Adds the gang scheduling provider's steps to the plan of a LeaderWorkerSet.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
 #[cfg(test)]
 mod tests;
@@ -32,8 +30,10 @@ impl PlanBuilder<'_> {
         };
         let current = self.revision.key.as_str();
         let spec_at = |key: &str| {
+            if key == current {
+                return Ok(None);
+            }
             by_key(&snapshot.revisions, &lws.meta.uid, key)
-                .filter(|_| key != current)
                 .map(|revision| restore(lws, revision))
                 .transpose()
                 .map_err(|error| SchedulingError::new(SchedulingReason::Invalid, error.to_string()))
@@ -71,12 +71,7 @@ impl PlanBuilder<'_> {
             }),
             now,
         };
-        let mut planned = snapshot.gangs.provider().plan_lws(&input, scheduling);
-
-        // The status looks up the result of each step by its index in the whole plan.
-        for (index, _) in &mut planned.status.steps {
-            *index += self.plan.steps.len();
-        }
+        let planned = snapshot.gangs.provider().plan_lws(&input, scheduling);
         self.plan.steps.extend(planned.plan.steps);
         self.plan.events.extend(planned.plan.events);
         self.plan.errors.extend(planned.plan.errors);

@@ -2,9 +2,6 @@
 //!
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods. A *revision
-//! key* is the value of the `template-revision-hash` label.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +12,8 @@ use serde_json::Value;
 
 use super::leader_workload::LeaderWorkload;
 use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
-use super::plan_builder::{require_current_spec, write_restart_counts};
+use super::plan_builder::write_restart_counts;
+use super::results::{WorkloadResult, WriteResults};
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
@@ -23,8 +21,8 @@ use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
+use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, Reason, Step, Subresource, history};
-use crate::resources::dry_run;
 use crate::resources::revision::canonical;
 use crate::resources::status::lws_status_patch;
 
@@ -48,11 +46,8 @@ pub fn plan_status(
         return StatusPlan::default();
     };
     let (lws, key) = (&*snapshot.lws, status_input.revision_key.as_str());
-    let response = status_input
-        .workload
-        .as_ref()
-        .and_then(|workload| outcome.responses.get(workload.step?)?.as_ref());
-    let succeeded = plan.plan.errors.is_empty() && outcome.is_complete();
+    let results = WriteResults::new(&plan.plan, outcome);
+    let (succeeded, response) = (results.succeeded, results.workload.response());
     let mut summary = match &status_input.group_input {
         GroupStatusInput::Ordinal(group_input) => {
             let replicas = response.map_or(group_input.replicas, replicas);
@@ -66,8 +61,9 @@ pub fn plan_status(
             now,
         ),
     };
-    let verdict = dry_run::Verdict::new(&plan.plan.steps, outcome);
-    let dry_run = verdict.lws_report(lws, key, plan.rejection.as_ref(), now);
+    let dry_run = results
+        .dry_run
+        .lws_report(lws, key, plan.rejection.as_ref(), now);
     let is_rejected = dry_run.stalled.is_some();
     // Helm and Flux read `Stalled` only if `observedGeneration` is current.
     let is_observed = succeeded || is_rejected;
@@ -79,8 +75,8 @@ pub fn plan_status(
     } else {
         summary.progress = progress::track(snapshot, status_input, &summary, now);
     }
-    let mut failed_writes = Vec::from_iter(verdict.failed_write(lws, key));
-    failed_writes.extend(health::failed_writes(&plan.plan, outcome));
+    let mut failed_writes = Vec::from_iter(results.dry_run.failed_write(lws, key));
+    failed_writes.extend(results.failed_writes);
     health::diagnose(&mut summary, snapshot, key, &failed_writes);
     if summary.stalled.is_none() {
         summary.stalled = summary.missed_deadline(lws, now);
@@ -90,9 +86,10 @@ pub fn plan_status(
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, &summary, lws.meta.generation, now);
-    let scheduling = status_input.scheduling.as_ref();
-    let scheduling_event =
-        scheduling.and_then(|input| input.update_condition(lws, outcome, conditions, now));
+    let scheduling_event = match &status_input.scheduling {
+        Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
+        None => None,
+    };
     let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let unsupported = lws
@@ -101,46 +98,43 @@ pub fn plan_status(
     let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
     update.warnings.extend(warnings.into_iter().flatten());
     let is_update_done = succeeded && summary.is_update_done;
-    let mut steps = Vec::from_iter(write_status(snapshot, status_input, outcome, update));
-    let writes_status = !steps.is_empty();
+    let writes_status = update.status != lws.status;
+
+    let mut steps = Vec::new();
+    if writes_status {
+        steps.push(write_status(snapshot, results.lws_version, update));
+    }
     if is_applied {
         steps.extend(promote_revision(snapshot, key));
     }
-    if is_update_done {
-        // A status write changes the resource version, so this patch would conflict. The reconcile
-        // that the status write triggers prunes the counts instead.
-        let counts = prune_restart_counts(snapshot, status_input).filter(|_| !writes_status);
-        if can_delete_old_revisions(snapshot, status_input, response) {
-            let deletions = prune_revisions(snapshot, status_input);
-            if !deletions.is_empty() && status_input.lws_patch_step.is_none() {
-                require_current_spec(&mut steps, lws);
-            }
-            steps.extend(deletions);
+    if is_update_done && can_delete_old_revisions(snapshot, status_input, response) {
+        let deletions = prune_revisions(snapshot, status_input);
+        // Either patch fails if the cached LWS is stale, and so replaces the check.
+        let is_spec_checked = status_input.patches_counts || writes_status;
+        if !deletions.is_empty() && !is_spec_checked {
+            steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
-        steps.extend(counts);
+        steps.extend(deletions);
+    }
+    // A status write changes the resource version, so this patch would conflict. The reconcile that
+    // the status write triggers prunes the counts instead.
+    if is_update_done && !writes_status {
+        steps.extend(prune_restart_counts(snapshot, status_input));
     }
     StatusPlan {
         steps,
-        applied: last_applied(snapshot, plan, status_input, outcome, response),
+        applied: last_applied(snapshot, status_input, results.workload),
     }
 }
 
-/// Returns the status patch with its events, or `None` if the status is unchanged.
+/// Returns the status patch with its events. `version` is the resource version of the LWS if this
+/// reconcile patched it, because the cached one would then conflict.
 fn write_status(
     snapshot: &Snapshot,
-    status_input: &StatusInput,
-    outcome: &Outcome,
+    version: Option<&str>,
     update: status_builder::StatusUpdate,
-) -> Option<Step> {
+) -> Step {
     let lws = &*snapshot.lws;
-    if update.status == lws.status {
-        return None;
-    }
-    // If this reconcile patched the LWS, the cached resource version would conflict.
-    let written = status_input
-        .lws_patch_step
-        .and_then(|step| outcome.responses.get(step)?.as_ref());
-    let version = written.and_then(|object| object.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
         target: Target::new(Kind::LeaderWorkerSet, lws.key().clone()),
         uid: lws.meta.uid.clone(),
@@ -158,7 +152,7 @@ fn write_status(
     );
     step.on_success.extend(update.warnings);
     step.on_success.extend(health::pod_failure_event(snapshot));
-    Some(step)
+    step
 }
 
 /// Returns whether Kubernetes can no longer create a leader from an old template.
@@ -187,7 +181,11 @@ fn can_delete_old_revisions(
 fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
     let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
     let current = revision::by_key(revisions, &lws.uid, revision_key)?;
-    history::promote(revisions, current, lws).filter(|_| is_patchable(current))
+    let promotion = history::promote(revisions, current, lws)?;
+    if !is_patchable(current) {
+        return None;
+    }
+    Some(promotion)
 }
 
 /// Returns whether a patch leaves the immutable data of a revision unchanged. The API server
@@ -217,16 +215,20 @@ fn prune_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step>
 /// Drops the restart counts of old revisions.
 fn prune_restart_counts(snapshot: &Snapshot, status_input: &StatusInput) -> Option<Step> {
     let mut counts = RestartCounts::from_lws(&snapshot.lws).ok()?;
-    counts
-        .keep_revision(&status_input.revision_key)
-        .then(|| write_restart_counts(&snapshot.lws, &counts, Reason::CountsObsolete))
+    if !counts.keep_revision(&status_input.revision_key) {
+        return None;
+    }
+    Some(write_restart_counts(
+        &snapshot.lws,
+        &counts,
+        Reason::CountsObsolete,
+    ))
 }
 
 fn replicas(leader_sts: &Value) -> i32 {
-    let replicas = leader_sts
+    leader_sts
         .pointer("/status/replicas")
-        .and_then(Value::as_i64);
-    replicas
+        .and_then(Value::as_i64)
         .and_then(|replicas| i32::try_from(replicas).ok())
         .unwrap_or(0)
 }
@@ -238,22 +240,16 @@ fn replicas(leader_sts: &Value) -> i32 {
 /// next apply conditional on the cached resource version.
 fn last_applied(
     snapshot: &Snapshot,
-    plan: &LwsPlan,
     status_input: &StatusInput,
-    outcome: &Outcome,
-    response: Option<&Value>,
+    result: WorkloadResult<'_>,
 ) -> Option<Applied> {
-    let workload = status_input.workload.as_ref();
-    let Some(index) = workload.and_then(|workload| workload.step) else {
-        return snapshot.applied.clone();
+    let hash = match &status_input.workload {
+        Some(write) if write.is_planned => write.desired_hash,
+        _ => return snapshot.applied.clone(),
     };
-    // A create that finds an existing object also yields a response, with possibly different
-    // content, but emits no success event.
-    let events = &plan.plan.steps.get(index)?.on_success;
-    if !events.iter().all(|event| outcome.events.contains(event)) {
+    let WorkloadResult::Written(response) = result else {
         return None;
-    }
-    let (response, hash) = (response?, workload?.desired_hash);
+    };
     Some(match status_input.group_input {
         GroupStatusInput::Ordinal(_) => {
             LeaderWorkload::from(&stateful_set(response)?).applied(hash)

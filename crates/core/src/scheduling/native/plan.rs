@@ -15,6 +15,7 @@ use super::templates::{Template, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
 use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet};
+use crate::plan::Purpose;
 use crate::plan::ownership::{adopt_by_lws, check_owner};
 use crate::resources::group_size;
 use crate::scheduling::plan::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
@@ -78,7 +79,7 @@ fn use_own_workload(
                 .steps
                 .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
             let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
-            out.require(Some(step), SchedulingReason::WorkloadCreateFailed);
+            out.require(Some(step), Purpose::GangWorkload);
             out.status.is_unfinished = true;
             return Ok(None);
         }
@@ -87,7 +88,7 @@ fn use_own_workload(
         }
     }
     let step = workload::ensure(lws, &found, &templates)?;
-    out.require(step, SchedulingReason::WorkloadCreateFailed);
+    out.require(step, Purpose::GangWorkload);
     match gangs.source(lws)? {
         Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
         None if level == Level::Set => {
@@ -129,7 +130,7 @@ fn ensure_lws_pod_group(
     if let Some(desired) = lws_pod_group(input.lws, source, level, templates) {
         let stored = input.gangs.pod_groups.get(desired.name.as_str());
         let step = pod_groups::ensure(&desired, stored)?;
-        out.require(step, SchedulingReason::PodGroupCreateFailed);
+        out.require(step, Purpose::GangPodGroup);
     }
     Ok(())
 }
@@ -160,8 +161,10 @@ fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), Sch
         return Ok(());
     };
     let mut errors = Vec::new();
-    let leaders = input.live_leaders();
-    for leader in leaders.filter(|leader| !leader.scheduling_group.is_empty()) {
+    for leader in input.live_leaders() {
+        if leader.scheduling_group.is_empty() {
+            continue;
+        }
         match group_pod_groups(lws, scheduling, source, leader, size(leader, &lws.spec)) {
             Ok(desired) => errors.extend(desired.iter().filter_map(|group| {
                 pod_groups::check_existing(group, gangs.pod_groups.get(group.name.as_str())?).err()

@@ -7,6 +7,7 @@ use lws_api::scheduling::Scheduling;
 
 use super::{DesiredPodGroup, Owner, check, check_existing, create, is_member, name, name_for};
 use crate::model::{Kind, Lws, Pod};
+use crate::plan::Purpose;
 use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::plan::events::Reference;
 use crate::resources::group_size;
@@ -90,7 +91,7 @@ fn ensure_pod_groups(
                         regarding,
                     });
                     batch.record(&step);
-                    out.require(Some(step), SchedulingReason::PodGroupCreateFailed);
+                    out.require(Some(step), Purpose::GangPodGroup);
                 }
                 Err(error) => errors.push(error),
             },

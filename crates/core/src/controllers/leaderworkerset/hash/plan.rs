@@ -81,7 +81,7 @@ impl<'a> HashPlanner<'a> {
     fn plan(mut self, now: Timestamp) -> LwsPlan {
         self.builder.reconcile_ownership();
         let admitted = self.admitted();
-        let lws_patch_step = self.write_restart_counts(&admitted);
+        let patches_counts = self.write_restart_counts(&admitted);
         for leader in &admitted {
             let step = scheduling_gate::remove_gate(self.builder.lws, leader);
             self.builder.push(step.on_error(OnError::Continue));
@@ -101,7 +101,7 @@ impl<'a> HashPlanner<'a> {
         let status_input = StatusInput {
             revision_key: revision.key,
             group_input: plan::GroupStatusInput::Hash(group_input),
-            lws_patch_step,
+            patches_counts,
             workload,
             scheduling,
         };
@@ -167,12 +167,14 @@ impl<'a> HashPlanner<'a> {
         admitted
     }
 
-    /// Prunes restart counts and transfers them to `admitted`. Returns the index of the step.
+    /// Prunes restart counts and transfers them to `admitted`. Returns whether the LWS is patched.
     ///
     /// This must succeed before a gate is removed, or the group would start with a count of 0.
-    fn write_restart_counts(&mut self, admitted: &[&Arc<Pod>]) -> Option<usize> {
+    fn write_restart_counts(&mut self, admitted: &[&Arc<Pod>]) -> bool {
         let (lws, leaders) = (self.builder.lws, &self.builder.snapshot.leaders);
-        let mut counts = self.builder.restart_counts()?;
+        let Some(mut counts) = self.builder.restart_counts() else {
+            return false;
+        };
         let invalid_keys = counts.keys_without_revision();
         self.builder
             .plan
@@ -193,19 +195,19 @@ impl<'a> HashPlanner<'a> {
                 inherited |= inherit(&mut counts, leaders, leader);
             }
         }
-        let reason = match (inherited, pruned) {
-            (true, _) => Reason::CountInherited,
-            (false, true) => Reason::CountsObsolete,
+        let patch = if inherited {
+            write_restart_counts(lws, &counts, Reason::CountInherited)
+        } else if pruned {
+            write_restart_counts(lws, &counts, Reason::CountsObsolete)
+        } else if is_counting && !admitted.is_empty() {
             // The cached LWS may lack a count that the group controller has just stored, so check
             // that it is current.
-            (false, false) if is_counting && !admitted.is_empty() => {
-                let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
-                return Some(self.builder.push(check.on_error(OnError::SkipToStatus)));
-            }
-            (false, false) => return None,
+            check_owner(Kind::LeaderWorkerSet, &lws.meta)
+        } else {
+            return false;
         };
-        let step = write_restart_counts(lws, &counts, reason).on_error(OnError::SkipToStatus);
-        Some(self.builder.push(step))
+        self.builder.push_counts_patch(patch);
+        true
     }
 }
 

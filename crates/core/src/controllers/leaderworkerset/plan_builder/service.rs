@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::events;
 use crate::controllers::leaderworkerset::plan::LEFTOVER_REQUEUE_DELAY;
 use crate::model::{Kind, Service};
 use crate::plan::ownership::{Ownership, classify, controller};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Purpose, Reason, Step};
 use crate::resources::service::{repair, shared_selector, shared_service};
 
 impl PlanBuilder<'_> {
@@ -30,7 +30,7 @@ impl PlanBuilder<'_> {
             Ownership::Owned | Ownership::Leftover => self.requeue_after(LEFTOVER_REQUEUE_DELAY),
             Ownership::Foreign if service.is_reusable_for(&shared_selector(self.lws)) => {}
             Ownership::Foreign => self.report_blocked(
-                Reason::ServiceMissing,
+                Purpose::SharedService,
                 events::service_not_created(self.lws),
                 events::service_name_conflict(self.lws),
             ),
@@ -60,8 +60,10 @@ impl PlanBuilder<'_> {
     }
 
     fn write_service(&mut self, reason: Reason, intent: Intent) {
-        let step =
-            Step::new(reason, intent).event_on_failure(events::service_not_created(self.lws));
-        self.push(step.on_error(OnError::Continue));
+        let step = Step::new(reason, intent)
+            .purpose(Purpose::SharedService)
+            .event_on_failure(events::service_not_created(self.lws))
+            .on_error(OnError::Continue);
+        self.push(step);
     }
 }

@@ -1,0 +1,89 @@
+//! Reads what the status depends on from the outcome of a LeaderWorkerSet's writes.
+
+use serde_json::Value;
+
+use crate::plan::outcome::Outcome;
+use crate::plan::{FailedWrite, Plan, Purpose};
+use crate::resources::dry_run;
+use crate::scheduling::condition::Prerequisites;
+
+/// The results of the writes of one reconcile.
+pub(super) struct WriteResults<'a> {
+    /// Whether planning found no error and every step succeeded.
+    pub succeeded: bool,
+    /// The resource version of the LeaderWorkerSet after the patch of its restart counts.
+    pub lws_version: Option<&'a str>,
+    pub workload: WorkloadResult<'a>,
+    pub dry_run: dry_run::Verdict,
+    pub gang_prerequisites: Prerequisites,
+    /// The blocked and failed writes that count as a `ReplicaFailure`: those with a failure event.
+    /// Gang scheduling has a condition of its own.
+    pub failed_writes: Vec<FailedWrite>,
+}
+
+/// The result of writing the leader workload.
+#[derive(Clone, Copy)]
+pub(super) enum WorkloadResult<'a> {
+    /// The write was not planned, was skipped or failed. A failed one may still have been stored.
+    NoResponse,
+    /// The desired object was created or applied.
+    Written(&'a Value),
+    /// A create found this object, whose content may differ from the desired one.
+    Found(&'a Value),
+}
+
+impl<'a> WorkloadResult<'a> {
+    /// Returns the stored object, which is newer than the snapshot.
+    pub fn response(self) -> Option<&'a Value> {
+        match self {
+            Self::Written(response) | Self::Found(response) => Some(response),
+            Self::NoResponse => None,
+        }
+    }
+}
+
+impl<'a> WriteResults<'a> {
+    pub fn new(plan: &'a Plan, outcome: &'a Outcome) -> Self {
+        let mut lws_version = None;
+        let mut workload = WorkloadResult::NoResponse;
+        let mut failed_writes = plan.blocked_writes.clone();
+        for result in outcome.results(&plan.steps) {
+            let step = result.step;
+            match (step.purpose, result.response) {
+                (Some(Purpose::RestartCounts), Some(lws)) => {
+                    lws_version = lws
+                        .pointer("/metadata/resourceVersion")
+                        .and_then(Value::as_str);
+                }
+                (Some(Purpose::LeaderWorkload), Some(response)) => {
+                    // The outcome tells the two apart only by the success event of the create.
+                    let is_written = step
+                        .on_success
+                        .iter()
+                        .all(|event| outcome.events.contains(event));
+                    workload = if is_written {
+                        WorkloadResult::Written(response)
+                    } else {
+                        WorkloadResult::Found(response)
+                    };
+                }
+                _ => {}
+            }
+            if let (Some(error), Some(event)) = (result.error, &step.on_failure) {
+                failed_writes.push(FailedWrite {
+                    purpose: step.purpose,
+                    event: event.clone(),
+                    error: error.to_owned(),
+                });
+            }
+        }
+        Self {
+            succeeded: plan.errors.is_empty() && outcome.is_complete(),
+            lws_version,
+            workload,
+            dry_run: dry_run::Verdict::new(&plan.steps, outcome),
+            gang_prerequisites: Prerequisites::new(&plan.steps, outcome),
+            failed_writes,
+        }
+    }
+}
