@@ -68,6 +68,38 @@ enum Coverage<'a> {
     NameConflict,
 }
 
+/// A write that the budgets of an owner need.
+pub(super) enum BudgetWrite<'a> {
+    /// Creates the budget with this name.
+    Create(&'a str, PodDisruptionBudgetSpec),
+    /// Checks that the cached owner is current. It precedes each adoption.
+    CheckOwner,
+    Adopt(&'a Pdb),
+    Update(&'a Pdb, PodDisruptionBudgetSpec),
+    Delete(&'a Pdb),
+}
+
+impl<'a> BudgetWrite<'a> {
+    /// Returns the write that gives `pdb` the `desired` spec. One with an edited selector is
+    /// deleted, and a later reconcile recreates it.
+    fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
+        if pdb.spec.selector != desired.selector {
+            return Self::delete(pdb);
+        }
+        if pdb.spec == desired {
+            return None;
+        }
+        Some(Self::Update(pdb, desired))
+    }
+
+    fn delete(pdb: &'a Pdb) -> Option<Self> {
+        if pdb.meta.is_terminating() {
+            return None;
+        }
+        Some(Self::Delete(pdb))
+    }
+}
+
 impl Scope {
     fn add(&mut self, lws: &Arc<Lws>, cache: &Cache) {
         self.leaders_by_lws
@@ -101,7 +133,7 @@ impl Budgets {
         let controller = lws.meta.controller_ref.as_ref();
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
-        if let Some(policy) = lws.spec.disruption_policy.clone().filter(|_| !is_child) {
+        if !is_child && let Some(policy) = lws.spec.disruption_policy.clone() {
             let mut scope = Scope {
                 role: String::new(),
                 policy,
@@ -155,13 +187,19 @@ impl Budgets {
             .filter(|pdb| pdb.meta.key.namespace == owner.key.namespace)
             .map(|pdb| (pdb.meta.key.name.clone(), pdb.clone()))
             .collect();
-        let others = cache
-            .pdbs_in(&owner.key.namespace)
-            .take_while(|_| !scopes.is_empty())
-            .filter(|pdb| !pdb.meta.is_controlled_by(&owner.uid))
-            .cloned()
-            .collect();
-        (!scopes.is_empty() || !owned.is_empty()).then(|| Self {
+        if scopes.is_empty() && owned.is_empty() {
+            return None;
+        }
+        let others = if scopes.is_empty() {
+            Vec::new()
+        } else {
+            cache
+                .pdbs_in(&owner.key.namespace)
+                .filter(|pdb| !pdb.meta.is_controlled_by(&owner.uid))
+                .cloned()
+                .collect()
+        };
+        Some(Self {
             owner_kind,
             owner: owner.clone(),
             scopes,
@@ -209,28 +247,33 @@ impl Budgets {
         }
     }
 
-    /// Plans the writes. `replicas` maps a role to its desired groups per slice, if they are known.
+    /// Returns the steps of [`Self::writes`].
     pub(super) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
-        let mut steps = Vec::new();
+        self.writes(replicas)
+            .into_iter()
+            .map(|write| self.step(write))
+            .collect()
+    }
+
+    /// Decides on the writes. `replicas` maps a role to its desired groups per slice, if they are
+    /// known.
+    pub(super) fn writes(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<BudgetWrite<'_>> {
+        let mut writes = Vec::new();
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
             let desired = replicas(&scope.role)
                 .and_then(|replicas| disruption_budget::min_available(&scope.policy, replicas))
                 .map(|min| disruption_budget::spec(&scope.selector, min));
             match self.coverage(name, scope) {
-                Coverage::Missing => steps.extend(desired.map(|spec| self.create(name, spec))),
+                Coverage::Missing => {
+                    writes.extend(desired.map(|spec| BudgetWrite::Create(name, spec)))
+                }
                 Coverage::Owned(pdb) => {
                     needed.insert(name.as_str());
-                    steps.extend(desired.and_then(|spec| self.update(pdb, &spec)));
+                    writes.extend(desired.and_then(|spec| BudgetWrite::update(pdb, spec)));
                 }
                 Coverage::Orphaned(pdb) => {
-                    let owner = controller_reference(self.owner_kind, &self.owner);
-                    steps.push(check_owner(self.owner_kind, &self.owner));
-                    steps.push(self.warn_on_failure(adopt(
-                        Kind::PodDisruptionBudget,
-                        &pdb.meta,
-                        vec![owner],
-                    )));
+                    writes.extend([BudgetWrite::CheckOwner, BudgetWrite::Adopt(pdb)]);
                 }
                 Coverage::Leftover | Coverage::UserProvided(_) | Coverage::NameConflict => {}
             }
@@ -241,10 +284,34 @@ impl Budgets {
                 && name.ends_with("-groups")
                 && pdb.meta.label(label::WORKER_INDEX) == "0"
         });
-        steps.extend(obsolete.filter_map(|(_, pdb)| self.delete(pdb)));
+        writes.extend(obsolete.filter_map(|(_, pdb)| BudgetWrite::delete(pdb)));
         // The watch events of these writes trigger the reconcile that does the rest.
-        steps.truncate(BATCH_SIZE);
-        steps
+        writes.truncate(BATCH_SIZE);
+        writes
+    }
+
+    /// Builds the step that carries out `write`.
+    pub(super) fn step(&self, write: BudgetWrite<'_>) -> Step {
+        let kind = Kind::PodDisruptionBudget;
+        let (pdb, step) = match write {
+            BudgetWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
+            BudgetWrite::Create(name, spec) => return self.create(name, spec),
+            BudgetWrite::Adopt(pdb) => {
+                let owner = controller_reference(self.owner_kind, &self.owner);
+                (pdb, adopt(kind, &pdb.meta, vec![owner]))
+            }
+            BudgetWrite::Update(pdb, spec) => {
+                let intent =
+                    Intent::patch_unchanged(kind, &pdb.meta, disruption_budget::patch(&spec));
+                (pdb, Step::new(Reason::PdbDiffers, intent))
+            }
+            BudgetWrite::Delete(pdb) => {
+                let intent = Intent::delete_unchanged(kind, &pdb.meta);
+                (pdb, Step::new(Reason::PdbObsolete, intent))
+            }
+        };
+        let warning = self.warning("FailedUpdate", Action::Update, &pdb.meta.key.name);
+        step.event_on_failure(warning).on_error(OnError::Continue)
     }
 
     fn create(&self, name: &str, spec: PodDisruptionBudgetSpec) -> Step {
@@ -262,41 +329,15 @@ impl Budgets {
             },
             upgrade_managed_fields: false,
         };
-        self.warn_on_failure(Step::new(Reason::PdbMissing, intent))
-    }
-
-    fn update(&self, pdb: &Pdb, desired: &PodDisruptionBudgetSpec) -> Option<Step> {
-        if pdb.spec.selector != desired.selector {
-            return self.delete(pdb);
-        }
-        (pdb.spec != *desired).then(|| {
-            let intent = Intent::patch_unchanged(
-                Kind::PodDisruptionBudget,
-                &pdb.meta,
-                disruption_budget::patch(desired),
-            );
-            self.warn_on_failure(Step::new(Reason::PdbDiffers, intent))
-        })
-    }
-
-    fn delete(&self, pdb: &Pdb) -> Option<Step> {
-        let intent = Intent::delete_unchanged(Kind::PodDisruptionBudget, &pdb.meta);
-        (!pdb.meta.is_terminating())
-            .then(|| self.warn_on_failure(Step::new(Reason::PdbObsolete, intent)))
-    }
-
-    /// Makes a failure of `step` emit an event instead of ending the reconcile.
-    fn warn_on_failure(&self, step: Step) -> Step {
-        let (reason, action) = match step.intent {
-            Intent::Create { .. } => ("FailedCreate", Action::Create),
-            _ => ("FailedUpdate", Action::Update),
-        };
-        let note = format!(
-            "Failed to reconcile PodDisruptionBudget {}",
-            step.intent.target().key.name
-        );
-        step.event_on_failure(Event::warning(self.reference(), reason, action, note))
+        Step::new(Reason::PdbMissing, intent)
+            .event_on_failure(self.warning("FailedCreate", Action::Create, name))
             .on_error(OnError::Continue)
+    }
+
+    /// Builds the event for a failed write of the budget `name`.
+    fn warning(&self, reason: &'static str, action: Action, name: &str) -> Event {
+        let note = format!("Failed to reconcile PodDisruptionBudget {name}");
+        Event::warning(self.reference(), reason, action, note)
     }
 
     /// Returns the condition reason and message of the least protected scope, or `None` if there is
@@ -374,14 +415,15 @@ pub(super) fn update_condition(
         protection,
         Protection::BudgetPending | Protection::BudgetManaged
     );
-    (is_new && is_ignored).then(|| {
-        Event::warning(
-            budgets.reference(),
-            "DisruptionPolicyIgnored",
-            Action::Ignore,
-            message,
-        )
-    })
+    if !is_new || !is_ignored {
+        return None;
+    }
+    Some(Event::warning(
+        budgets.reference(),
+        "DisruptionPolicyIgnored",
+        Action::Ignore,
+        message,
+    ))
 }
 
 #[cfg(test)]

@@ -66,6 +66,8 @@ pub(crate) enum GangReadiness {
 #[derive(Default)]
 pub(crate) struct LwsGangPlan {
     pub plan: Plan,
+    /// Whether `plan` checks that the cached LeaderWorkerSet is current.
+    pub checks_lws: bool,
     pub readiness: GangReadiness,
     /// The input of the status condition.
     pub status: SchedulingStatus,

@@ -13,7 +13,7 @@ mod restart_counts;
 mod status;
 
 pub(crate) use leaders::{is_replaced, is_surplus};
-pub(super) use plan::{HashStatusInput, plan};
+pub(super) use plan::{HashPlanner, HashStatusInput};
 pub(super) use status::summarize;
 
 #[cfg(test)]

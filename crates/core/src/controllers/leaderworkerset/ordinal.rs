@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::groups::Group;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, record_baseline};
-use super::plan::{self, Blocked, LwsPlan, StatusInput, WorkloadWrite};
-use super::plan_builder::{PlanBuilder, require_current_spec, write_restart_counts};
+use super::plan::{Blocked, Emitted, WorkloadWrite};
+use super::plan_builder::{PlanBuilder, write_restart_counts};
 use super::rollout::{GroupStates, RolloutLimits, RolloutStep};
 use super::scheduling::GangReadiness;
 use super::snapshot::Snapshot;
@@ -30,20 +30,9 @@ pub(super) struct OrdinalStatusInput {
     pub replicas: i32,
 }
 
-/// Plans the revision, restart counts, the gang scheduling objects, the leader StatefulSet and the
-/// Service.
-pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
-    let sts = snapshot.leader_sts.as_deref();
-    let found = WorkloadOwnership::classify(&snapshot.lws, sts.map(LeaderWorkload::from))
-        .ok_or(Blocked::Leftover)?;
-    let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
-    let sts = sts.filter(|_| found.owned().is_some());
-    let builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
-    Ok(OrdinalPlanner::new(builder, sts, limits, now).plan(now))
-}
-
-struct OrdinalPlanner<'a> {
-    builder: PlanBuilder<'a>,
+/// The next rollout step, with the observations that it follows from.
+pub(super) struct OrdinalPlanner<'a> {
+    pub builder: PlanBuilder<'a>,
     sts: Option<&'a StatefulSet>,
     limits: RolloutLimits,
     groups: Vec<Group>,
@@ -53,20 +42,24 @@ struct OrdinalPlanner<'a> {
 }
 
 impl<'a> OrdinalPlanner<'a> {
-    fn new(
-        builder: PlanBuilder<'a>,
-        sts: Option<&'a StatefulSet>,
-        limits: RolloutLimits,
-        now: Timestamp,
-    ) -> Self {
-        let waiting = builder.snapshot.availability.waiting(now);
-        let groups = groups::groups(builder.snapshot, &builder.revision.key, &waiting);
-        let current =
-            sts.map(|sts| sts_state(builder.snapshot, sts, limits, &builder.revision.key));
+    /// Chooses the next rollout step.
+    pub fn new(snapshot: &'a Snapshot, now: Timestamp) -> Result<Self, Blocked> {
+        let stored = snapshot.leader_sts.as_deref();
+        let found = WorkloadOwnership::classify(&snapshot.lws, stored.map(LeaderWorkload::from))
+            .ok_or(Blocked::Leftover)?;
+        let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
+        let sts = match found {
+            WorkloadOwnership::Owned(_) => stored,
+            WorkloadOwnership::Missing | WorkloadOwnership::Foreign => None,
+        };
+        let builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
+        let waiting = snapshot.availability.waiting(now);
+        let groups = groups::groups(snapshot, &builder.revision.key, &waiting);
+        let current = sts.map(|sts| sts_state(snapshot, sts, limits, &builder.revision.key));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
         let next = rollout::next_step(limits, current, builder.revision.template_changed, &states);
-        Self {
+        Ok(Self {
             builder,
             sts,
             limits,
@@ -74,10 +67,20 @@ impl<'a> OrdinalPlanner<'a> {
             states,
             current,
             next,
+        })
+    }
+
+    pub fn status_input(&self) -> OrdinalStatusInput {
+        OrdinalStatusInput {
+            groups: self.groups.clone(),
+            limits: self.limits,
+            replicas: self.sts.map_or(0, |sts| sts.status.replicas),
         }
     }
 
-    fn plan(mut self, now: Timestamp) -> LwsPlan {
+    /// Plans the revision, restart counts, the gang scheduling objects, the leader StatefulSet and
+    /// the Service.
+    pub fn emit(mut self, now: Timestamp) -> Emitted<'a> {
         self.builder.reconcile_ownership();
         self.builder
             .plan
@@ -91,20 +94,12 @@ impl<'a> OrdinalPlanner<'a> {
             GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref())),
             GangReadiness::Blocked => None,
         };
-        let group_input = OrdinalStatusInput {
-            groups: self.groups,
-            limits: self.limits,
-            replicas: self.sts.map_or(0, |sts| sts.status.replicas),
-        };
-        let PlanBuilder { revision, plan, .. } = self.builder;
-        let status_input = StatusInput {
-            revision_key: revision.key,
-            group_input: plan::GroupStatusInput::Ordinal(group_input),
+        Emitted {
+            builder: self.builder,
             patches_counts,
             workload,
             scheduling,
-        };
-        LwsPlan::new(plan, status_input)
+        }
     }
 
     /// Writes the leader StatefulSet and the shared Service, and replaces the old groups that the
@@ -170,13 +165,34 @@ impl<'a> OrdinalPlanner<'a> {
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of the old groups. It also never updates a leader below the partition.
     fn replace_blocked_groups(&mut self) {
-        let Some(sts) = self.sts.filter(|sts| sts.is_observed()) else {
+        let Some(sts) = self.sts else {
             return;
         };
+        if !sts.is_observed() {
+            return;
+        }
         if self.next.on_delete && !sts.on_delete {
             self.builder.push(switch_to_on_delete(sts));
             return;
         }
+        let blocked = self.blocked_groups(sts);
+        if blocked.is_empty() {
+            return;
+        }
+        self.builder.require_current_spec();
+        // A stale StatefulSet in the cache would make newer leaders look outdated.
+        let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
+        self.builder
+            .push(Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus));
+        for (index, leader) in blocked {
+            let event = events::replacing(self.builder.lws, leader, index);
+            self.builder
+                .push(delete_leader(leader).event_on_success(event));
+        }
+    }
+
+    /// Returns the index and leader of each old group that the controller has to delete itself.
+    fn blocked_groups(&self, sts: &StatefulSet) -> Vec<(u32, &'a Pod)> {
         let leaders = self.builder.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()
         });
@@ -185,35 +201,21 @@ impl<'a> OrdinalPlanner<'a> {
             .filter(|leader| leader.is_running_and_ready());
         // While all leaders are ready, the StatefulSet controller makes progress by itself.
         if !sts.on_delete && i32::try_from(ready.count()) == Ok(sts.replicas) {
-            return;
+            return Vec::new();
         }
         let indexes =
             BTreeSet::from_iter(rollout::replaceable(self.limits, self.next, &self.states));
-        // The group controller itself removes a group that has exceeded `maxGroupRestarts`.
-        let deletions: Vec<Step> = leaders
-            .filter(|leader| !leader.is_exhausted())
-            .filter_map(|leader| {
-                let index = leader
-                    .meta
-                    .group_index()
-                    .filter(|index| indexes.contains(index))?;
-                Some(delete_leader(leader).event_on_success(events::replacing(
-                    self.builder.lws,
-                    leader,
-                    index,
-                )))
-            })
-            .collect();
-        if !deletions.is_empty() {
-            require_current_spec(&mut self.builder.plan.steps, self.builder.lws);
-            // A stale StatefulSet in the cache would make newer leaders look outdated.
-            let confirm =
-                Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
-            self.builder.push(
-                Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus),
-            );
-            self.builder.plan.steps.extend(deletions);
+        let mut blocked = Vec::new();
+        for leader in leaders {
+            // The group controller itself removes a group that has exceeded `maxGroupRestarts`.
+            if !leader.is_exhausted()
+                && let Some(index) = leader.meta.group_index()
+                && indexes.contains(&index)
+            {
+                blocked.push((index, &**leader));
+            }
         }
+        blocked
     }
 
     /// Returns the events to emit once the StatefulSet has been updated.

@@ -8,13 +8,14 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::plan_builder::require_current_spec;
+use super::hash::HashPlanner;
+use super::ordinal::OrdinalPlanner;
+use super::plan_builder::PlanBuilder;
 use super::rollout::InvalidLimit;
 use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
-use super::{hash, ordinal};
+use super::{hash, ordinal, template_check};
 use crate::model::{Lws, Uid};
-use crate::plan::batch::truncate_messages;
 use crate::plan::progress::time_left;
 use crate::plan::{Intent, Plan, PlanError, Reason, Step, Subresource};
 use crate::resources::dry_run::Rejection;
@@ -67,17 +68,29 @@ pub(super) struct WorkloadWrite {
     pub desired_hash: u64,
 }
 
-impl LwsPlan {
-    pub(super) fn new(mut plan: Plan, status_input: StatusInput) -> Self {
-        truncate_messages(&mut plan.warnings);
-        let scheduling = status_input.scheduling.as_ref();
-        Self {
-            plan,
-            unneeded: scheduling.map_or_else(Vec::new, |scheduling| scheduling.unused.clone()),
-            status_input: Some(status_input),
-            rejection: None,
-        }
-    }
+/// The steps for a group identity, and what the status needs to know about them.
+pub(super) struct Emitted<'a> {
+    pub builder: PlanBuilder<'a>,
+    /// See [`StatusInput`] for this field and the following ones.
+    pub patches_counts: bool,
+    pub workload: Option<WorkloadWrite>,
+    pub scheduling: Option<SchedulingStatus>,
+}
+
+/// The template that a reconcile works towards.
+enum TemplateVerdict {
+    /// The template of the spec is not known to be rejected.
+    FollowSpec,
+    /// The API server rejects the template. The revision of the leader workload is reconciled
+    /// instead, so that scaling and repairs continue.
+    KeepPrevious {
+        rejection: Rejection,
+        /// The snapshot with the spec reverted to that revision.
+        previous: Box<Snapshot>,
+    },
+    /// The API server rejects the template, and there is no revision to fall back on. The dry runs
+    /// are repeated, and hold back the writes that follow them.
+    Retry(Rejection),
 }
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
@@ -92,14 +105,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
     if lws.unsupported.is_undecodable() {
         plan.steps.extend(report_undecodable(lws, now));
     } else {
-        match super::template_check::plan(snapshot, now) {
-            Ok(planned) => return with_timers(planned, snapshot, now),
+        match plan_writes(snapshot, now) {
+            Ok(planned) => return planned,
             Err(Blocked::Leftover) => plan.requeue_after = Some(LEFTOVER_REQUEUE_DELAY),
             // Guessing the limits could take down more groups than the user allows.
-            Err(Blocked::InvalidLimit(error)) => plan.errors.push(PlanError {
-                message: error.to_string(),
-                retry_after: None,
-            }),
+            Err(Blocked::InvalidLimit(error)) => {
+                plan.errors.push(PlanError::new(error.to_string()))
+            }
         }
     }
     LwsPlan {
@@ -108,13 +120,120 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
     }
 }
 
-/// Requeues the LWS for when a group becomes available or the progress deadline passes.
+/// Decides which template to reconcile, and then emits the steps for it.
+fn plan_writes(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
+    let desired = Planner::new(snapshot, now)?;
+    let verdict = assess_template(desired.builder(), now);
+    // The status refers to the spec, whichever template is reconciled.
+    let revision_key = desired.builder().revision.key.clone();
+    let group_input = desired.group_input();
+
+    let (emitted, rejection) = match &verdict {
+        TemplateVerdict::FollowSpec => (desired.emit(now), None),
+        TemplateVerdict::Retry(rejection) => (desired.emit(now), Some(rejection.clone())),
+        TemplateVerdict::KeepPrevious {
+            rejection,
+            previous,
+        } => {
+            let mut emitted = Planner::new(previous, now)?.emit(now);
+            // The dry runs come last, because a failed one skips all later steps.
+            if !rejection.is_permanent {
+                let retries = template_check::dry_runs(snapshot, &revision_key);
+                emitted.builder.plan.steps.extend(retries);
+            }
+            (emitted, Some(rejection.clone()))
+        }
+    };
+    let Emitted {
+        mut builder,
+        patches_counts,
+        workload,
+        scheduling,
+    } = emitted;
+    if let Some(delay) = next_timer(snapshot, now) {
+        builder.requeue_after(delay);
+    }
+    Ok(LwsPlan {
+        plan: builder.finish(),
+        unneeded: scheduling
+            .as_ref()
+            .map_or_else(Vec::new, |status| status.unused.clone()),
+        status_input: Some(StatusInput {
+            revision_key,
+            group_input,
+            patches_counts,
+            workload,
+            scheduling,
+        }),
+        rejection,
+    })
+}
+
+/// Decides what to do about the template of the spec, for which `desired` would plan.
+fn assess_template(desired: &PlanBuilder<'_>, now: Timestamp) -> TemplateVerdict {
+    let Some(rejection) = desired.known_rejection() else {
+        return TemplateVerdict::FollowSpec;
+    };
+    let Some(previous) = template_check::with_previous_template(desired.snapshot) else {
+        return TemplateVerdict::Retry(rejection);
+    };
+    // A fallback that needs a dry run would itself start a rollout.
+    let is_usable =
+        Planner::new(&previous, now).is_ok_and(|planner| !planner.builder().needs_dry_run());
+    if !is_usable {
+        return TemplateVerdict::Retry(rejection);
+    }
+    TemplateVerdict::KeepPrevious {
+        rejection,
+        previous: Box::new(previous),
+    }
+}
+
+/// The current revision and the next rollout step of an LWS, before any write is planned.
+enum Planner<'a> {
+    Ordinal(Box<OrdinalPlanner<'a>>),
+    Hash(Box<HashPlanner<'a>>),
+}
+
+impl<'a> Planner<'a> {
+    fn new(snapshot: &'a Snapshot, now: Timestamp) -> Result<Self, Blocked> {
+        Ok(match snapshot.lws.spec.group_identity() {
+            GroupIdentity::Ordinal => Self::Ordinal(Box::new(OrdinalPlanner::new(snapshot, now)?)),
+            GroupIdentity::Hash => Self::Hash(Box::new(HashPlanner::new(snapshot, now)?)),
+        })
+    }
+
+    fn builder(&self) -> &PlanBuilder<'a> {
+        match self {
+            Self::Ordinal(planner) => &planner.builder,
+            Self::Hash(planner) => &planner.builder,
+        }
+    }
+
+    fn group_input(&self) -> GroupStatusInput {
+        match self {
+            Self::Ordinal(planner) => GroupStatusInput::Ordinal(planner.status_input()),
+            Self::Hash(planner) => GroupStatusInput::Hash(planner.status_input()),
+        }
+    }
+
+    /// Emits the writes for the `groupIdentity` of the LWS, followed by its PodDisruptionBudget.
+    fn emit(self, now: Timestamp) -> Emitted<'a> {
+        let mut emitted = match self {
+            Self::Ordinal(planner) => planner.emit(now),
+            Self::Hash(planner) => planner.emit(now),
+        };
+        emitted.builder.reconcile_disruption_budget();
+        emitted
+    }
+}
+
+/// Returns the delay until a group becomes available or the progress deadline passes.
 ///
 /// The stored deadline is enough, because writing a new one triggers another reconcile.
-fn with_timers(mut planned: LwsPlan, snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
+fn next_timer(snapshot: &Snapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [
-        planned.plan.requeue_after,
         snapshot.availability.requeue_after(now),
         time_left(
             status.rollout_progress.as_ref(),
@@ -122,8 +241,7 @@ fn with_timers(mut planned: LwsPlan, snapshot: &Snapshot, now: Timestamp) -> Lws
             now,
         ),
     ];
-    planned.plan.requeue_after = delays.into_iter().flatten().min();
-    planned
+    delays.into_iter().flatten().min()
 }
 
 /// Sets the condition that names the undecodable field, and keeps the rest of the status.
@@ -140,24 +258,6 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
         body: lws_status_patch(&status),
     };
     Some(Step::new(Reason::StatusDiffers, intent).event_on_success(event))
-}
-
-/// Plans the writes for the `groupIdentity` of the LWS, followed by its PodDisruptionBudget.
-pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
-    let mut planned = match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
-        GroupIdentity::Hash => hash::plan(snapshot, now),
-    }?;
-    if let Some(budgets) = &snapshot.budgets {
-        let replicas = u32::try_from(snapshot.lws.spec.replicas()).ok();
-        for step in budgets.plan(|_| replicas) {
-            if matches!(step.reason, Reason::PdbDiffers | Reason::PdbObsolete) {
-                require_current_spec(&mut planned.plan.steps, &snapshot.lws);
-            }
-            planned.plan.steps.push(step);
-        }
-    }
-    Ok(planned)
 }
 
 /// A reason why no write can be planned.

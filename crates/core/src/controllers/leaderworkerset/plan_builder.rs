@@ -17,8 +17,10 @@ use super::plan::WorkloadWrite;
 use super::revision::{RevisionObject, RevisionReason};
 use super::snapshot::Snapshot;
 use super::{events, revision};
+use crate::controllers::disruption::BudgetWrite;
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
+use crate::plan::batch::truncate_messages;
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::{check_owner, controller};
 use crate::plan::{
@@ -39,6 +41,9 @@ pub(super) struct PlanBuilder<'a> {
     pub workload: WorkloadOwnership<'a>,
     pub revision: revision::CurrentRevision,
     pub plan: Plan,
+    /// Whether a step so far patches the LWS. Each such patch fails if the cached LWS is stale, and
+    /// then skips the remaining steps.
+    pub is_spec_checked: bool,
 }
 
 impl<'a> PlanBuilder<'a> {
@@ -55,6 +60,7 @@ impl<'a> PlanBuilder<'a> {
                 warnings: revision::ambiguous_keys(&snapshot.revisions, &lws.meta.uid),
                 ..Plan::default()
             },
+            is_spec_checked: false,
         };
         if lws.unsupported.blocks_rollout() {
             builder.keep_revision();
@@ -109,7 +115,7 @@ impl<'a> PlanBuilder<'a> {
         // LWS that caused it. The outdated template would then be stored under the key of the new
         // one.
         if new.reason == RevisionReason::Missing {
-            self.push(check_owner(Kind::LeaderWorkerSet, &self.lws.meta));
+            self.check_spec();
         }
         self.push(step.on_error(OnError::SkipToStatus));
     }
@@ -192,7 +198,7 @@ impl<'a> PlanBuilder<'a> {
             WorkloadOwnership::Owned(workload) => {
                 self.check_before_adoption(workload);
                 if removes_groups || self.revision.template_changed {
-                    require_current_spec(&mut self.plan.steps, self.lws);
+                    self.require_current_spec();
                 }
                 self.apply(workload, desired, on_update);
                 true
@@ -234,6 +240,7 @@ impl<'a> PlanBuilder<'a> {
         let intent =
             Intent::assert_unchanged(Kind::LeaderWorkerSet, &self.lws.meta, Subresource::Status);
         self.push(Step::new(Reason::LeaderWorkloadOrphaned, intent));
+        self.is_spec_checked = true;
     }
 
     fn create(&mut self, body: Value) {
@@ -281,6 +288,23 @@ impl<'a> PlanBuilder<'a> {
         self.push(step);
     }
 
+    /// Makes the PodDisruptionBudget match `disruptionPolicy`.
+    pub fn reconcile_disruption_budget(&mut self) {
+        let Some(budgets) = &self.snapshot.budgets else {
+            return;
+        };
+        let replicas = u32::try_from(self.lws.spec.replicas()).ok();
+        for write in budgets.writes(|_| replicas) {
+            match write {
+                // A stale spec could weaken the budget.
+                BudgetWrite::Update(..) | BudgetWrite::Delete(_) => self.require_current_spec(),
+                BudgetWrite::CheckOwner => self.is_spec_checked = true,
+                BudgetWrite::Create(..) | BudgetWrite::Adopt(_) => {}
+            }
+            self.push(budgets.step(write));
+        }
+    }
+
     /// Reports a write that cannot be attempted, and schedules a retry.
     fn report_blocked(&mut self, purpose: Purpose, event: Event, error: String) {
         self.plan.events.push(event.clone().with_cause(&error));
@@ -311,23 +335,31 @@ impl<'a> PlanBuilder<'a> {
     pub fn push_counts_patch(&mut self, patch: Step) {
         let patch = patch.purpose(Purpose::RestartCounts);
         self.push(patch.on_error(OnError::SkipToStatus));
+        self.is_spec_checked = true;
+    }
+
+    /// Appends a step that aborts the reconcile if the cached LWS is stale at this point.
+    fn check_spec(&mut self) {
+        self.push(check_owner(Kind::LeaderWorkerSet, &self.lws.meta));
+        self.is_spec_checked = true;
+    }
+
+    /// Makes the steps that follow depend on the cached LWS being current. After a failover, they
+    /// could otherwise undo an edit that the previous manager has applied.
+    pub fn require_current_spec(&mut self) {
+        if !self.is_spec_checked {
+            self.check_spec();
+        }
     }
 
     pub fn push(&mut self, step: Step) {
         self.plan.steps.push(step);
     }
-}
 
-/// Makes the steps that follow depend on the cached LWS being current. After a failover, they could
-/// otherwise undo an edit that the previous manager has applied.
-///
-/// An earlier patch of the LWS suffices: each one is conditional and skips the rest if it fails.
-pub(super) fn require_current_spec(steps: &mut Vec<Step>, lws: &Lws) {
-    let is_checked = steps
-        .iter()
-        .any(|step| matches!(&step.intent, Intent::Patch { uid, .. } if *uid == lws.meta.uid));
-    if !is_checked {
-        steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
+    /// Returns the finished plan.
+    pub fn finish(mut self) -> Plan {
+        truncate_messages(&mut self.plan.warnings);
+        self.plan
     }
 }
 

@@ -72,6 +72,7 @@ impl PlanBuilder<'_> {
             now,
         };
         let planned = snapshot.gangs.provider().plan_lws(&input, scheduling);
+        self.is_spec_checked |= planned.checks_lws;
         self.plan.steps.extend(planned.plan.steps);
         self.plan.events.extend(planned.plan.events);
         self.plan.errors.extend(planned.plan.errors);

@@ -78,6 +78,7 @@ fn use_own_workload(
             out.plan
                 .steps
                 .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
+            out.checks_lws = true;
             let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
             out.require(Some(step), Purpose::GangWorkload);
             out.status.is_unfinished = true;

@@ -18,9 +18,7 @@ use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide};
 use super::restart_counts::{inherit, prune};
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use crate::controllers::leaderworkerset::plan::{
-    self, Blocked, LwsPlan, StatusInput, WorkloadWrite,
-};
+use crate::controllers::leaderworkerset::plan::{Blocked, Emitted, WorkloadWrite};
 use crate::controllers::leaderworkerset::plan_builder::{PlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::scheduling::GangReadiness;
@@ -43,31 +41,9 @@ pub(in crate::controllers::leaderworkerset) struct HashStatusInput {
     pub owns_deployment: bool,
 }
 
-/// Plans restart counts, scheduling gates, the revision, the gang scheduling objects, the
-/// Deployment and the Service.
-pub(in crate::controllers::leaderworkerset) fn plan(
-    snapshot: &Snapshot,
-    now: Timestamp,
-) -> Result<LwsPlan, Blocked> {
-    let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
-    let found = WorkloadOwnership::classify(&snapshot.lws, deployment).ok_or(Blocked::Leftover)?;
-    let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
-    let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
-    let baseline = baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline());
-    let unconfirmed = min_ready::unconfirmed(snapshot, &builder.revision.key, now);
-    let restored = restored_groups(snapshot, &builder.revision.key, unconfirmed.len());
-    let hash = HashPlanner {
-        baseline,
-        floor: limits.floor(baseline).min(restored.unwrap_or(u32::MAX)),
-        unconfirmed,
-        builder,
-        limits,
-    };
-    Ok(hash.plan(now))
-}
-
-struct HashPlanner<'a> {
-    builder: PlanBuilder<'a>,
+/// The limits of the rollout, with the observations that they follow from.
+pub(in crate::controllers::leaderworkerset) struct HashPlanner<'a> {
+    pub builder: PlanBuilder<'a>,
     limits: RolloutLimits,
     /// The number of groups before the rollout; `None` without a rollout.
     baseline: Option<u32>,
@@ -78,7 +54,35 @@ struct HashPlanner<'a> {
 }
 
 impl<'a> HashPlanner<'a> {
-    fn plan(mut self, now: Timestamp) -> LwsPlan {
+    /// Determines how many groups must stay available.
+    pub fn new(snapshot: &'a Snapshot, now: Timestamp) -> Result<Self, Blocked> {
+        let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
+        let found =
+            WorkloadOwnership::classify(&snapshot.lws, deployment).ok_or(Blocked::Leftover)?;
+        let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
+        let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
+        let baseline = baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline());
+        let unconfirmed = min_ready::unconfirmed(snapshot, &builder.revision.key, now);
+        let restored = restored_groups(snapshot, &builder.revision.key, unconfirmed.len());
+        Ok(Self {
+            baseline,
+            floor: limits.floor(baseline).min(restored.unwrap_or(u32::MAX)),
+            unconfirmed,
+            builder,
+            limits,
+        })
+    }
+
+    pub fn status_input(&self) -> HashStatusInput {
+        HashStatusInput {
+            replicas: self.limits.desired_replicas,
+            owns_deployment: self.builder.workload.owned().is_some(),
+        }
+    }
+
+    /// Plans restart counts, scheduling gates, the revision, the gang scheduling objects, the
+    /// Deployment and the Service.
+    pub fn emit(mut self, now: Timestamp) -> Emitted<'a> {
         self.builder.reconcile_ownership();
         let admitted = self.admitted();
         let patches_counts = self.write_restart_counts(&admitted);
@@ -93,19 +97,12 @@ impl<'a> HashPlanner<'a> {
             GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref(), now)),
             GangReadiness::Blocked => None,
         };
-        let group_input = HashStatusInput {
-            replicas: self.limits.desired_replicas,
-            owns_deployment: self.builder.workload.owned().is_some(),
-        };
-        let PlanBuilder { revision, plan, .. } = self.builder;
-        let status_input = StatusInput {
-            revision_key: revision.key,
-            group_input: plan::GroupStatusInput::Hash(group_input),
+        Emitted {
+            builder: self.builder,
             patches_counts,
             workload,
             scheduling,
-        };
-        LwsPlan::new(plan, status_input)
+        }
     }
 
     /// Writes the Deployment and the shared Service.

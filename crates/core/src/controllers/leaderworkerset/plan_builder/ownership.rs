@@ -8,7 +8,7 @@ use crate::controllers::leaderworkerset::leader_workload::WorkloadOwnership;
 use crate::controllers::leaderworkerset::{adoption, claims};
 use crate::model::{CompactMap, Kind, Lws, StatefulSet};
 use crate::plan::events::{Action, Event};
-use crate::plan::ownership::{check_owner, is_worker_sts};
+use crate::plan::ownership::is_worker_sts;
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::retain_always;
 
@@ -32,7 +32,7 @@ impl PlanBuilder<'_> {
         let is_creation_risky = matches!(self.workload, WorkloadOwnership::Missing)
             && (has_claims || !snapshot.leaders.is_empty());
         if is_creation_risky || !steps.is_empty() {
-            self.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
+            self.check_spec();
         }
         for step in steps {
             let target = step.intent.target();
