@@ -71,7 +71,10 @@ impl Retention {
             });
         };
         let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
-        (ds.meta.uid == owner.uid && !ds.meta.is_terminating()).then(|| Self {
+        if ds.meta.uid != owner.uid || ds.meta.is_terminating() {
+            return None;
+        }
+        Some(Self {
             policy: Policy::for_role(ds, lws.meta.label(ds_label::ROLE)).unwrap_or(policy),
             parent: Some(ds.clone()),
         })
@@ -83,17 +86,23 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let Some(retention) = &snapshot.retention else {
         return Vec::new();
     };
-    let leaders = snapshot.leaders.iter();
-    let running: BTreeSet<u32> = leaders.filter_map(|pod| pod.meta.group_index()).collect();
-    let claims = snapshot.claims.iter();
-    let mut steps: Vec<Step> = claims
+    let running: BTreeSet<u32> = snapshot
+        .leaders
+        .iter()
+        .filter_map(|pod| pod.meta.group_index())
+        .collect();
+    let writes: Vec<Step> = snapshot
+        .claims
+        .iter()
         .filter_map(|claim| reconcile(snapshot, retention, &running, claim))
         .collect();
+    let mut steps = Vec::new();
     if let Some(ds) = &retention.parent
-        && !steps.is_empty()
+        && !writes.is_empty()
     {
-        steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
+        steps.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
     }
+    steps.extend(writes);
     steps
 }
 

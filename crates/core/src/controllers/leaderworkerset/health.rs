@@ -150,8 +150,10 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Ca
         .iter()
         .filter(|pod| pod.ready && !pod.is_exhausted());
     let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
-    let mut exhausted = snapshot.leaders.iter().filter(|pod| pod.is_exhausted());
-    let leader = exhausted.find(|leader| {
+    let leader = snapshot.leaders.iter().find(|leader| {
+        if !leader.is_exhausted() {
+            return false;
+        }
         let is_updated = leader.meta.label(label::REVISION) == revision_key;
         if leader.is_hash() {
             return is_updated && lacks_groups;

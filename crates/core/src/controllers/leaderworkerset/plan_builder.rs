@@ -273,10 +273,15 @@ impl<'a> PlanBuilder<'a> {
         // based on it could raise the partition again. So the first apply is conditional. An
         // adoption is guarded by the resource version of the LWS instead.
         let is_first = self.snapshot.applied.is_none() && workload.meta.controller_ref.is_some();
+        let resource_version = if is_first {
+            Some(workload.meta.resource_version.clone())
+        } else {
+            None
+        };
         let intent = Intent::Apply {
             target: self.target(self.kind),
             uid: workload.meta.uid.clone(),
-            resource_version: is_first.then(|| workload.meta.resource_version.clone()),
+            resource_version,
             body: Arc::new(body),
             upgrade_managed_fields,
         };
@@ -333,8 +338,11 @@ impl<'a> PlanBuilder<'a> {
     /// Appends a step that stores or checks the restart counts. Its failure skips the remaining
     /// writes, which rely on the counts.
     pub fn push_counts_patch(&mut self, patch: Step) {
-        let patch = patch.purpose(Purpose::RestartCounts);
-        self.push(patch.on_error(OnError::SkipToStatus));
+        self.push(
+            patch
+                .purpose(Purpose::RestartCounts)
+                .on_error(OnError::SkipToStatus),
+        );
         self.is_spec_checked = true;
     }
 

@@ -1,7 +1,4 @@
 //! Reconciles the headless Service that all groups share.
-//!
-//! An existing Service is a *leftover* if it is terminating or belongs to a deleted LeaderWorkerSet
-//! of the same name. It is *foreign* if it has another owner, or none.
 
 use std::sync::Arc;
 
