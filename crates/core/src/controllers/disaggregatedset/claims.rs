@@ -4,8 +4,6 @@
 //! includes the removal of a slice. The LeaderWorkerSet controller therefore makes the
 //! DisaggregatedSet the owner of a child's claims, and labels them so that they can be found here
 //! after a rollout or the removal of a slice has deleted the child.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,8 +36,9 @@ impl Claims {
                 && child.is_some_and(|key| cache.lws(&key).is_none())
         });
         let owners = children.list.iter().filter(|child| {
-            let mut claims = cache.claims_of(child.lws.key());
-            claims.any(|claim| is_deleted_with(&child.lws, claim))
+            cache
+                .claims_of(child.lws.key())
+                .any(|claim| is_deleted_with(&child.lws, claim))
         });
         Self {
             retained: retained.cloned().collect(),
@@ -56,14 +55,17 @@ impl Claims {
 
     /// Returns the writes that make the retained claims match the policy of their role.
     pub(super) fn plan(&self, ds: &Ds) -> Vec<Step> {
-        let steps = self
+        let writes: Vec<Step> = self
             .retained
             .iter()
-            .filter_map(|claim| reconcile(ds, claim));
-        let mut steps: Vec<Step> = steps.map(|step| step.on_error(OnError::Continue)).collect();
-        if !steps.is_empty() {
-            steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
+            .filter_map(|claim| reconcile(ds, claim))
+            .map(|step| step.on_error(OnError::Continue))
+            .collect();
+        if writes.is_empty() {
+            return Vec::new();
         }
+        let mut steps = vec![check_owner(Kind::DisaggregatedSet, &ds.meta)];
+        steps.extend(writes);
         steps
     }
 }

@@ -1,6 +1,4 @@
 //! Creates, adopts, renumbers and prunes the ControllerRevisions.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *child* and related terms.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +8,7 @@ use lws_api::names::ds_annotation::CONTENT_HASH;
 use super::{PlanBuilder, create_owned};
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::history::{Entry, entries};
-use crate::model::Kind;
+use crate::model::{Kind, Meta};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::conditions::find_true;
 use crate::plan::history::{promote, prune};
@@ -18,7 +16,7 @@ use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 
-impl PlanBuilder<'_> {
+impl<'a> PlanBuilder<'a> {
     /// Adds the writes that bring the history up to date. If one fails, the others continue.
     pub(super) fn record_history(&mut self) {
         let (ds, snapshot) = (self.ds(), self.snapshot);
@@ -28,7 +26,9 @@ impl PlanBuilder<'_> {
             return;
         }
         // The next number is not known until the orphans are part of the history.
-        if self.adopt_history() {
+        let orphans = self.orphaned_revisions();
+        if !orphans.is_empty() {
+            self.adopt_history(&orphans);
             return;
         }
         let entries = entries(
@@ -65,24 +65,26 @@ impl PlanBuilder<'_> {
         }
     }
 
-    /// Adopts the ControllerRevisions that have no owner, and returns whether there are any.
-    fn adopt_history(&mut self) -> bool {
+    /// Returns the ControllerRevisions that have no owner and whose names match their hashes.
+    fn orphaned_revisions(&self) -> Vec<&'a Meta> {
         let ds = self.ds();
-        let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
-        let steps: Vec<Step> = (self.snapshot.revisions.iter())
+        self.snapshot
+            .revisions
+            .iter()
             .map(|revision| &revision.meta)
             .filter(|meta| meta.is_adoptable())
             .filter(|meta| *meta.key.name == ds_revision::name(ds, meta.annotation(CONTENT_HASH)))
-            .map(|meta| adopt(Kind::ControllerRevision, meta, vec![owner.clone()]))
-            .map(|step| step.on_error(OnError::Continue))
-            .take(BATCH_SIZE)
-            .collect();
-        if steps.is_empty() {
-            return false;
-        }
+            .collect()
+    }
+
+    fn adopt_history(&mut self, orphans: &[&Meta]) {
+        let ds = self.ds();
+        let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
         self.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
-        self.plan.steps.extend(steps);
-        true
+        for orphan in orphans.iter().take(BATCH_SIZE) {
+            let step = adopt(Kind::ControllerRevision, orphan, vec![owner.clone()]);
+            self.push(step.on_error(OnError::Continue));
+        }
     }
 
     fn create_revision(&self, entry: &Entry) -> Option<Step> {
@@ -90,19 +92,24 @@ impl PlanBuilder<'_> {
         let name = ds_revision::name(ds, &entry.hash);
         // A deleted DisaggregatedSet of the same name may have left a ControllerRevision, which
         // holds the name until it is garbage collected.
-        let mut cached = self.snapshot.revisions.iter();
-        if entry.object.is_some() || cached.any(|other| *other.meta.key.name == name) {
+        let is_name_taken = self
+            .snapshot
+            .revisions
+            .iter()
+            .any(|other| *other.meta.key.name == name);
+        if entry.object.is_some() || is_name_taken {
             return None;
         }
+        let change_cause = if entry.is_current {
+            ds.meta.annotations.get(CHANGE_CAUSE)
+        } else {
+            None
+        };
         let revision = DsRevision {
             revision: &entry.revision,
             hash: &entry.hash,
             number: entry.number,
-            change_cause: ds
-                .meta
-                .annotations
-                .get(CHANGE_CAUSE)
-                .filter(|_| entry.is_current),
+            change_cause,
             data: &entry.data,
         };
         let foreign = format!("ControllerRevision {name} already exists and has another owner");

@@ -1,10 +1,9 @@
 //! Runs one rollout step of a slice: prepares the children, calls the planner and cleans up.
 //!
 //! A child's *baseline* is its full size, recorded in the `initial-replicas` annotation.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::zip;
 use std::sync::Arc;
 
 use super::plan_roles::{PlanRole, plan_roles};
@@ -36,7 +35,13 @@ pub(super) fn plan(slice: &Slice) -> SlicePlan {
     let slice_rollout = SliceRollout::new(slice);
     let mut builder = PlanBuilder::default();
     slice_rollout.repair_baselines(&mut builder);
-    if !slice_rollout.ensure_target_children(&mut builder) {
+    // Nothing is drained until all target children exist, so a rejected create costs no capacity.
+    let missing = slice_rollout.roles_without_target_child();
+    if !missing.is_empty() {
+        slice_rollout.create_target_children(&missing, &mut builder);
+        return builder.unfinished(OnError::Continue);
+    }
+    if slice_rollout.has_terminating_target_child() {
         return builder.unfinished(OnError::Continue);
     }
     let roles = plan_roles(slice, &slice_rollout.revisions);
@@ -124,12 +129,14 @@ impl PlanBuilder {
 
     /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
     fn build(self, on_error: OnError, needs_requeue: bool) -> SlicePlan {
-        let baselines = self.baselines.into_iter();
-        let baselines = baselines.map(|(child, replicas)| SliceAction::Update {
-            child,
-            initial: Some(replicas),
-            replicas: None,
-        });
+        let baselines = self
+            .baselines
+            .into_iter()
+            .map(|(child, replicas)| SliceAction::Update {
+                child,
+                initial: Some(replicas),
+                replicas: None,
+            });
         SlicePlan {
             actions: baselines.chain(self.actions).collect(),
             on_error,
@@ -154,11 +161,10 @@ impl<'a> SliceRollout<'a> {
     /// Replaces an old child's missing or invalid baseline with its current replicas.
     /// [`sync_sub_roles`] does this for children with sub-roles.
     fn repair_baselines(&self, builder: &mut PlanBuilder) {
-        let old = self.revisions.old.iter();
-        let children = old.flat_map(|old| &old.children);
-        for child in
-            children.filter(|child| child.initial.is_none() && child.sub_role_state.is_none())
-        {
+        for child in self.revisions.old.iter().flat_map(|old| &old.children) {
+            if child.initial.is_some() || child.sub_role_state.is_some() {
+                continue;
+            }
             builder.baselines.insert(child.name.clone(), child.replicas);
             builder.events.push(SliceEvent::InitialReplicasMissing {
                 child: child.name.clone(),
@@ -167,31 +173,44 @@ impl<'a> SliceRollout<'a> {
         }
     }
 
-    /// Creates the missing target children with 0 replicas, and returns whether all exist already.
-    ///
-    /// Nothing is drained until then, so a rejected create costs no capacity.
-    fn ensure_target_children(&self, builder: &mut PlanBuilder) -> bool {
-        let found = &self.revisions.target;
-        let missing = self.slice.roles.iter();
-        let missing = missing.filter(|target| !found.contains_key(&target.role));
-        builder
-            .actions
-            .extend(missing.map(|target| SliceAction::Create {
+    fn roles_without_target_child(&self) -> Vec<&'a RoleTarget> {
+        self.slice
+            .roles
+            .iter()
+            .filter(|target| !self.revisions.target.contains_key(&target.role))
+            .collect()
+    }
+
+    fn has_terminating_target_child(&self) -> bool {
+        self.revisions
+            .target
+            .values()
+            .any(|child| child.is_terminating)
+    }
+
+    /// Creates the target children of `roles` with 0 replicas.
+    fn create_target_children(&self, roles: &[&RoleTarget], builder: &mut PlanBuilder) {
+        for target in roles {
+            builder.actions.push(SliceAction::Create {
                 role: target.role.clone(),
                 replicas: 0,
                 initial_replicas: target.replicas,
-            }));
-        if found.is_empty() && !builder.actions.is_empty() {
+            });
+        }
+        if self.revisions.target.is_empty() {
             builder.events.push(SliceEvent::Started);
         }
-        builder.actions.is_empty() && !found.values().any(|child| child.is_terminating)
     }
 
     /// Syncs the sub-role labels, and returns whether they all match the recorded counts. Until
     /// they do, readiness per sub-role is not reliable enough to plan a step.
     fn converge_sub_roles(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) -> bool {
-        let old = self.revisions.old.iter().flat_map(|old| &old.by_role);
-        let old = old.map(|(_, child)| (child, None, None));
+        let old = self
+            .revisions
+            .old
+            .iter()
+            .flat_map(|old| &old.by_role)
+            .map(|(_, child)| (child, None, None));
         let target = self.revisions.target.iter().map(|(role, child)| {
             let baseline = counts(roles, role, roles.iter().map(|planned| planned.desired));
             let baseline = (!baseline.is_empty()).then_some(baseline);
@@ -220,8 +239,9 @@ impl<'a> SliceRollout<'a> {
 
     /// Returns the desired sub-role counts, or `None` for a removed role.
     fn spec_counts(&self, role: &str) -> Option<Counts> {
-        let mut roles = self.slice.roles.iter();
-        roles
+        self.slice
+            .roles
+            .iter()
             .find(|target| *target.role == *role)
             .map(RoleTarget::counts)
     }
@@ -229,10 +249,15 @@ impl<'a> SliceRollout<'a> {
     /// Keeps the target's baselines at the desired replicas. If another update interrupts the
     /// rollout, they are the only record of this revision's full size.
     fn update_target_baselines(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
-        let children = self.revisions.target.iter();
-        for (role, child) in children.filter(|(_, child)| child.sub_role_state.is_none()) {
-            let matching = roles.iter().filter(|planned| planned.key.role == **role);
-            let desired = matching.map(|planned| planned.desired).sum();
+        for (role, child) in &self.revisions.target {
+            if child.sub_role_state.is_some() {
+                continue;
+            }
+            let desired = roles
+                .iter()
+                .filter(|planned| planned.key.role == **role)
+                .map(|planned| planned.desired)
+                .sum();
             if child.initial != Some(desired) {
                 builder.baselines.insert(child.name.clone(), desired);
             }
@@ -254,22 +279,30 @@ impl<'a> SliceRollout<'a> {
         })
     }
 
-    /// Drains the old revision, then resizes the target. With sub-roles the target comes first,
-    /// because their drain takes several reconciles.
+    /// Drains the old revision and resizes the target.
     fn apply(&self, step: &Step, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
         let active = step.active.and_then(|index| self.revisions.old.get(index));
         let grow = |builder: &mut PlanBuilder| {
             self.resize(roles, &self.revisions.target, &step.target, builder)
         };
-        let has_sub_roles = roles.iter().any(|role| role.key.sub_role.is_some());
-        let grown = has_sub_roles.then(|| grow(builder));
-        let drained = active.map(|old| self.resize(roles, &old.by_role, &step.old, builder));
-        let grown = grown.unwrap_or_else(|| grow(builder));
+        let drain = |builder: &mut PlanBuilder| match active {
+            Some(old) => self.resize(roles, &old.by_role, &step.old, builder),
+            None => Vec::new(),
+        };
+        let (grown, drained);
+        if roles.iter().any(|role| role.key.sub_role.is_some()) {
+            // A sub-role drain takes several reconciles, so growth must not wait for it.
+            grown = grow(builder);
+            drained = drain(builder);
+        } else {
+            drained = drain(builder);
+            grown = grow(builder);
+        }
         builder.events.extend(match (step.kind, active) {
             (StepKind::Bootstrap, _) => Some(SliceEvent::BootstrapSurge { roles: grown }),
             (StepKind::Fallback, Some(old)) => Some(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),
-                roles: drained.unwrap_or_default(),
+                roles: drained,
             }),
             _ => None,
         });
@@ -287,11 +320,12 @@ impl<'a> SliceRollout<'a> {
         let mut synced_roles = BTreeSet::new();
         for (planned, count) in roles.iter().zip(next) {
             let LeafKey { role, sub_role } = &planned.key;
-            let child = by_role.get(role);
-            let Some(child) = child.filter(|child| child.replicas_of(sub_role.as_ref()) != *count)
-            else {
+            let Some(child) = by_role.get(role) else {
                 continue;
             };
+            if child.replicas_of(sub_role.as_ref()) == *count {
+                continue;
+            }
             keys.push(planned.key.to_string());
             if sub_role.is_none() {
                 builder.scale(child, *count);
@@ -317,14 +351,13 @@ impl<'a> SliceRollout<'a> {
 
     /// Describes the target's unready roles as `role: ready/replicas`.
     fn blocked_message(&self, roles: &[PlanRole<'_>], rollout: &Rollout) -> String {
-        let waiting = roles.iter().zip(&rollout.roles);
-        let waiting =
-            waiting.filter(|(_, planned)| planned.target.committed < planned.target.replicas);
-        let waiting = waiting.map(|(role, planned)| {
-            let target = planned.target;
-            format!("{}: {}/{}", role.key, target.committed, target.replicas)
-        });
-        let waiting: Vec<String> = waiting.collect();
+        let waiting: Vec<String> = zip(roles, &rollout.roles)
+            .filter(|(_, planned)| planned.target.committed < planned.target.replicas)
+            .map(|(role, planned)| {
+                let target = planned.target;
+                format!("{}: {}/{}", role.key, target.committed, target.replicas)
+            })
+            .collect();
         if waiting.is_empty() {
             "no role can be scaled safely yet".to_owned()
         } else {
@@ -339,13 +372,13 @@ impl<'a> SliceRollout<'a> {
         // Only an old child shows that a rollout is in progress, so one revision stays until the
         // target is ready.
         let kept = usize::from(running.is_empty() && !is_complete);
-        let obsolete = drained.into_iter().skip(kept);
-        let children = obsolete.flat_map(|old| &old.children);
-        builder
-            .actions
-            .extend(children.map(|child| SliceAction::Delete {
-                child: child.name.clone(),
-            }));
+        for obsolete in drained.into_iter().skip(kept) {
+            for child in &obsolete.children {
+                builder.actions.push(SliceAction::Delete {
+                    child: child.name.clone(),
+                });
+            }
+        }
     }
 }
 
@@ -355,9 +388,8 @@ pub(super) fn counts(
     role: &str,
     numbers: impl Iterator<Item = u64>,
 ) -> Counts {
-    let numbers = roles.iter().zip(numbers);
-    let matching = numbers.filter(|(planned, _)| *planned.key.role == *role);
-    let counts =
-        matching.filter_map(|(planned, number)| Some((planned.key.sub_role.clone()?, number)));
-    counts.collect()
+    zip(roles, numbers)
+        .filter(|(planned, _)| *planned.key.role == *role)
+        .filter_map(|(planned, number)| Some((planned.key.sub_role.clone()?, number)))
+        .collect()
 }
