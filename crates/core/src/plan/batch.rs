@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::plan::{Intent, Step};
 
 /// The number of objects or groups after which a reconcile defers further changes of one type.
@@ -27,9 +29,14 @@ impl CreateBatch {
     /// Counts `step` if it creates an object.
     pub(crate) fn record(&mut self, step: &Step) {
         if let Intent::Create { body, .. } = &step.intent {
-            self.objects += 1;
-            self.bytes += body.to_string().len();
+            self.record_body(body);
         }
+    }
+
+    /// Counts an object that is to be created.
+    pub(crate) fn record_body(&mut self, body: &Value) {
+        self.objects += 1;
+        self.bytes += body.to_string().len();
     }
 
     /// Returns whether further objects must wait for the next reconcile.

@@ -2,15 +2,15 @@
 //!
 //! The order is: adopt objects, delete removed slices, reconcile scalers, then plan each slice.
 //! Each child is patched at most once, because the patch requires the cached `resourceVersion`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 mod history;
 mod orphans;
 mod patches;
+mod slice_decision;
 mod slices;
 mod sub_roles;
 mod template_check;
+mod verdict;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +20,14 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::ds_annotation;
 use serde_json::Value;
 
+use self::template_check::TemplateCheck;
+use self::verdict::{Decisions, MissingScaler, Verdict};
 use super::children::Child;
 use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
-use super::{events, revision, scalers, targets, timing};
+use super::{events, revision, scalers, timing};
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
@@ -66,124 +68,119 @@ pub(super) struct StatusInput {
     pub awaits_scalers: bool,
     /// The API server's error from an earlier dry run of the target revision's templates.
     pub rejection: Option<Rejection>,
+    /// Describes the first scaler or child that cannot be created because its name is taken.
+    pub name_conflict: Option<String>,
     /// The reason why the existing children of a slice cannot be planned.
     pub invalid_children: Option<String>,
 }
 
 /// Plans one reconcile from a snapshot.
 pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
-    // Recreating children would work against a foreground deletion.
-    if snapshot.ds.meta.is_terminating() {
-        return DsPlan::default();
+    match verdict::assess(snapshot, now) {
+        Verdict::Terminating => DsPlan::default(),
+        Verdict::AdoptOrphans(orphans) => {
+            let mut builder = PlanBuilder::new(snapshot);
+            builder.adopt_orphans(&orphans);
+            builder.without_status()
+        }
+        Verdict::AdoptRevision => {
+            let mut builder = PlanBuilder::new(snapshot);
+            builder.report_ignored_children();
+            builder.report_observation_errors();
+            builder.adopt_revision();
+            builder.without_status()
+        }
+        Verdict::StatusOnly(decisions) => status_only(snapshot, decisions, now),
+        Verdict::Reconcile(decisions) => reconcile(snapshot, decisions, now),
     }
-    let mut builder = PlanBuilder {
-        snapshot,
-        plan: Plan::default(),
+}
+
+fn status_only(snapshot: &Snapshot, decisions: Decisions<'_>, now: Timestamp) -> DsPlan {
+    DsPlan {
+        plan: Plan {
+            requeue_after: timing::requeue_after(snapshot, now),
+            ..Plan::default()
+        },
+        blocked: decisions.blocked_slices(),
+        status_input: Some(StatusInput {
+            awaits_scalers: decisions.awaits_scalers(),
+            invalid_children: decisions.invalid_children(),
+            desired: decisions.desired,
+            scalers: decisions.scalers,
+            ds_patch_step: None,
+            rejection: None,
+            name_conflict: None,
+        }),
         ignored_children: None,
-        blocked: Vec::new(),
-        invalid_children: None,
-        shrinks_a_role: false,
-    };
-    let is_decoded = !has_undecodable_spec(snapshot);
-    if is_decoded && builder.adopt_orphans() {
-        return builder.without_status();
     }
+}
+
+fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestamp) -> DsPlan {
+    let templates = TemplateCheck::decide(snapshot, &decisions.slices);
+    let mut delays = Vec::from_iter(timing::requeue_after(snapshot, now));
+    // Polling does not help while the API server rejects a template.
+    if decisions.is_in_progress() && templates.rejection().is_none() {
+        delays.push(IN_PROGRESS_REQUEUE);
+    }
+    let blocked = decisions.blocked_slices();
+    let awaits_scalers = decisions.awaits_scalers();
+    let invalid_children = decisions.invalid_children();
+
+    let mut builder = PlanBuilder::new(snapshot);
     builder.report_ignored_children();
     builder.report_observation_errors();
-    if is_decoded && snapshot.target.needs_adoption {
-        builder.adopt_revision();
-        return builder.without_status();
-    }
     builder.remove_slices();
-    builder
-        .plan
-        .steps
-        .extend(snapshot.claims.plan(&snapshot.ds));
-    let scalers = Scalers::new(&snapshot.ds, &snapshot.scalers);
-    let awaits_scalers = !builder.reconcile_scalers(&scalers);
-    let desired = targets::desired_roles(&snapshot.ds.spec, |leaf| scalers.replicas(leaf));
-    let targets = targets::targets(&snapshot.ds.spec, &desired);
-    let ds_patch_step = builder.annotate(targets.as_deref());
-    match targets {
-        Some(targets) => builder.plan_slices(&targets, now),
-        None if awaits_scalers => {}
-        // Roles roll out together, so one unknown replica count blocks all of them.
-        None => builder.plan.requeue_after = Some(IN_PROGRESS_REQUEUE),
+    builder.reconcile_claims();
+    builder.reconcile_scalers(&decisions.scalers, &decisions.missing_scalers);
+    let ds_patch_step = builder.annotate(decisions.targets.as_deref());
+    if let Some(targets) = &decisions.targets {
+        builder.plan_slices(decisions.slices, targets, &templates);
     }
-    builder.reconcile_disruption_budgets(&desired);
+    builder.reconcile_disruption_budgets(&decisions.desired);
     builder.record_history();
-    if !is_decoded || allows_only_status(snapshot) {
-        builder.plan = Plan::default();
-        // The event about these children was just discarded, so it is still to be reported.
-        builder.ignored_children = None;
-        builder.shrinks_a_role = false;
-    }
-    let rejection = builder.check_templates();
-    let checks = builder.staleness_checks(&scalers);
+
+    let checks = builder.staleness_checks(&decisions.scalers);
     let ds_patch_step = ds_patch_step.map(|step| step + checks.len());
-    builder.plan.steps.splice(..0, checks);
-    let delays = [
-        builder.plan.requeue_after,
-        timing::requeue_after(snapshot, now),
-    ];
-    builder.plan.requeue_after = delays.into_iter().flatten().min();
     DsPlan {
-        plan: builder.plan,
-        blocked: builder.blocked,
+        plan: Plan {
+            steps: checks.into_iter().chain(builder.plan.steps).collect(),
+            requeue_after: delays.into_iter().min(),
+            ..builder.plan
+        },
+        blocked,
         status_input: Some(StatusInput {
-            desired,
-            scalers,
+            desired: decisions.desired,
+            scalers: decisions.scalers,
             ds_patch_step,
             awaits_scalers,
-            rejection,
-            invalid_children: builder.invalid_children,
+            rejection: templates.rejection().cloned(),
+            name_conflict: builder.name_conflict,
+            invalid_children,
         }),
         ignored_children: builder.ignored_children,
     }
-}
-
-/// Checks whether decoding dropped a spec field of the DisaggregatedSet, a child or a scaler.
-fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
-    let ds = &snapshot.ds;
-    let mut scalers = snapshot
-        .scalers
-        .iter()
-        .filter(|scaler| scaler.meta.is_controlled_by(&ds.meta.uid));
-    ds.unsupported.is_undecodable()
-        || snapshot
-            .children
-            .list
-            .iter()
-            .any(|child| child.lws.unsupported.is_undecodable())
-        || scalers.any(|scaler| scaler.unsupported.is_undecodable())
-}
-
-/// Returns whether only the status may be written. That is the case if the spec has a field or enum
-/// value that this version does not know, and its default would end up in a replica count or in a
-/// new child.
-fn allows_only_status(snapshot: &Snapshot) -> bool {
-    let ds = &snapshot.ds;
-    let has_children = |slice| {
-        ds.spec.roles.iter().all(|role| {
-            let mut children = snapshot.children.in_slice(slice);
-            children.any(|child| child.role() == role.name && snapshot.is_target(child))
-        })
-    };
-    ds.unsupported.blocks_scaling()
-        || (ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
 }
 
 struct PlanBuilder<'a> {
     snapshot: &'a Snapshot,
     plan: Plan,
     ignored_children: Option<Vec<Arc<str>>>,
-    blocked: Vec<u32>,
-    invalid_children: Option<String>,
+    name_conflict: Option<String>,
     /// A role or sub-role may lose groups or claims, which depends on the replicas of the scalers.
     shrinks_a_role: bool,
 }
 
 impl<'a> PlanBuilder<'a> {
+    fn new(snapshot: &'a Snapshot) -> Self {
+        Self {
+            snapshot,
+            plan: Plan::default(),
+            ignored_children: None,
+            name_conflict: None,
+            shrinks_a_role: false,
+        }
+    }
+
     fn ds(&self) -> &'a Ds {
         &self.snapshot.ds
     }
@@ -191,7 +188,7 @@ impl<'a> PlanBuilder<'a> {
     fn without_status(self) -> DsPlan {
         DsPlan {
             plan: self.plan,
-            blocked: self.blocked,
+            blocked: Vec::new(),
             status_input: None,
             ignored_children: self.ignored_children,
         }
@@ -216,20 +213,14 @@ impl<'a> PlanBuilder<'a> {
     }
 
     fn report_observation_errors(&mut self) {
-        let failed = self
-            .snapshot
-            .observations
-            .values()
-            .filter_map(|observation| observation.as_ref().err());
-        self.plan.errors.extend(failed.map(|message| PlanError {
-            message: message.clone(),
-            retry_after: None,
-        }));
+        for observation in self.snapshot.observations.values() {
+            if let Err(message) = observation {
+                self.plan.errors.push(PlanError::new(message.clone()));
+            }
+        }
     }
 
     /// Records the spec's hash on children that match the spec but have another revision label.
-    /// This precedes other writes, because their revision would no longer match the spec once one
-    /// of them is deleted.
     fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
         let patch =
@@ -238,9 +229,7 @@ impl<'a> PlanBuilder<'a> {
             if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
                 let meta = &child.lws.meta;
                 let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, patch.body());
-                self.plan
-                    .steps
-                    .push(Step::new(Reason::ChildAdopted, intent));
+                self.push(Step::new(Reason::ChildAdopted, intent));
             }
         }
     }
@@ -257,6 +246,11 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
+    fn reconcile_claims(&mut self) {
+        let steps = self.snapshot.claims.plan(self.ds());
+        self.plan.steps.extend(steps);
+    }
+
     /// Updates the DisaggregatedSet's annotations in one patch, and returns that step's index.
     fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
         let snapshot = self.snapshot;
@@ -265,8 +259,8 @@ impl<'a> PlanBuilder<'a> {
         if revision::needs_hash_version(ds, &snapshot.children, &snapshot.target) {
             annotations.insert(ds_annotation::REVISION_HASH_VERSION, Some("v2".to_owned()));
         }
-        if let Some(value) =
-            roles.and_then(|roles| MaxUnavailable::update(ds, roles, &snapshot.children))
+        if let Some(roles) = roles
+            && let Some(value) = MaxUnavailable::update(ds, roles, &snapshot.children)
         {
             annotations.insert(ds_annotation::MAX_UNAVAILABLE, Some(value));
         }
@@ -285,7 +279,10 @@ impl<'a> PlanBuilder<'a> {
     /// cached one, and they would be deleted, drained or reverted. Creations need no check, because
     /// they take nothing away.
     fn staleness_checks(&self, scalers: &Scalers) -> Vec<Step> {
-        let first_change = (self.plan.steps.iter())
+        let first_change = self
+            .plan
+            .steps
+            .iter()
             .map(|step| &step.intent)
             .find(|intent| !matches!(intent, Intent::Create { .. } | Intent::DryRun { .. }));
         let Some(first_change) = first_change else {
@@ -314,29 +311,19 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Creates and deletes scalers. Returns `false` while a new scaler has yet to reach the cache.
-    fn reconcile_scalers(&mut self, scalers: &Scalers) -> bool {
-        if allows_only_status(self.snapshot) {
-            return true;
-        }
+    fn reconcile_scalers(&mut self, scalers: &Scalers, missing: &[MissingScaler]) {
         for scaler in scalers.obsolete() {
             self.push(self.remove_scaler(scaler));
         }
-        let mut is_up_to_date = true;
-        for (leaf, name) in scalers.missing(self.ds()) {
-            match self.snapshot.scalers_by_name.get(name.as_str()) {
-                None => {
-                    self.push(self.create_scaler(&leaf, &name));
-                    is_up_to_date = false;
+        for scaler in missing {
+            match scaler {
+                MissingScaler::Create { leaf, name } => self.push(self.create_scaler(leaf, name)),
+                MissingScaler::AwaitsDeletion => {}
+                MissingScaler::NameTaken(name) => {
+                    self.report_name_conflict(events::scaler_conflict(self.ds(), name));
                 }
-                Some(found) if scalers.obsolete().contains(found) => is_up_to_date = false,
-                Some(_) => self
-                    .plan
-                    .events
-                    .push(events::scaler_conflict(self.ds(), &name)),
             }
         }
-        is_up_to_date
     }
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
@@ -361,19 +348,26 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Reports that `other` has the name of a child that must be created.
-    fn report_name_conflict(&mut self, other: &Lws) {
+    fn report_child_conflict(&mut self, other: &Lws) {
         let ds = self.ds();
         let message = if other.meta.is_controlled_by(&ds.meta.uid) {
             events::mislabeled_child(&other.key().name)
         } else {
             events::foreign_child(ds, &other.key().name)
         };
-        let event = events::child_conflict(ds, message.clone());
-        self.plan.events.push(event);
+        self.report_name_conflict(events::child_conflict(ds, message.clone()));
         self.plan.errors.push(PlanError {
             message,
             retry_after: Some(CONFLICT_RETRY),
         });
+    }
+
+    /// Emits `event`. The status repeats the message of the first conflict.
+    fn report_name_conflict(&mut self, event: Event) {
+        if self.name_conflict.is_none() {
+            self.name_conflict = Some(event.note.clone());
+        }
+        self.plan.events.push(event);
     }
 }
 

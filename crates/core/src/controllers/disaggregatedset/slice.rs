@@ -3,8 +3,6 @@
 //! A *slice* is an independent copy of all roles. This module works on names and counts, so the
 //! kubectl plugin can use it to preview a rollout. The controller's plan turns each [`SliceAction`]
 //! into an API write.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 mod plan_roles;
 mod revisions;
@@ -179,13 +177,18 @@ pub struct SlicePlan {
 }
 
 impl SlicePlan {
-    /// Leaves the creation of children to a later reconcile.
-    pub(super) fn defer_creates(&mut self) {
-        let planned = self.actions.len();
+    /// Returns whether the slice lacks a child of the target revision.
+    pub(super) fn creates_children(&self) -> bool {
         self.actions
-            .retain(|action| !matches!(action, SliceAction::Create { .. }));
-        self.events.retain(|event| *event != SliceEvent::Started);
-        self.needs_requeue |= self.actions.len() < planned;
+            .iter()
+            .any(|action| matches!(action, SliceAction::Create { .. }))
+    }
+
+    /// Returns whether the rollout has no safe step.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.events
+            .iter()
+            .any(|event| matches!(event, SliceEvent::DrainBlocked { .. }))
     }
 }
 

@@ -1,8 +1,6 @@
 //! Plans the status writes of a DisaggregatedSet and its scalers.
 //!
 //! A status is written only if it changed. A failed write in a slice does not prevent that.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *scaler*, *target* and related terms.
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
@@ -13,7 +11,6 @@ use super::{events, status_builder};
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
 use crate::plan::conditions::{Cause, REPLICA_FAILURE, find_true};
-use crate::plan::events::Action;
 use crate::plan::outcome::{ErrorKind, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
 use crate::resources::dry_run;
@@ -32,12 +29,7 @@ pub fn plan_status(
     if status_input.awaits_scalers && outcome.failure.is_none() {
         return Vec::new();
     }
-    let failure = failure(snapshot, plan, outcome).or_else(|| {
-        Some(Cause::new(
-            "InvalidChildren",
-            status_input.invalid_children.as_ref()?,
-        ))
-    });
+    let failure = failure(snapshot, plan, status_input, outcome);
     let mut steps: Vec<Step> = scaler_status_steps(snapshot, status_input, now).collect();
     let rejection =
         dry_run::Verdict::new(&plan.plan.steps, outcome).rejection(status_input.rejection.as_ref());
@@ -56,12 +48,25 @@ pub fn plan_status(
     steps
 }
 
-/// Explains why a child or scaler could not be created or updated.
-fn failure(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Cause> {
-    let mut events = plan.plan.events.iter();
-    if let Some(conflict) = events.find(|event| event.action == Action::Conflict) {
-        return Some(Cause::new("FailedCreate", &conflict.note));
+/// Returns the cause of the `ReplicaFailure` condition.
+fn failure(
+    snapshot: &Snapshot,
+    plan: &DsPlan,
+    status_input: &StatusInput,
+    outcome: &Outcome,
+) -> Option<Cause> {
+    if let Some(conflict) = &status_input.name_conflict {
+        return Some(Cause::new("FailedCreate", conflict));
     }
+    if let Some(cause) = failed_write(snapshot, plan, outcome) {
+        return Some(cause);
+    }
+    let invalid = status_input.invalid_children.as_ref()?;
+    Some(Cause::new("InvalidChildren", invalid))
+}
+
+/// Explains why the write of a child or scaler failed.
+fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Cause> {
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
     // The groups do not depend on the history, so this failure must not show in the conditions that
@@ -73,7 +78,7 @@ fn failure(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Caus
     let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
     // The message of a transient error can differ on each retry, and each status write would
     // trigger the next retry.
-    if let Some(stored) = stored.filter(|_| is_transient) {
+    if is_transient && let Some(stored) = stored {
         return Some(Cause::new(&stored.reason, &stored.message));
     }
     let (reason, verb) = match intent {

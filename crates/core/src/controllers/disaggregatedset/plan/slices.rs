@@ -1,11 +1,8 @@
 //! Turns the actions of each slice into API writes and events.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::{
@@ -15,139 +12,82 @@ use lws_api::names::ds_annotation;
 use serde_json::{Map, Value, json};
 
 use super::patches::Patches;
-use super::{IN_PROGRESS_REQUEUE, PlanBuilder, create_owned, delete};
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::slice::{
-    Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
+use super::slice_decision::{
+    Creation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
-use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
-use crate::controllers::disaggregatedset::{events, slice, timing};
+use super::template_check::TemplateCheck;
+use super::{PlanBuilder, create_owned, delete};
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::events;
+use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
+use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::model::Kind;
-use crate::plan::batch::CreateBatch;
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{PlanError, Reason, Step};
-use crate::resources::child_lws::{ChildLws, budget_patch};
-use crate::resources::{child_lws, int32, spec_patch, to_json};
-
-/// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
-const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+use crate::plan::{OnError, PlanError, Reason, Step};
+use crate::resources::child_lws::budget_patch;
+use crate::resources::{int32, spec_patch, to_json};
 
 impl<'a> PlanBuilder<'a> {
-    /// Plans each slice independently, so that a failed write does not affect other slices.
-    pub(super) fn plan_slices(&mut self, targets: &[RoleTarget], now: Timestamp) {
-        let max_unavailable = Arc::new(MaxUnavailable::recorded(self.ds()));
-        let mut batch = CreateBatch::default();
-        for slice in self
-            .snapshot
-            .children
-            .slices_to_reconcile(self.snapshot.slices())
-        {
-            let children: Vec<&Child> = self.snapshot.children.in_slice(slice).collect();
-            let mut slice_plan = slice::plan(&Slice {
-                policy: self.ds().spec.scale_down_policy(),
-                revision: self.snapshot.target.revision.as_str().into(),
-                roles: targets.to_vec(),
-                max_unavailable: max_unavailable.clone(),
-                children: children
-                    .iter()
-                    .map(|child| self.summarize(child, now))
-                    .collect(),
-            });
-            // One reconcile creates a limited number of children. Defer whole slices, because a
-            // slice can serve only with all its roles.
-            if batch.is_full() {
-                slice_plan.defer_creates();
-            }
-            if let Some(error) = slice_plan
-                .errors
-                .iter()
-                .find(|error| !matches!(error, SliceError::Step(_)))
-            {
-                self.invalid_children
-                    .get_or_insert_with(|| format!("Slice {slice}: {error}"));
-            }
-            if slice_plan.needs_requeue {
-                self.plan.requeue_after = Some(IN_PROGRESS_REQUEUE);
-            }
-            let errors = slice_plan.errors.iter().map(|error| PlanError {
-                message: format!("slice {slice}: {error}"),
-                retry_after: None,
-            });
-            self.plan.errors.extend(errors);
-            for event in &mut slice_plan.events {
-                if let SliceEvent::DrainBlocked { reason } = event {
-                    // A long minReadySeconds must not fire the alert for blocked rollouts.
-                    if timing::is_slice_soaking(self.snapshot, slice, now) {
-                        reason.push_str(" (waiting for minReadySeconds)");
-                    } else if self.blocked.last() != Some(&slice) {
-                        self.blocked.push(slice);
-                    }
-                }
-                let event = self.build_event(slice, event);
-                self.plan.events.push(event);
-            }
-
-            let first = self.plan.steps.len();
+    /// Adds the writes of each slice as one batch, so that a failed write does not affect other
+    /// slices.
+    pub(super) fn plan_slices(
+        &mut self,
+        slices: Vec<SliceDecision<'a>>,
+        targets: &[RoleTarget],
+        templates: &TemplateCheck,
+    ) {
+        let mut dry_runs = templates.dry_runs(self.snapshot, &slices);
+        for decision in slices {
+            self.report_slice(&decision, templates);
             let mut slice = SliceWrites {
-                slice,
+                batch: decision.index + 1,
+                on_error: decision.plan.on_error,
                 targets,
-                by_name: children
-                    .into_iter()
+                by_name: self
+                    .snapshot
+                    .children
+                    .in_slice(decision.index)
                     .map(|child| (child.name().clone(), child))
                     .collect(),
+                creations: decision.creations,
                 patches: Patches::default(),
                 others: Vec::new(),
             };
-            for action in slice_plan.actions {
-                self.add_action(action, &mut slice);
+            for action in decision.plan.actions {
+                self.add_action(action, templates, &mut dry_runs, &mut slice);
             }
             self.sync_in_place_fields(&mut slice);
-            self.plan.steps.extend(slice.patches.into_steps());
-            self.plan.steps.extend(slice.others);
-            let batch_index = slice.slice + 1;
-            for step in self.plan.steps.iter_mut().skip(first) {
-                batch.record(step);
-                step.batch = batch_index;
-                step.on_error = slice_plan.on_error;
+            self.plan.steps.extend(slice.into_steps());
+        }
+    }
+
+    /// Adds the errors of a slice, and the events that depend on no write.
+    fn report_slice(&mut self, slice: &SliceDecision<'_>, templates: &TemplateCheck) {
+        for error in &slice.plan.errors {
+            let message = format!("slice {}: {error}", slice.index);
+            self.plan.errors.push(PlanError::new(message));
+        }
+        // A deferred rollout is announced later, and one with a rejected template already was.
+        let announces_start = !slice.is_deferred && templates.rejection().is_none();
+        for event in &slice.plan.events {
+            if *event != SliceEvent::Started || announces_start {
+                self.plan.events.push(self.build_event(slice, event));
             }
         }
     }
 
-    /// Converts a child and the observed state of its pods into the input of slice planning.
-    fn summarize(&self, child: &Child, now: Timestamp) -> slice::Child {
-        let observation = self.snapshot.observation(child);
-        let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
-        let known = observation.filter(|observed| !observed.is_stale);
-        let ready = known.map(|observed| Readiness {
-            ready: observed.ready().into(),
-            committed: observed
-                .committed_where(|group| !timing::is_soaking(self.snapshot, child, group, now))
-                .into(),
-            unready: observed.unready().into(),
-            unready_tail: observed
-                .unready_tail(child.lws.spec.group_identity())
-                .into(),
-            is_unscheduled: observed.is_unscheduled(),
-        });
-        slice::Child {
-            has_unschedulable_pod: unschedulable_since
-                .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
-            sub_role_state: self.sub_role_state(child, now),
-            ..child.summary(ready)
-        }
-    }
-
-    fn build_event(&self, slice: u32, event: &SliceEvent) -> Event {
-        let ds = self.ds();
+    fn build_event(&self, decision: &SliceDecision<'_>, event: &SliceEvent) -> Event {
+        let (ds, slice) = (self.ds(), decision.index);
         let revision = &self.snapshot.target.revision;
         match event {
             SliceEvent::Started => events::rollout_started(ds, slice, revision),
             SliceEvent::Completed => events::rollout_completed(ds, slice, revision),
             SliceEvent::InitialReplicasMissing { child, replicas } => {
-                let mut children = self.snapshot.children.in_slice(slice);
-                let value = children
+                let value = self
+                    .snapshot
+                    .children
+                    .in_slice(slice)
                     .find(|found| found.name() == child)
                     .and_then(|found| found.annotation(ds_annotation::INITIAL_REPLICAS));
                 events::initial_replicas_missing(ds, child, value, *replicas)
@@ -156,17 +96,33 @@ impl<'a> PlanBuilder<'a> {
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }
+            SliceEvent::DrainBlocked { reason } if decision.awaits_min_ready => {
+                let reason = format!("{reason} (waiting for minReadySeconds)");
+                events::drain_blocked(ds, slice, &reason)
+            }
             SliceEvent::DrainBlocked { reason } => events::drain_blocked(ds, slice, reason),
         }
     }
 
-    fn add_action(&mut self, action: SliceAction, slice: &mut SliceWrites<'a, '_>) {
+    /// Adds the writes of `action`. The first creation of a child takes the `dry_runs`.
+    fn add_action(
+        &mut self,
+        action: SliceAction,
+        templates: &TemplateCheck,
+        dry_runs: &mut Vec<Step>,
+        slice: &mut SliceWrites<'a, '_>,
+    ) {
         match action {
-            SliceAction::Create {
-                role,
-                replicas,
-                initial_replicas,
-            } => self.create(&role, replicas, initial_replicas, slice),
+            SliceAction::Create { role, .. } => match slice.creations.remove(&role) {
+                Some(Creation::New(child)) if templates.allows_creation() => {
+                    // These are not part of the batch: if one fails, no slice may continue.
+                    slice.others.append(dry_runs);
+                    slice.push(self.create_child(*child));
+                }
+                Some(Creation::NameTaken(other)) => self.report_child_conflict(other),
+                // The template is invalid, or the slice is deferred.
+                Some(Creation::New(_)) | None => {}
+            },
             SliceAction::Update {
                 child,
                 initial,
@@ -205,45 +161,18 @@ impl<'a> PlanBuilder<'a> {
                     .filter(|child| !self.snapshot.claims.block_deletion(child))
                 {
                     let event = events::deleted_drained(self.ds(), child);
-                    slice
-                        .others
-                        .push(delete(child, Reason::RevisionDrained, event));
+                    slice.push(delete(child, Reason::RevisionDrained, event));
                 }
             }
         }
     }
 
-    fn create(
-        &mut self,
-        name: &str,
-        replicas: u64,
-        initial_replicas: u64,
-        slice: &mut SliceWrites<'a, '_>,
-    ) {
-        let (ds, target) = (self.ds(), &self.snapshot.target);
-        let Some((role, desired)) = slice.role(self, name) else {
-            return;
-        };
-        let child = child_lws::name(&ds.key().name, slice.slice, &target.revision, &role.name);
-        if let Some(other) = self.snapshot.name_conflicts.get(child.as_str()) {
-            return self.report_name_conflict(other);
-        }
-        let body = child_lws::child_lws(&ChildLws {
-            ds,
-            role,
-            slice: slice.slice,
-            revision: &target.revision,
-            content_hash: &target.hash,
-            replicas: saturating_u32(replicas),
-            initial_replicas: saturating_u32(initial_replicas),
-            budget: resolve_limits(Some((role, desired))),
-        });
-        let foreign = events::foreign_child(ds, &child);
-        let intent = create_owned(ds, Kind::LeaderWorkerSet, &child, body, foreign);
-        let failed = events::child_not_created(ds, &child);
-        slice
-            .others
-            .push(Step::new(Reason::ChildMissing, intent).event_on_failure(failed));
+    fn create_child(&self, child: NewChild<'_>) -> Step {
+        let (ds, name) = (self.ds(), &child.name);
+        let foreign = events::foreign_child(ds, name);
+        let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body, foreign);
+        Step::new(Reason::ChildMissing, intent)
+            .event_on_failure(events::child_not_created(ds, name))
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
@@ -261,15 +190,21 @@ impl<'a> PlanBuilder<'a> {
         }
         // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
         if has_percentages(&child.lws.spec) {
-            let body = budget_patch(resolve_limits(slice.role(self, child.role())));
+            let body = budget_patch(resolve_limits(role_and_replicas(
+                self.snapshot,
+                slice.targets,
+                child.role(),
+            )));
             slice.patches.merge(child, &body, reason);
         }
     }
 
     /// Copies the fields that need no rollout from each role to its children.
     fn sync_in_place_fields(&self, slice: &mut SliceWrites<'a, '_>) {
-        let children = slice.by_name.values().copied();
-        for child in children.filter(|child| !child.is_terminating()) {
+        for &child in slice.by_name.values() {
+            if child.is_terminating() {
+                continue;
+            }
             let role = self.snapshot.role(child.role());
             if let Some(spec) = role.and_then(|role| role.spec.as_ref())
                 && let Some(body) = in_place_patch(spec, &child.lws.spec)
@@ -287,7 +222,8 @@ impl<'a> PlanBuilder<'a> {
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
             if self.snapshot.is_target(child)
-                && let Some((role, desired)) = slice.role(self, child.role())
+                && let Some((role, desired)) =
+                    role_and_replicas(self.snapshot, slice.targets, child.role())
                 && let Some(body) = limits_patch_if_changed(role, desired, &child.lws.spec)
             {
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
@@ -298,20 +234,37 @@ impl<'a> PlanBuilder<'a> {
 
 /// The writes of one slice.
 pub(super) struct SliceWrites<'a, 'b> {
-    slice: u32,
+    batch: u32,
+    on_error: OnError,
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a Child>,
+    creations: BTreeMap<Arc<str>, Creation<'a>>,
     pub patches: Patches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
-    pub others: Vec<Step>,
+    others: Vec<Step>,
 }
 
 impl SliceWrites<'_, '_> {
-    /// Returns a role of the spec and its desired replicas.
-    fn role<'a>(&self, builder: &PlanBuilder<'a>, name: &str) -> Option<(&'a Role, u64)> {
-        let role = builder.snapshot.role(name)?;
-        let target = self.targets.iter().find(|target| *target.role == *name)?;
-        Some((role, target.replicas))
+    /// Adds a write that is not a patch of a child.
+    pub fn push(&mut self, step: Step) {
+        self.others.push(in_batch(step, self.batch, self.on_error));
+    }
+
+    fn into_steps(self) -> impl Iterator<Item = Step> {
+        let (batch, on_error) = (self.batch, self.on_error);
+        self.patches
+            .into_steps()
+            .into_iter()
+            .map(move |step| in_batch(step, batch, on_error))
+            .chain(self.others)
+    }
+}
+
+fn in_batch(step: Step, batch: u32, on_error: OnError) -> Step {
+    Step {
+        on_error,
+        batch,
+        ..step
     }
 }
 
@@ -321,18 +274,6 @@ fn patch_reason(replicas: Option<Scale>) -> Reason {
     } else {
         Reason::ChildDiffers
     }
-}
-
-/// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
-/// (`None`) gets the defaults.
-fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let limits = role.map_or(RoleLimits::DEFAULT, |(role, desired)| {
-        RoleLimits::resolve(role.spec.as_ref(), desired)
-    });
-    (
-        saturating_u32(limits.max_surge),
-        saturating_u32(limits.max_unavailable),
-    )
 }
 
 /// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
@@ -346,17 +287,16 @@ fn limits_patch_if_changed(
     let resolved = resolve_limits(Some((role, desired)));
     let integers = [resolved.0, resolved.1].map(|limit| IntOrString::Int(int32(limit)));
     let is_current = [limits(role.spec.as_ref()?), integers].contains(&limits(child));
-    (!is_current).then(|| budget_patch(resolved))
+    if is_current {
+        return None;
+    }
+    Some(budget_patch(resolved))
 }
 
 fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
     [spec.max_surge(), spec.max_unavailable()]
         .iter()
         .any(|limit| matches!(limit, IntOrString::String(_)))
-}
-
-fn saturating_u32(number: u64) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }
 
 /// Returns the patch for the fields that take effect without a rollout, if they differ.
@@ -374,23 +314,29 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
     };
     let [mut current, desired] = [child, role].map(|spec| {
         let template = &spec.leader_worker_template;
-        let backoff = template.restart_backoff.as_ref().map(with_defaults);
-        LeaderWorkerSetSpec {
-            leader_worker_template: LeaderWorkerTemplate {
-                max_group_restarts: template.max_group_restarts.filter(|_| syncs_restarts),
-                restart_backoff: backoff.filter(|_| syncs_restarts),
+        let mut synced = LeaderWorkerSetSpec::default();
+        if syncs_restarts {
+            synced.leader_worker_template = LeaderWorkerTemplate {
+                max_group_restarts: template.max_group_restarts,
+                restart_backoff: template.restart_backoff.as_ref().map(with_defaults),
                 ..Default::default()
-            },
-            failure_policy: spec.failure_policy.clone().filter(|_| syncs_failure),
-            disruption_policy: spec.disruption_policy.clone().filter(|_| syncs_disruption),
-            group_replacement_policy: spec.group_replacement_policy.filter(|_| syncs_replacement),
-            ..Default::default()
+            };
         }
+        if syncs_failure {
+            synced.failure_policy.clone_from(&spec.failure_policy);
+        }
+        if syncs_disruption {
+            synced.disruption_policy.clone_from(&spec.disruption_policy);
+        }
+        if syncs_replacement {
+            synced.group_replacement_policy = spec.group_replacement_policy;
+        }
+        synced
     });
     // Write both fields of a changed backoff, because the stored one may lack the defaults.
-    if let Some(new) = &desired.leader_worker_template.restart_backoff {
-        let old = &mut current.leader_worker_template.restart_backoff;
-        *old = old.take().filter(|old| old == new);
+    let backoff = &desired.leader_worker_template.restart_backoff;
+    if backoff.is_some() && *backoff != current.leader_worker_template.restart_backoff {
+        current.leader_worker_template.restart_backoff = None;
     }
     spec_diff(&current, &desired)
 }
@@ -407,7 +353,10 @@ fn changes_leader_gate(child: &LeaderWorkerSetSpec, role: &LeaderWorkerSetSpec) 
 
 /// Returns the merge patch that turns the spec `current` into `desired`, if they differ.
 fn spec_diff(current: &LeaderWorkerSetSpec, desired: &LeaderWorkerSetSpec) -> Option<Value> {
-    (current != desired).then(|| json!({"spec": merge_diff(&to_json(current), &to_json(desired))}))
+    if current == desired {
+        return None;
+    }
+    Some(json!({"spec": merge_diff(&to_json(current), &to_json(desired))}))
 }
 
 /// Returns the merge patch that turns the object `current` into the object `desired`.

@@ -1,19 +1,13 @@
 //! Turns sub-role changes into annotations on the child and labels on its pods.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *soaking* and related terms.
 
-use jiff::Timestamp;
 use lws_api::names::{annotation, ds_annotation, ds_label};
 
 use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
-use crate::controllers::disaggregatedset::readiness::{Group, Observation};
+use crate::controllers::disaggregatedset::readiness::Group;
 use crate::controllers::disaggregatedset::slice::Scale;
-use crate::controllers::disaggregatedset::sub_roles::{
-    ChildPatch, Counts, CountsError, SubRoleState, SyncStep,
-};
-use crate::controllers::disaggregatedset::timing::is_soaking;
+use crate::controllers::disaggregatedset::sub_roles::{ChildPatch, Counts, SubRoleState, SyncStep};
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
@@ -24,23 +18,6 @@ use crate::plan::{Intent, Reason, Step};
 const LOWEST_COST: &str = "-2147483648";
 
 impl<'a> PlanBuilder<'a> {
-    /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
-    pub(super) fn sub_role_state(
-        &self,
-        child: &Child,
-        now: Timestamp,
-    ) -> Option<Result<SubRoleState, CountsError>> {
-        if !self.snapshot.has_sub_roles(child) && !child.has_sub_role_state() {
-            return None;
-        }
-        let empty = Observation::default();
-        let observation = self.snapshot.observation(child).unwrap_or(&empty);
-        let soaking = SubRoleState::keyed(child, observation)
-            .filter_map(|(key, group)| is_soaking(self.snapshot, child, group, now).then_some(key))
-            .collect();
-        Some(SubRoleState::new(child, observation).map(|state| SubRoleState { soaking, ..state }))
-    }
-
     /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
     pub(super) fn add_sub_role_writes(
         &self,
@@ -55,7 +32,9 @@ impl<'a> PlanBuilder<'a> {
             });
             for (key, group) in changed.take(BATCH_SIZE) {
                 if let Some(to) = step.relabeled.get(&key) {
-                    slice.others.extend(label(group, to.as_deref()));
+                    for relabel in label(group, to.as_deref()) {
+                        slice.push(relabel);
+                    }
                 }
                 if let Some(is_surplus) = step.marks.get(&key) {
                     let leader = &group.leader;
@@ -64,9 +43,7 @@ impl<'a> PlanBuilder<'a> {
                     } else {
                         unmark(leader)
                     };
-                    slice
-                        .others
-                        .push(patch(leader, &MetadataPatch::Annotations(annotations)));
+                    slice.push(patch(leader, &MetadataPatch::Annotations(annotations)));
                 }
             }
         }

@@ -2,64 +2,81 @@
 //!
 //! No old group is drained before every role has a child of the target revision, so it is enough
 //! to hold back the creation of those children.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
+
+use std::collections::BTreeSet;
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::ds_label;
 use serde::Deserialize;
 
-use super::PlanBuilder;
+use super::slice_decision::SliceDecision;
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::model::Lws;
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::Step;
 use crate::resources::dry_run::{self, Rejection};
 
-impl PlanBuilder<'_> {
-    /// Inserts dry-run requests before the creation of the first child. Returns the API server's
-    /// error if the status shows that an earlier dry run of this revision failed.
-    pub(super) fn check_templates(&mut self) -> Option<Rejection> {
-        let (ds, revision) = (self.ds(), self.snapshot.target.revision.as_str());
-        let mut children = self.snapshot.children.list.iter();
-        if dry_run::is_skipped(&ds.meta) || children.all(|child| child.revision() == revision) {
-            return None;
-        }
-        let steps = &mut self.plan.steps;
-        let first = steps.iter().position(creates_child)?;
-        let failure = ds.status.dry_run_failure.as_ref();
-        let rejection = dry_run::recorded(&ds.meta, &ds.status.conditions, failure, revision);
-        if rejection.is_some() {
-            // Do not poll, and do not announce the start of the rollout again.
-            self.plan.requeue_after = None;
-            self.plan
-                .events
-                .retain(|event| event.reason != "RollingUpdateStarted");
-        }
-        if rejection.as_ref().is_some_and(|found| found.is_permanent) {
-            steps.retain(|step| !creates_child(step));
-            return rejection;
-        }
-        // All slices share a role's template.
-        let mut roles = std::collections::BTreeSet::new();
-        let checks: Vec<Step> = steps
+/// Whether the templates of the target revision are checked before its children are created.
+pub(super) enum TemplateCheck {
+    /// No rollout creates a child, or the user has disabled the check.
+    NotNeeded,
+    /// Dry runs precede the first creation.
+    Needed,
+    /// An earlier dry run was denied. It is repeated, because an admission policy can change.
+    Denied(Rejection),
+    /// An earlier dry run failed validation, so no child is created until the template changes.
+    Invalid(Rejection),
+}
+
+impl TemplateCheck {
+    pub fn decide(snapshot: &Snapshot, slices: &[SliceDecision<'_>]) -> Self {
+        let ds = &snapshot.ds;
+        let is_rollout = snapshot
+            .children
+            .list
             .iter()
-            .filter_map(created_child)
-            .filter(|child| roles.insert(child.meta.label(ds_label::ROLE).to_owned()))
-            .flat_map(|child| dry_run::steps(ds, &child, revision))
-            .collect();
-        steps.splice(first..first, checks);
-        rejection
-    }
-}
-
-fn creates_child(step: &Step) -> bool {
-    step.reason == Reason::ChildMissing
-}
-
-fn created_child(step: &Step) -> Option<Lws> {
-    match &step.intent {
-        Intent::Create { body, .. } if creates_child(step) => {
-            LeaderWorkerSet::deserialize(&**body).ok().map(Lws::from)
+            .any(|child| !snapshot.is_target(child));
+        let creates_child = slices
+            .iter()
+            .any(|slice| slice.new_children().next().is_some());
+        if dry_run::is_skipped(&ds.meta) || !is_rollout || !creates_child {
+            return Self::NotNeeded;
         }
-        _ => None,
+        let revision = snapshot.target.revision.as_str();
+        let failure = ds.status.dry_run_failure.as_ref();
+        match dry_run::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
+            None => Self::Needed,
+            Some(rejection) if rejection.is_permanent => Self::Invalid(rejection),
+            Some(rejection) => Self::Denied(rejection),
+        }
+    }
+
+    /// Returns the API server's error from an earlier dry run of the target revision.
+    pub fn rejection(&self) -> Option<&Rejection> {
+        match self {
+            Self::NotNeeded | Self::Needed => None,
+            Self::Denied(rejection) | Self::Invalid(rejection) => Some(rejection),
+        }
+    }
+
+    pub fn allows_creation(&self) -> bool {
+        !matches!(self, Self::Invalid(_))
+    }
+
+    /// Returns the requests that must precede the creation of the first child.
+    pub fn dry_runs(&self, snapshot: &Snapshot, slices: &[SliceDecision<'_>]) -> Vec<Step> {
+        if matches!(self, Self::NotNeeded | Self::Invalid(_)) {
+            return Vec::new();
+        }
+        let (ds, revision) = (&*snapshot.ds, snapshot.target.revision.as_str());
+        let mut checked_roles = BTreeSet::new();
+        let mut steps = Vec::new();
+        for child in slices.iter().flat_map(SliceDecision::new_children) {
+            // All slices share a role's template.
+            if checked_roles.insert(&child.input.role.name)
+                && let Ok(lws) = LeaderWorkerSet::deserialize(&child.body)
+            {
+                steps.extend(dry_run::steps(ds, &Lws::from(lws), revision));
+            }
+        }
+        steps
     }
 }

@@ -678,12 +678,10 @@ fn invalid_sub_role_counts_block_changes_to_the_child() {
 }
 
 #[test]
-fn deferring_creates_requeues_only_if_a_child_is_missing() {
+fn creates_children_only_if_one_is_missing() {
     for (children, expected) in [(vec![], true), (vec![child("1", "a", 2, 2)], false)] {
-        let mut slice_plan = plan(&slice("1", &[("a", 2)], children));
-        slice_plan.defer_creates();
-        assert_eq!(slice_plan.actions, []);
-        assert_eq!(slice_plan.needs_requeue, expected);
+        let slice_plan = plan(&slice("1", &[("a", 2)], children));
+        assert_eq!(slice_plan.creates_children(), expected);
     }
 }
 

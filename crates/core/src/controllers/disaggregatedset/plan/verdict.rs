@@ -1,0 +1,169 @@
+//! Decides what a DisaggregatedSet needs, before any write is planned.
+
+use jiff::Timestamp;
+
+use super::orphans::Orphans;
+use super::slice_decision::{self, SliceDecision};
+use crate::controllers::disaggregatedset::scalers::Scalers;
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::targets::{self, DesiredRole, LeafKey, RoleTarget};
+
+/// What a DisaggregatedSet needs in this reconcile.
+pub(super) enum Verdict<'a> {
+    /// Nothing is written, because recreating children would work against a foreground deletion.
+    Terminating,
+    /// Nothing else is planned until the orphans are adopted, because the snapshot ignores the
+    /// groups of such a child and the replicas of such a scaler.
+    AdoptOrphans(Orphans<'a>),
+    /// Children match the spec under another revision label. That is recorded before other writes,
+    /// because their revision would no longer match the spec once one of them is deleted.
+    AdoptRevision,
+    /// This version does not understand a spec well enough to act on it.
+    StatusOnly(Decisions<'a>),
+    /// The decisions are carried out.
+    Reconcile(Decisions<'a>),
+}
+
+/// The desired state of the roles, and what the scalers and slices need to reach it.
+pub(super) struct Decisions<'a> {
+    pub scalers: Scalers,
+    pub missing_scalers: Vec<MissingScaler>,
+    pub desired: Vec<DesiredRole>,
+    /// `None` while the replicas of a role are unknown.
+    pub targets: Option<Vec<RoleTarget>>,
+    /// Empty without `targets`: roles roll out together, so one unknown count blocks all of them.
+    pub slices: Vec<SliceDecision<'a>>,
+}
+
+/// What to do about an externally scaled role or sub-role that has no usable scaler.
+pub(super) enum MissingScaler {
+    Create {
+        leaf: LeafKey,
+        name: String,
+    },
+    /// An obsolete scaler has the name, and is deleted first.
+    AwaitsDeletion,
+    /// Another scaler has this name.
+    NameTaken(String),
+}
+
+pub(super) fn assess(snapshot: &Snapshot, now: Timestamp) -> Verdict<'_> {
+    if snapshot.ds.meta.is_terminating() {
+        return Verdict::Terminating;
+    }
+    if has_undecodable_spec(snapshot) {
+        return Verdict::StatusOnly(Decisions::new(snapshot, now));
+    }
+    let orphans = Orphans::find(snapshot);
+    if !orphans.is_empty() {
+        return Verdict::AdoptOrphans(orphans);
+    }
+    if snapshot.target.needs_adoption {
+        return Verdict::AdoptRevision;
+    }
+    if allows_only_status(snapshot) {
+        return Verdict::StatusOnly(Decisions::new(snapshot, now));
+    }
+    Verdict::Reconcile(Decisions::new(snapshot, now))
+}
+
+impl<'a> Decisions<'a> {
+    fn new(snapshot: &'a Snapshot, now: Timestamp) -> Self {
+        let ds = &snapshot.ds;
+        let scalers = Scalers::new(ds, &snapshot.scalers);
+        let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
+        let targets = targets::targets(&ds.spec, &desired);
+        let slices = match &targets {
+            Some(targets) => slice_decision::decide(snapshot, targets, now),
+            None => Vec::new(),
+        };
+        Self {
+            missing_scalers: missing_scalers(snapshot, &scalers),
+            scalers,
+            desired,
+            targets,
+            slices,
+        }
+    }
+
+    /// Returns whether a new scaler has yet to reach the cache.
+    pub fn awaits_scalers(&self) -> bool {
+        self.missing_scalers.iter().any(|scaler| match scaler {
+            MissingScaler::Create { .. } | MissingScaler::AwaitsDeletion => true,
+            MissingScaler::NameTaken(_) => false,
+        })
+    }
+
+    /// Returns whether work remains that needs a requeue.
+    pub fn is_in_progress(&self) -> bool {
+        if self.targets.is_none() {
+            // The watch event of a new scaler triggers the next reconcile.
+            return !self.awaits_scalers();
+        }
+        self.slices.iter().any(SliceDecision::is_in_progress)
+    }
+
+    pub fn blocked_slices(&self) -> Vec<u32> {
+        self.slices
+            .iter()
+            .filter(|slice| slice.is_blocked())
+            .map(|slice| slice.index)
+            .collect()
+    }
+
+    /// Describes the first slice whose existing children cannot be planned.
+    pub fn invalid_children(&self) -> Option<String> {
+        self.slices.iter().find_map(SliceDecision::invalid_children)
+    }
+}
+
+fn missing_scalers(snapshot: &Snapshot, scalers: &Scalers) -> Vec<MissingScaler> {
+    // No scaler is created, so the status must not wait for one.
+    if allows_only_status(snapshot) {
+        return Vec::new();
+    }
+    scalers
+        .missing(&snapshot.ds)
+        .into_iter()
+        .map(
+            |(leaf, name)| match snapshot.scalers_by_name.get(name.as_str()) {
+                None => MissingScaler::Create { leaf, name },
+                Some(found) if scalers.obsolete().contains(found) => MissingScaler::AwaitsDeletion,
+                Some(_) => MissingScaler::NameTaken(name),
+            },
+        )
+        .collect()
+}
+
+/// Checks whether decoding dropped a spec field of the DisaggregatedSet, a child or a scaler.
+fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
+    let ds = &snapshot.ds;
+    ds.unsupported.is_undecodable()
+        || snapshot
+            .children
+            .list
+            .iter()
+            .any(|child| child.lws.unsupported.is_undecodable())
+        || snapshot
+            .scalers
+            .iter()
+            .filter(|scaler| scaler.meta.is_controlled_by(&ds.meta.uid))
+            .any(|scaler| scaler.unsupported.is_undecodable())
+}
+
+/// Returns whether only the status may be written. That is the case if the spec has a field or enum
+/// value that this version does not know, and its default would end up in a replica count or in a
+/// new child.
+fn allows_only_status(snapshot: &Snapshot) -> bool {
+    let ds = &snapshot.ds;
+    let has_children = |slice| {
+        ds.spec.roles.iter().all(|role| {
+            snapshot
+                .children
+                .in_slice(slice)
+                .any(|child| child.role() == role.name && snapshot.is_target(child))
+        })
+    };
+    ds.unsupported.blocks_scaling()
+        || (ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
+}
