@@ -4,7 +4,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::Role;
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy};
+use lws_api::leaderworkerset::{
+    LeaderWorkerSet, LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy,
+};
 use lws_api::names::{ds_annotation, ds_env, ds_label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
@@ -13,7 +15,7 @@ use super::affinity::Placement;
 use super::{
     StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
 };
-use crate::model::{Ds, Kind};
+use crate::model::{Ds, Kind, Lws};
 
 /// The label that selects one role of one slice across revisions, unless the user sets it.
 pub const APP_LABEL: &str = "app";
@@ -53,17 +55,31 @@ pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
 
 /// Builds a child LeaderWorkerSet.
 pub fn child_lws(child: &ChildLws<'_>) -> Value {
-    let mut spec = child.spec().unwrap_or_default();
-    spec.replicas = Some(int32(child.replicas));
     // A role without a spec yields no template, so the API server rejects its child.
     custom_resource(
         Kind::LeaderWorkerSet,
         child.metadata(),
-        non_default_fields(&spec),
+        non_default_fields(&child.spec_with_replicas()),
     )
 }
 
 impl ChildLws<'_> {
+    /// Returns the object that [`child_lws`] builds as a model, which is the input of a dry run.
+    pub(crate) fn to_lws(self) -> Lws {
+        Lws::from(LeaderWorkerSet {
+            metadata: self.metadata(),
+            spec: self.spec_with_replicas(),
+            status: None,
+        })
+    }
+
+    fn spec_with_replicas(&self) -> LeaderWorkerSetSpec {
+        LeaderWorkerSetSpec {
+            replicas: Some(int32(self.replicas)),
+            ..self.spec().unwrap_or_default()
+        }
+    }
+
     fn metadata(&self) -> ObjectMeta {
         let role = self.role.metadata.clone().unwrap_or_default();
         let mut labels = role.labels.unwrap_or_default();
@@ -194,7 +210,10 @@ mod tests {
             initial_replicas: 4,
             budget: (1, 0),
         };
-        child_lws(&child)
+        let body = child_lws(&child);
+        let decoded: LeaderWorkerSet = serde_json::from_value(body.clone()).unwrap();
+        assert_eq!(child.to_lws(), Lws::from(decoded));
+        body
     }
 
     #[test]

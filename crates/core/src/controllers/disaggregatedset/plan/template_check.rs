@@ -5,12 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use lws_api::leaderworkerset::LeaderWorkerSet;
-use serde::Deserialize;
-
 use super::slice_decision::SliceDecision;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
-use crate::model::Lws;
 use crate::plan::Step;
 use crate::resources::dry_run::{self, Rejection};
 
@@ -71,10 +67,8 @@ impl TemplateCheck {
         let mut steps = Vec::new();
         for child in slices.iter().flat_map(SliceDecision::new_children) {
             // All slices share a role's template.
-            if checked_roles.insert(&child.input.role.name)
-                && let Ok(lws) = LeaderWorkerSet::deserialize(&child.body)
-            {
-                steps.extend(dry_run::steps(ds, &Lws::from(lws), revision));
+            if checked_roles.insert(&child.input.role.name) {
+                steps.extend(dry_run::steps(ds, &child.input.to_lws(), revision));
             }
         }
         steps
