@@ -61,9 +61,6 @@ pub(super) struct StatusInput {
     pub desired: Vec<DesiredRole>,
     /// The scalers of externally scaled roles.
     pub scalers: Scalers,
-    /// Index of the step that patches the DisaggregatedSet. The status patch needs the
-    /// `resourceVersion` from its response.
-    pub ds_patch_step: Option<usize>,
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
     /// The API server's error from an earlier dry run of the target revision's templates.
@@ -107,7 +104,6 @@ fn status_only(snapshot: &Snapshot, decisions: Decisions<'_>, now: Timestamp) ->
             invalid_children: decisions.invalid_children(),
             desired: decisions.desired,
             scalers: decisions.scalers,
-            ds_patch_step: None,
             rejection: None,
             name_conflict: None,
         }),
@@ -132,7 +128,7 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
     builder.remove_slices();
     builder.reconcile_claims();
     builder.reconcile_scalers(&decisions.scalers, &decisions.missing_scalers);
-    let ds_patch_step = builder.annotate(decisions.targets.as_deref());
+    builder.annotate(decisions.targets.as_deref());
     if let Some(targets) = &decisions.targets {
         builder.plan_slices(decisions.slices, targets, &templates);
     }
@@ -140,7 +136,6 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
     builder.record_history();
 
     let checks = builder.staleness_checks(&decisions.scalers);
-    let ds_patch_step = ds_patch_step.map(|step| step + checks.len());
     DsPlan {
         plan: Plan {
             steps: checks.into_iter().chain(builder.plan.steps).collect(),
@@ -151,7 +146,6 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
         status_input: Some(StatusInput {
             desired: decisions.desired,
             scalers: decisions.scalers,
-            ds_patch_step,
             awaits_scalers,
             rejection: templates.rejection().cloned(),
             name_conflict: builder.name_conflict,
@@ -251,8 +245,8 @@ impl<'a> PlanBuilder<'a> {
         self.plan.steps.extend(steps);
     }
 
-    /// Updates the DisaggregatedSet's annotations in one patch, and returns that step's index.
-    fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
+    /// Updates the DisaggregatedSet's annotations in one patch.
+    fn annotate(&mut self, roles: Option<&[RoleTarget]>) {
         let snapshot = self.snapshot;
         let ds = self.ds();
         let mut annotations = Changes::new();
@@ -265,12 +259,11 @@ impl<'a> PlanBuilder<'a> {
             annotations.insert(ds_annotation::MAX_UNAVAILABLE, Some(value));
         }
         if annotations.is_empty() {
-            return None;
+            return;
         }
         let body = MetadataPatch::Annotations(annotations).body();
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
         self.push(Step::new(Reason::AnnotationsOutdated, intent));
-        Some(self.plan.steps.len() - 1)
     }
 
     /// Returns the steps that abort the reconcile if the desired state in the cache is stale.

@@ -2,6 +2,9 @@
 //!
 //! A status is written only if it changed. A failed write in a slice does not prevent that.
 
+use std::iter::zip;
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 
@@ -44,7 +47,9 @@ pub fn plan_status(
             now,
         )
     };
-    steps.extend(ds_status_step(snapshot, status_input, outcome, status, now));
+    let version =
+        patched_version(plan, outcome).unwrap_or_else(|| snapshot.ds.meta.resource_version.clone());
+    steps.extend(ds_status_step(snapshot, version, status, now));
     steps
 }
 
@@ -129,10 +134,26 @@ fn scaler_status_steps<'a>(
         })
 }
 
+/// Returns the `resourceVersion` of the DisaggregatedSet if this reconcile patched its annotations.
+fn patched_version(plan: &DsPlan, outcome: &Outcome) -> Option<Arc<str>> {
+    for (step, response) in zip(&plan.plan.steps, &outcome.responses) {
+        if let Intent::Patch {
+            target,
+            subresource: Subresource::None,
+            ..
+        } = &step.intent
+            && target.kind == Kind::DisaggregatedSet
+        {
+            let version = response.as_ref()?.pointer("/metadata/resourceVersion")?;
+            return version.as_str().map(Into::into);
+        }
+    }
+    None
+}
+
 fn ds_status_step(
     snapshot: &Snapshot,
-    status_input: &StatusInput,
-    outcome: &Outcome,
+    resource_version: Arc<str>,
     mut status: DisaggregatedSetStatus,
     now: Timestamp,
 ) -> Option<Step> {
@@ -145,17 +166,10 @@ fn ds_status_step(
     if status == ds.status {
         return None;
     }
-    // This reconcile's own annotation patch changes the resourceVersion.
-    let patched = status_input
-        .ds_patch_step
-        .and_then(|step| outcome.responses.get(step)?.as_ref());
-    let version = patched.and_then(|ds| ds.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
         target: Target::new(Kind::DisaggregatedSet, ds.key().clone()),
         uid: ds.meta.uid.clone(),
-        resource_version: Some(
-            version.map_or_else(|| ds.meta.resource_version.clone(), Into::into),
-        ),
+        resource_version: Some(resource_version),
         subresource: Subresource::Status,
         body: ds_status_patch(&status),
     };
