@@ -1,28 +1,37 @@
 //! Conditions that are checked against the API server before a write to another object.
 
+use lws_api::failure::FailurePolicy;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::model::{Node, NodeState, wire};
 
 /// A condition on a live object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requirement {
     /// The Node is still in the state that the cache shows.
     NodeState(NodeState),
     /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
     SharedClaim,
+    /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
+    /// as those of an autoscaler, do not matter.
+    FailurePolicy {
+        /// The cached generation. If it is current, the policy is too.
+        generation: i64,
+        /// The cached policy.
+        policy: Option<Box<FailurePolicy>>,
+    },
 }
 
 impl Requirement {
     /// Returns whether `object` meets the requirement. `None` is an object that does not exist.
-    pub fn is_met_by(self, object: Option<&Value>) -> bool {
+    pub fn is_met_by(&self, object: Option<&Value>) -> bool {
         let Some(object) = object else {
-            return self == Self::NodeState(NodeState::Deleted);
+            return *self == Self::NodeState(NodeState::Deleted);
         };
         match self {
             Self::NodeState(state) => {
-                wire::Node::deserialize(object).is_ok_and(|node| Node::from(node).state == state)
+                wire::Node::deserialize(object).is_ok_and(|node| Node::from(node).state == *state)
             }
             Self::SharedClaim => {
                 let modes = object
@@ -30,6 +39,15 @@ impl Requirement {
                     .and_then(Value::as_array);
                 let is_shared = |mode: &Value| mode == "ReadWriteMany" || mode == "ReadOnlyMany";
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
+            }
+            Self::FailurePolicy { generation, policy } => {
+                if object.pointer("/metadata/generation") == Some(&Value::from(*generation)) {
+                    return true;
+                }
+                let live = object
+                    .pointer("/spec/failurePolicy")
+                    .unwrap_or(&Value::Null);
+                Option::deserialize(live).is_ok_and(|live: Option<_>| live == *policy)
             }
         }
     }

@@ -227,7 +227,13 @@ fn force_delete(lws: &Lws, lost: LostPod<'_>) -> Vec<Step> {
     let delete = steps::delete_pod(pod, propagation, Some(0));
     let delete = Step::new(Reason::PodUnreachable, delete).event_on_success(event);
     let claims = pod.claims.iter().map(|claim| verify_claim(lws, pod, claim));
-    claims.chain([lost.verify_node(), delete]).collect()
+    claims
+        .chain([
+            steps::verify_failure_policy(lws),
+            lost.verify_node(),
+            delete,
+        ])
+        .collect()
 }
 
 fn seconds(seconds: i32) -> SignedDuration {

@@ -42,7 +42,7 @@ impl RecordedFailure {
 
 /// Stores a failure on the leader.
 pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp) -> Vec<Step> {
-    let mut steps = Vec::new();
+    let mut steps = vec![steps::verify_failure_policy(group.lws)];
     // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
     // The patch of the leader has its own precondition.
     if matches!(

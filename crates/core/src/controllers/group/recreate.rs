@@ -40,7 +40,7 @@ impl Recreation<'_> {
                 after_failure(group, terminal_cause(group), Reason::LeaderTerminated)
             }
             Self::NodeLost(lost) => {
-                let mut steps = vec![lost.verify_node()];
+                let mut steps = vec![steps::verify_failure_policy(group.lws), lost.verify_node()];
                 steps.extend(after_failure(group, lost.cause(), Reason::NodeLost));
                 steps
             }

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
+use crate::plan::{Intent, Propagation, Reason, Requirement, Step, Subresource};
 
 /// Deletes a pod. Without `grace_period_seconds`, the one in its spec applies.
 pub(super) fn delete_pod(
@@ -45,6 +45,19 @@ pub(super) fn patch_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
 pub(super) fn patch_lws(lws: &Lws, body: Value, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, body);
     Step::new(reason, intent)
+}
+
+/// Checks that the cached `failurePolicy` is current, before a write that it alone justifies. If it
+/// is not, the watch event of the new policy triggers the next reconcile.
+pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
+    let intent = Intent::Verify {
+        target: target(Kind::LeaderWorkerSet, &lws.meta),
+        requirement: Requirement::FailurePolicy {
+            generation: lws.meta.generation,
+            policy: lws.spec.failure_policy.clone().map(Box::new),
+        },
+    };
+    Step::new(Reason::OwnerCheck, intent)
 }
 
 /// Patches an object regardless of its resourceVersion.

@@ -13,5 +13,6 @@ mod readiness;
 mod replacement;
 mod restart_budget;
 mod scheduling;
+mod stale_policy;
 mod volcano;
 mod worker_uids;

@@ -80,7 +80,11 @@ fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
 
 /// Returns the steps that recreate group 0 after the loss of `node`.
 fn recreation(node: &str) -> Vec<String> {
-    vec![format!("verify Node {node}"), "delete Pod x-0".to_owned()]
+    vec![
+        "verify LeaderWorkerSet x".to_owned(),
+        format!("verify Node {node}"),
+        "delete Pod x-0".to_owned(),
+    ]
 }
 
 #[test]
@@ -141,7 +145,7 @@ fn check_of_a_deleted_workers_node_requeues_the_group() {
     set_node(&mut fixture, "x-0-1", "Unknown", 0);
     fixture.remove(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes()[0], "verify Node x-0-1");
+    assert_eq!(result.writes(), recreation("x-0-1"));
     assert_eq!(result.requeue_seconds(), Some(1));
 }
 
@@ -184,6 +188,7 @@ fn force_deletion_follows_checks_of_all_claims_and_the_node() {
         [
             "verify PersistentVolumeClaim model",
             "verify PersistentVolumeClaim x-0-1-b",
+            "verify LeaderWorkerSet x",
             "verify Node x-0-1",
             "delete Pod x-0-1"
         ]
@@ -210,7 +215,7 @@ fn force_deleted_leader_still_waits_for_its_workers() {
     );
     fixture.now_seconds = 50;
     assert!(matches!(
-        fixture.reconcile("x-0").plan.plan.steps[1].intent,
+        fixture.reconcile("x-0").plan.plan.steps[2].intent,
         Intent::Delete {
             propagation: Propagation::Foreground,
             grace_period_seconds: Some(0),
@@ -288,9 +293,9 @@ fn each_force_deletion_depends_only_on_its_own_checks() {
     fixture.now_seconds = 1000;
     let result = fixture.reconcile("x-0");
     let batches: Vec<_> = result.steps().iter().map(|step| step.batch).collect();
-    assert_eq!(batches, [1, 1, 2, 2]);
+    assert_eq!(batches, [1, 1, 1, 2, 2, 2]);
     assert!(matches!(
-        result.steps()[1].intent,
+        result.steps()[2].intent,
         Intent::Delete {
             propagation: Propagation::Background,
             ..
@@ -334,7 +339,11 @@ fn crash_is_not_blamed_on_a_node_that_cannot_have_caused_it() {
     ] {
         let steps = plan(&snapshot, time(0)).plan.steps;
         let reasons: Vec<_> = steps.iter().map(|step| step.reason).collect();
-        assert_eq!(reasons, [Reason::FailureRecorded], "{case}");
+        assert_eq!(
+            reasons,
+            [Reason::OwnerCheck, Reason::FailureRecorded],
+            "{case}"
+        );
     }
 }
 
