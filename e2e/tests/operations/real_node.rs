@@ -239,7 +239,7 @@ fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-/// Runs a test on a cluster whose only node is real, and checks that the host is unchanged after it.
+/// Runs a test on a cluster whose only node is real, then checks that the host is unchanged.
 pub(super) fn on_real_node(name: &str, test: impl FnOnce(&Cluster) -> Result<()>) -> Result<()> {
     let mut options = Options::new(&name_in_checkout(name));
     options.nodes = 0;

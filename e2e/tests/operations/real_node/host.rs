@@ -1,4 +1,4 @@
-//! Records the host state that a kubelet, a container runtime, Buildah, APT or kubectl would change.
+//! Records the host state that a kubelet, containerd, Buildah, APT or kubectl would change.
 
 use std::collections::BTreeSet;
 use std::fs;
