@@ -12,15 +12,14 @@ use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
 
-use super::revision::eligible;
+use super::revision::{eligible, is_adoptable};
 use super::snapshot::Snapshot;
 use crate::cache::Cache;
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::is_leader;
 use crate::model::{CompactMap, Kind, Meta, ObjectKey, Pod, Service, StatefulSet};
 use crate::plan::ownership::{
-    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_named_after, is_worker_sts,
-    orphaned_service_group,
+    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
 };
 use crate::plan::{OnError, Step};
 use crate::resources::service::shared_selector;
@@ -69,8 +68,7 @@ impl Orphans {
 pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let (lws, orphans) = (&*snapshot.lws, &snapshot.orphans);
     let revisions = eligible(&snapshot.revisions, &lws.meta.uid)
-        .filter(|revision| revision.meta.is_adoptable() && !revision.key().is_empty())
-        .filter(|revision| is_named_after(lws, &revision.meta.key.name))
+        .filter(|revision| is_adoptable(lws, revision))
         .map(|revision| adopt_by_lws(Kind::ControllerRevision, &revision.meta, lws));
     let leaders = leaders(snapshot);
     let (services, workers) = (orphans.services.iter(), orphans.pods.iter());

@@ -17,6 +17,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::model::{CompactMap, Lws, Revision, Uid};
+use crate::plan::ownership::is_named_after;
 use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
 use crate::revision::{LEADER_GATE, normalize};
 
@@ -144,6 +145,13 @@ pub fn eligible<'a>(
             |owner| owner.uid == *lws_uid,
         )
     })
+}
+
+/// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.
+pub(super) fn is_adoptable(lws: &Lws, revision: &Revision) -> bool {
+    revision.meta.is_adoptable()
+        && !revision.key().is_empty()
+        && is_named_after(lws, &revision.meta.key.name)
 }
 
 /// Returns the newest eligible revision with `key`.
@@ -300,7 +308,8 @@ impl DesiredData {
         self.get_or_create(lws, revisions, key, reason)
     }
 
-    /// Reuses an identical revision, as in a rollback, or plans a new one.
+    /// Reuses an identical revision, as in a rollback or after an orphaning deletion, or else plans
+    /// a new one.
     fn get_or_create(
         &self,
         lws: &Lws,
@@ -309,7 +318,7 @@ impl DesiredData {
         reason: RevisionReason,
     ) -> CurrentRevision {
         let identical = revisions.iter().find(|revision| {
-            revision.meta.is_controlled_by(&lws.meta.uid)
+            (revision.meta.is_controlled_by(&lws.meta.uid) || is_adoptable(lws, revision))
                 && revision.key() == key
                 && *revision.data == self.0
         });

@@ -261,15 +261,22 @@ fn rollback_reuses_the_earlier_revision() {
 }
 
 #[test]
-fn only_owned_identical_revisions_are_reused() {
+fn orphaned_revision_is_reused_while_the_leader_workload_is_missing() {
+    let live = default_lws();
+    let orphan = stored(&key_of(&live), 1, None, &revision_data(&live.spec));
+    let current = current(&live, std::slice::from_ref(&orphan), None);
+    assert_eq!(current.object, RevisionObject::Existing(orphan));
+}
+
+#[test]
+fn revision_that_differs_or_will_not_be_adopted_is_not_reused() {
     let live = default_lws();
     let key = key_of(&live);
     let other =
         revision_data(&demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}})).spec);
-    for unusable in [
-        stored(&key, 1, None, &revision_data(&live.spec)),
-        stored(&key, 1, Some("demo-uid"), &other),
-    ] {
+    let mut misnamed = stored(&key, 1, None, &revision_data(&live.spec));
+    Arc::make_mut(&mut misnamed).meta.key.name = "unrelated".into();
+    for unusable in [misnamed, stored(&key, 1, Some("demo-uid"), &other)] {
         let current = current(&live, &[unusable], None);
         assert_eq!(current.created().map(|new| new.number), Some(2));
     }
