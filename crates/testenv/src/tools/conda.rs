@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -23,7 +24,11 @@ const CHANNEL: &str = "conda-forge";
 const MIRROR_VARIABLE: &str = "CONDA_CHANNEL_ALIAS";
 const MICROMAMBA: &str = "micromamba";
 const LOCK_FILE: &str = include_str!("../../../../xtask/tools/conda.lock");
-const DOWNLOAD_ATTEMPTS: usize = 3;
+const RETRY_DELAYS: [Duration; 3] = [
+    Duration::ZERO,
+    Duration::from_secs(2),
+    Duration::from_secs(10),
+];
 /// How long a download may receive nothing before it is retried.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -125,17 +130,15 @@ impl Package {
     }
 
     fn download_with_retries(self, url: &str, path: &Path, progress: Progress) -> Result<String> {
-        for _ in 1..DOWNLOAD_ATTEMPTS {
+        for delay in RETRY_DELAYS {
             match self.download(url, path, progress) {
                 Ok(sha256) => return Ok(sha256),
                 Err(error) => progress.report(&format!("retrying {}: {error:#}", self.name)),
             }
+            thread::sleep(delay);
         }
         self.download(url, path, progress).with_context(|| {
-            format!(
-                "failed to download {} from {CHANNEL}; to use a mirror, set {MIRROR_VARIABLE}",
-                self.id()
-            )
+            format!("failed to download {url} ({MIRROR_VARIABLE} selects the server)")
         })
     }
 
@@ -256,7 +259,6 @@ mod tests {
     use std::io::{BufRead, BufReader, Cursor};
     use std::net::TcpListener;
     use std::os::unix::fs::PermissionsExt;
-    use std::thread;
 
     use super::*;
 
