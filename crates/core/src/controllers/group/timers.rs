@@ -43,3 +43,17 @@ impl Timers {
         self.requeue_after
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earliest_timer_sets_the_requeue_delay() {
+        let mut timers = Timers::new(Timestamp::UNIX_EPOCH);
+        for seconds in [20, 10, 30] {
+            timers.requeue(Duration::from_secs(seconds));
+        }
+        assert_eq!(timers.requeue_after(), Some(Duration::from_secs(10)));
+    }
+}

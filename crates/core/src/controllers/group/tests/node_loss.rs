@@ -358,3 +358,12 @@ fn deleted_worker_does_not_recreate_a_group_that_tolerates_failures() {
     fixture.now_seconds = 1000;
     assert_no_op(&fixture.reconcile("x-0"));
 }
+
+#[test]
+fn recreation_for_a_lost_node_is_reported_as_a_recent_failure() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.now_seconds = 30;
+    let failure = fixture.reconcile("x-0").plan.failure.unwrap();
+    assert_eq!((&*failure.pod, &*failure.reason), ("x-0-1", "NodeLost"));
+}

@@ -116,3 +116,13 @@ fn gates_of_workers_do_not_block_an_update_of_their_stateful_set() {
         assert_eq!(open_gates(&fixture), expected);
     }
 }
+
+#[test]
+fn gates_close_while_the_lws_is_being_deleted() {
+    let mut fixture = with_gates(&PODS);
+    fixture.reconcile("x-0");
+    fixture.terminate(Kind::LeaderWorkerSet, "x");
+    fixture.terminate(Kind::Pod, "x-0");
+    fixture.reconcile("x-0");
+    assert!(open_gates(&fixture).is_empty());
+}

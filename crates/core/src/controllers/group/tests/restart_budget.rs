@@ -535,3 +535,12 @@ fn exhausted_group_is_released_only_once_its_stateful_set_would_replace_it() {
         );
     }
 }
+
+#[test]
+fn teardown_without_a_leader_patches_only_retained_pods() {
+    let mut fixture = exhausted();
+    fixture.edit_pod("x-0-2", json!({"metadata": {"finalizers": []}}));
+    fixture.remove(Kind::Pod, "x-0");
+    fixture.terminate(Kind::LeaderWorkerSet, "x");
+    fixture.assert_writes("x-0", ["patch Pod x-0-1"]);
+}
