@@ -2,7 +2,6 @@
 //!
 //! A status is written only if it changed. A failed write in a slice does not prevent that.
 
-use std::iter::zip;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -136,15 +135,15 @@ fn scaler_status_steps<'a>(
 
 /// Returns the `resourceVersion` of the DisaggregatedSet if this reconcile patched its annotations.
 fn patched_version(plan: &DsPlan, outcome: &Outcome) -> Option<Arc<str>> {
-    for (step, response) in zip(&plan.plan.steps, &outcome.responses) {
+    for result in outcome.results(&plan.plan.steps) {
         if let Intent::Patch {
             target,
             subresource: Subresource::None,
             ..
-        } = &step.intent
+        } = &result.step.intent
             && target.kind == Kind::DisaggregatedSet
         {
-            let version = response.as_ref()?.pointer("/metadata/resourceVersion")?;
+            let version = result.response?.pointer("/metadata/resourceVersion")?;
             return version.as_str().map(Into::into);
         }
     }
