@@ -235,7 +235,7 @@ pub enum OnError {
     SkipBatch,
 }
 
-/// What the result of a step means for the status of a LeaderWorkerSet.
+/// The role of a step whose result affects the status of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Stores or checks the restart counts. The status patch needs the resourceVersion of the
@@ -258,7 +258,7 @@ pub struct Step {
     pub intent: Intent,
     /// The reason, for logs and metrics.
     pub reason: Reason,
-    /// What the result means for the status, if more than success or failure.
+    /// The role of the step, if the status depends on more than its success or failure.
     pub purpose: Option<Purpose>,
     /// The pod failure that caused the write, for the log.
     pub cause: Option<Cause>,

@@ -55,7 +55,7 @@ impl Rejection {
     }
 }
 
-/// What the status says about the dry runs of a revision.
+/// The status fields that report the dry runs of a revision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {
     /// The cause of the `Stalled` condition.

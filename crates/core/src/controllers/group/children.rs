@@ -16,7 +16,7 @@ use super::timers::Timers;
 use crate::plan::Step;
 use crate::plan::events::Event;
 
-/// What the children of a group need.
+/// The pending changes to a group's Service, PodGroups, scheduling gate and worker StatefulSet.
 pub(super) struct Children {
     /// The writes that must precede the workers, up to the first one that is blocked.
     pub prerequisites: Vec<Step>,

@@ -15,7 +15,7 @@ use crate::model::{Deployment, Lws, Pod, StatefulSet};
 use crate::plan::events::Action;
 use crate::plan::{Cause, PlanError, Reason, Step};
 
-/// What an exhausted group needs.
+/// The next action on an exhausted group.
 ///
 /// A group is *exhausted* once it has failed with none of its `maxGroupRestarts` left, or has
 /// matched a `FailGroup` rule. Its pods are deleted, but a finalizer *retains* their objects. They

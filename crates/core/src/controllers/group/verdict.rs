@@ -24,7 +24,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which a group is checked again while its ownership is unclear.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a group needs in this reconcile.
+/// The action to take on a group in this reconcile.
 pub(super) enum Verdict<'a> {
     /// Another controller or the user has to act first.
     Wait,

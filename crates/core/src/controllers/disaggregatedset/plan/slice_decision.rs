@@ -24,7 +24,7 @@ use crate::resources::child_lws::{self, ChildLws};
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-/// What one slice needs in this reconcile.
+/// The decision for one slice in this reconcile.
 pub(super) struct SliceDecision<'a> {
     pub index: u32,
     pub plan: SlicePlan,

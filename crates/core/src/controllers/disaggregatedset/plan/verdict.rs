@@ -8,7 +8,7 @@ use crate::controllers::disaggregatedset::scalers::Scalers;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::controllers::disaggregatedset::targets::{self, DesiredRole, LeafKey, RoleTarget};
 
-/// What a DisaggregatedSet needs in this reconcile.
+/// The action to take on a DisaggregatedSet in this reconcile.
 pub(super) enum Verdict<'a> {
     /// Nothing is written, because recreating children would work against a foreground deletion.
     Terminating,
@@ -35,7 +35,7 @@ pub(super) struct Decisions<'a> {
     pub slices: Vec<SliceDecision<'a>>,
 }
 
-/// What to do about an externally scaled role or sub-role that has no usable scaler.
+/// The action for an externally scaled role or sub-role that has no usable scaler.
 pub(super) enum MissingScaler {
     Create {
         leaf: LeafKey,

@@ -22,7 +22,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
-/// What the worker StatefulSet of a group needs.
+/// The state of a group's worker StatefulSet, or the write that creates it.
 pub(in crate::controllers::group) enum Workers {
     /// The Service, a PodGroup or the leader's scheduling gate is in the way.
     Unprepared(Obstacle),
