@@ -14,7 +14,7 @@ use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::CreateFailure;
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Kind, Lws, ObjectKey, Uid};
-use lws_core::plan::conditions::{REPLICA_FAILURE, find_true};
+use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;

@@ -9,11 +9,12 @@
 //! 1. [`model`]: the objects as they are cached
 //! 2. [`plan`]: writes and events as data, and their executor
 //! 3. [`cache`], `revision`, [`resources`]: observed state, template hashes, desired objects
-//! 4. [`scheduling`]: gang scheduling providers
-//! 5. [`admission`]: defaulting, validation and pod mutation
-//! 6. [`controllers`]: from a snapshot to a plan and a status
-//! 7. [`preview`]: rollout predictions
-//! 8. [`runtime`]: work queues, the reconcile driver and leader election
+//! 4. [`status`]: conditions, rollout progress, revision history and template checks
+//! 5. [`scheduling`]: gang scheduling providers
+//! 6. [`admission`]: defaulting, validation and pod mutation
+//! 7. [`controllers`]: from a snapshot to a plan and a status
+//! 8. [`preview`]: rollout predictions
+//! 9. [`runtime`]: work queues, the reconcile driver and leader election
 
 #![deny(missing_docs)]
 
@@ -27,3 +28,4 @@ pub mod resources;
 mod revision;
 pub mod runtime;
 pub mod scheduling;
+pub mod status;

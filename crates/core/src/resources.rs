@@ -8,7 +8,6 @@ pub mod affinity;
 pub mod child_lws;
 pub mod claims;
 pub(crate) mod disruption_budget;
-pub mod dry_run;
 pub(crate) mod ds_revision;
 pub mod leader_deployment;
 pub mod leader_sts;
@@ -18,7 +17,6 @@ pub(crate) mod requests;
 pub mod revision;
 pub mod role_scaler;
 pub mod service;
-pub(crate) mod status;
 pub mod worker_sts;
 
 use std::collections::BTreeMap;

@@ -23,7 +23,7 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::annotation::RESTARTED_AT;
 use lws_core::model::decode::Lenient;
-use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Connection, Kind};

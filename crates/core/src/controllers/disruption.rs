@@ -17,7 +17,6 @@ use lws_api::names::{ds_label, label};
 use crate::cache::Cache;
 use crate::model::{Ds, Kind, Lws, Meta, Pdb, Pod, Target};
 use crate::plan::batch::BATCH_SIZE;
-use crate::plan::conditions::{Cause, put};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{
     ExpectedController, Ownership, adopt, check_owner, classify, controller_reference,
@@ -25,6 +24,7 @@ use crate::plan::ownership::{
 };
 use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
 use crate::resources::{disruption_budget, string_map};
+use crate::status::conditions::{Cause, put};
 
 /// The condition that is true while a PodDisruptionBudget covers every scope.
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";

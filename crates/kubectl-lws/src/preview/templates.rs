@@ -4,7 +4,7 @@ use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use lws_core::model::Lws;
 use lws_core::resources::child_lws::{ChildLws, child_lws};
-use lws_core::resources::dry_run;
+use lws_core::status::template_check;
 use serde_json::Value;
 
 use super::fetch::create;
@@ -22,7 +22,7 @@ pub async fn check(
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
     for lws in leader_worker_sets(kind, object)? {
-        for (target, body) in dry_run::objects(&lws, REVISION) {
+        for (target, body) in template_check::objects(&lws, REVISION) {
             let version = target.kind.api_version();
             let (group, version) = version.split_once('/').unwrap_or(("", version));
             let resource =

@@ -15,9 +15,9 @@ use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::Lws;
-use lws_core::plan::conditions::{NODE_LOST, find_true};
-use lws_core::plan::progress::DEADLINE_EXCEEDED;
 use lws_core::resources::service::shared_selector;
+use lws_core::status::conditions::{NODE_LOST, find_true};
+use lws_core::status::progress::DEADLINE_EXCEEDED;
 
 use super::report::{
     Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, node_name, warnings,

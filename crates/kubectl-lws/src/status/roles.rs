@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
-use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
 use super::render;

@@ -9,7 +9,7 @@ use super::children::Child;
 use super::targets::LeafKey;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
-use crate::plan::progress::DEADLINE_EXCEEDED;
+use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
     fn from(scaler: &RoleScaler) -> Self {

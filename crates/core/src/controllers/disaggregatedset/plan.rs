@@ -34,7 +34,7 @@ use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
 use crate::resources;
-use crate::resources::dry_run::Rejection;
+use crate::status::template_check::Rejection;
 
 /// The requeue delay while a rollout or another operation is in progress.
 const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);

@@ -18,7 +18,7 @@ use self::workload::Workload;
 use crate::cache::Cache;
 use crate::model::availability::available_at;
 use crate::model::{Lws, Phase, Pod, StatefulSet};
-use crate::plan::conditions::{QUOTA_EXCEEDED, find_true};
+use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// One group of a child.
 #[derive(Clone, Debug, PartialEq)]

@@ -15,8 +15,8 @@ use lws_api::names::ds_annotation;
 pub(super) use self::adoption::original_role;
 use super::children::{Child, Children, newest_first};
 use crate::model::Ds;
-use crate::plan::conditions::{RECONCILING, STALLED, find_true};
 use crate::revision::ds_hash;
+use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
 /// The revision that matches the current spec.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use super::snapshot::Snapshot;
 use super::{events, status_builder};
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
-use crate::plan::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::plan::outcome::{ErrorKind, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
-use crate::resources::dry_run;
-use crate::resources::status::{ds_status_patch, scaler_status_patch};
+use crate::status::conditions::{Cause, REPLICA_FAILURE, find_true};
+use crate::status::patch::{ds_status_patch, scaler_status_patch};
+use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(
@@ -33,9 +33,9 @@ pub fn plan_status(
     }
     let failure = failure(snapshot, plan, status_input, outcome);
     let mut steps: Vec<Step> = scaler_status_steps(snapshot, status_input, now).collect();
-    let rejection =
-        dry_run::Verdict::new(&plan.plan.steps, outcome).rejection(status_input.rejection.as_ref());
-    let dry_run = dry_run::Report::new(&snapshot.target.revision, rejection, None);
+    let rejection = template_check::Verdict::new(&plan.plan.steps, outcome)
+        .rejection(status_input.rejection.as_ref());
+    let dry_run = template_check::Report::new(&snapshot.target.revision, rejection, None);
     let status = DisaggregatedSetStatus {
         dry_run_failure: dry_run.failure,
         ..status_builder::ds_status(

@@ -16,9 +16,11 @@ use super::targets::{DesiredRole, LeafKey, unresolved};
 use super::timing;
 use crate::model::RoleScaler;
 use crate::plan::batch::truncate_messages;
-use crate::plan::conditions;
-use crate::plan::conditions::{Cause, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
-use crate::plan::progress::exceeded;
+use crate::status::conditions;
+use crate::status::conditions::{
+    Cause, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
+};
+use crate::status::progress::exceeded;
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
 /// and `stalled` why the rollout cannot start.

@@ -15,7 +15,7 @@ use super::children::Child;
 use super::readiness::Group;
 use super::snapshot::Snapshot;
 use crate::model::availability::until_next;
-use crate::plan::progress::{Rollout, time_left};
+use crate::status::progress::{Rollout, time_left};
 
 /// Checks whether a rollout must wait before it relies on a ready group of `child`.
 ///

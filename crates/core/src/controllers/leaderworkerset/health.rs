@@ -11,12 +11,12 @@ use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::model::{Kind, Lws, Pod, Uid};
-use crate::plan::conditions::{
-    Cause, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
-};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::exceeds_quota;
 use crate::plan::{FailedWrite, Purpose};
+use crate::status::conditions::{
+    Cause, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
+};
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]

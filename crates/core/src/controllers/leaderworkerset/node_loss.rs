@@ -12,8 +12,8 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::model::{Lws, Pod};
-use crate::plan::conditions::{Cause, NODE_LOST, find_true, set_or_remove};
 use crate::plan::events::{Action, Event};
+use crate::status::conditions::{Cause, NODE_LOST, find_true, set_or_remove};
 
 /// The number of nodes that a message names.
 const MAX_NAMED_NODES: usize = 3;

@@ -16,10 +16,10 @@ use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
 use super::{hash, ordinal, template_check};
 use crate::model::{Lws, Uid};
-use crate::plan::progress::time_left;
 use crate::plan::{Intent, Plan, PlanError, Reason, Step, Subresource};
-use crate::resources::dry_run::Rejection;
-use crate::resources::status::lws_status_patch;
+use crate::status::patch::lws_status_patch;
+use crate::status::progress::time_left;
+use crate::status::template_check::Rejection;
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
 pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);

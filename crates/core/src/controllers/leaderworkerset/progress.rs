@@ -11,7 +11,7 @@ use super::ordinal::OrdinalStatusInput;
 use super::plan::{GroupStatusInput, StatusInput};
 use super::snapshot::Snapshot;
 use super::status_builder::StatusSummary;
-use crate::plan::progress::Rollout;
+use crate::status::progress::Rollout;
 
 /// Returns the next `status.rolloutProgress`.
 pub(super) fn track(

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::plan::outcome::Outcome;
 use crate::plan::{FailedWrite, Plan, Purpose};
-use crate::resources::dry_run;
 use crate::scheduling::condition::Prerequisites;
+use crate::status::template_check;
 
 /// The results of the writes of one reconcile.
 pub(super) struct WriteResults<'a> {
@@ -14,7 +14,7 @@ pub(super) struct WriteResults<'a> {
     /// The resource version of the LeaderWorkerSet after the patch of its restart counts.
     pub lws_version: Option<&'a str>,
     pub workload: WorkloadResult<'a>,
-    pub dry_run: dry_run::Verdict,
+    pub dry_run: template_check::Verdict,
     pub gang_prerequisites: Prerequisites,
     /// The blocked and failed writes that count as a `ReplicaFailure`: those with a failure event.
     /// Gang scheduling has a condition of its own.
@@ -81,7 +81,7 @@ impl<'a> WriteResults<'a> {
             succeeded: plan.errors.is_empty() && outcome.is_complete(),
             lws_version,
             workload,
-            dry_run: dry_run::Verdict::new(&plan.steps, outcome),
+            dry_run: template_check::Verdict::new(&plan.steps, outcome),
             gang_prerequisites: Prerequisites::new(&plan.steps, outcome),
             failed_writes,
         }

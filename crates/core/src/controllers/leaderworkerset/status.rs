@@ -22,9 +22,10 @@ use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failu
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, Reason, Step, Subresource, history};
+use crate::plan::{Intent, Reason, Step, Subresource};
 use crate::resources::revision::canonical;
-use crate::resources::status::lws_status_patch;
+use crate::status::history;
+use crate::status::patch::lws_status_patch;
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]

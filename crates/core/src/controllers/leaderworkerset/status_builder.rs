@@ -14,10 +14,10 @@ use lws_api::progress::RolloutProgress;
 use super::groups::Group;
 use super::rollout::RolloutLimits;
 use crate::model::Lws;
-use crate::plan::conditions::{Cause, put, set_or_remove};
 use crate::plan::events::{Action, Event};
-use crate::plan::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
 use crate::resources::int32;
+use crate::status::conditions::{Cause, put, set_or_remove};
+use crate::status::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";

@@ -16,8 +16,8 @@ use super::revision::{by_key, placement_of, restore};
 use super::snapshot::Snapshot;
 use crate::model::{Deployment, Lws};
 use crate::plan::Step;
-use crate::plan::conditions::{STALLED, find_true};
-use crate::resources::dry_run::{self, Rejection};
+use crate::status::conditions::{STALLED, find_true};
+use crate::status::template_check::{self, Rejection};
 
 impl PlanBuilder<'_> {
     /// Returns whether the template would replace groups, and so must be checked first.
@@ -28,7 +28,8 @@ impl PlanBuilder<'_> {
                 !leader.meta.is_terminating()
                     && leader.meta.label(label::REVISION) != self.revision.key
             });
-        (self.revision.template_changed || replaces_orphans) && !dry_run::is_skipped(&self.lws.meta)
+        (self.revision.template_changed || replaces_orphans)
+            && !template_check::is_skipped(&self.lws.meta)
     }
 
     /// Returns the stored rejection of a template that has yet to be rolled out.
@@ -38,7 +39,7 @@ impl PlanBuilder<'_> {
         }
         let (meta, status) = (&self.lws.meta, &self.lws.status);
         let failure = status.dry_run_failure.as_ref();
-        dry_run::recorded(meta, &status.conditions, failure, &self.revision.key)
+        template_check::recorded(meta, &status.conditions, failure, &self.revision.key)
     }
 
     /// Checks a changed template before anything is written for it.
@@ -55,7 +56,7 @@ impl PlanBuilder<'_> {
     /// against `maxUnavailable` until they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         let stalled = find_true(&self.lws.status.conditions, STALLED)?;
-        if stalled.reason != dry_run::TEMPLATE_REJECTED {
+        if stalled.reason != template_check::TEMPLATE_REJECTED {
             return None;
         }
         let workload = self.workload.owned()?;
@@ -66,7 +67,7 @@ impl PlanBuilder<'_> {
 
 /// Returns the dry runs of the template in the spec.
 pub(super) fn dry_runs(snapshot: &Snapshot, revision_key: &str) -> Vec<Step> {
-    dry_run::steps(
+    template_check::steps(
         &*snapshot.lws,
         &with_stored_templates(snapshot),
         revision_key,

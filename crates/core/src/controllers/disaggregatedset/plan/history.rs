@@ -10,11 +10,11 @@ use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::history::{Entry, entries};
 use crate::model::{Kind, Meta};
 use crate::plan::batch::BATCH_SIZE;
-use crate::plan::conditions::find_true;
-use crate::plan::history::{promote, prune};
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
+use crate::status::conditions::find_true;
+use crate::status::history::{promote, prune};
 
 impl<'a> PlanBuilder<'a> {
     /// Adds the writes that bring the history up to date. If one fails, the others continue.

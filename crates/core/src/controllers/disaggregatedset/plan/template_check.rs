@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::slice_decision::SliceDecision;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::plan::Step;
-use crate::resources::dry_run::{self, Rejection};
+use crate::status::template_check::{self, Rejection};
 
 /// Whether the templates of the target revision are checked before its children are created.
 pub(super) enum TemplateCheck {
@@ -33,12 +33,12 @@ impl TemplateCheck {
         let creates_child = slices
             .iter()
             .any(|slice| slice.new_children().next().is_some());
-        if dry_run::is_skipped(&ds.meta) || !is_rollout || !creates_child {
+        if template_check::is_skipped(&ds.meta) || !is_rollout || !creates_child {
             return Self::NotNeeded;
         }
         let revision = snapshot.target.revision.as_str();
         let failure = ds.status.dry_run_failure.as_ref();
-        match dry_run::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
+        match template_check::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
             None => Self::Needed,
             Some(rejection) if rejection.is_permanent => Self::Invalid(rejection),
             Some(rejection) => Self::Denied(rejection),
@@ -68,7 +68,7 @@ impl TemplateCheck {
         for child in slices.iter().flat_map(SliceDecision::new_children) {
             // All slices share a role's template.
             if checked_roles.insert(&child.input.role.name) {
-                steps.extend(dry_run::steps(ds, &child.input.to_lws(), revision));
+                steps.extend(template_check::steps(ds, &child.input.to_lws(), revision));
             }
         }
         steps

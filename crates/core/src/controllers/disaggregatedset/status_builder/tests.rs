@@ -14,7 +14,7 @@ use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::Intent;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
-use crate::resources::status::ds_status_patch;
+use crate::status::patch::ds_status_patch;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

@@ -14,8 +14,8 @@ use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{Snapshot, plan, plan_status};
 use crate::model::{Ds, Phase};
 use crate::plan::Reason;
-use crate::plan::conditions::find_true;
 use crate::plan::outcome::Outcome;
+use crate::status::conditions::find_true;
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()

@@ -7,7 +7,7 @@ use super::*;
 use crate::controllers::leaderworkerset::tests::fixture::{
     NOW, default_lws, describe_conditions, format_conditions,
 };
-use crate::resources::status::lws_status_patch;
+use crate::status::patch::lws_status_patch;
 
 /// Returns one group per letter: `O` old, `N` new, lowercase if unready, `-` missing.
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {

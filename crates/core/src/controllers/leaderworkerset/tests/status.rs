@@ -18,8 +18,8 @@ use super::fixture::{
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
-use crate::plan::conditions::find_true;
 use crate::plan::outcome::Outcome;
+use crate::status::conditions::find_true;
 
 fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
     groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default())

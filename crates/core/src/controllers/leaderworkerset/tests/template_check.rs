@@ -16,9 +16,9 @@ use super::fixture::{
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot};
 use crate::model::Kind;
 use crate::plan::Reason;
-use crate::plan::conditions::{STALLED, find_true};
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
+use crate::status::conditions::{STALLED, find_true};
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;

@@ -21,11 +21,11 @@ use crate::controllers::leaderworkerset::tests::fixture::{
 };
 use crate::model::{Deployment, Kind, Lws, Phase};
 use crate::plan::Reason;
-use crate::plan::conditions::find_true;
 use crate::plan::fixture::assert_requires_current;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
+use crate::status::conditions::find_true;
 
 fn hash_lws(patch: Value) -> Lws {
     demo_with(merged(json!({"spec": {"groupIdentity": "Hash"}}), patch))

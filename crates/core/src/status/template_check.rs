@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
-use crate::plan::conditions::{Cause, STALLED, find_true};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
@@ -27,6 +26,7 @@ use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
+use crate::status::conditions::{Cause, STALLED, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";

@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::model::unsupported::{UNSUPPORTED_FIELDS, Unsupported};
-use crate::plan::conditions;
-use crate::plan::conditions::Cause;
 use crate::plan::events::{Action, Event, Reference};
+use crate::status::conditions;
+use crate::status::conditions::Cause;
 
 impl Unsupported {
     /// Sets or removes the condition. Returns an event if its message is new.

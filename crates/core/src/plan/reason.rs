@@ -1,0 +1,130 @@
+//! The reasons for which the controllers write.
+
+/// The reason for a write. Its snake_case name appears in logs and metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum Reason {
+    /// No ControllerRevision stores the template.
+    RevisionMissing,
+    /// The number or change cause of the current ControllerRevision is out of date.
+    RevisionDiffers,
+    /// A rollout has completed, so older ControllerRevisions are deleted.
+    RevisionObsolete,
+    /// The leader workload does not exist.
+    LeaderWorkloadMissing,
+    /// The leader workload differs from the desired state.
+    LeaderWorkloadDiffers,
+    /// The leader workload has no controller and is to be adopted.
+    LeaderWorkloadOrphaned,
+    /// The cached owner or scaler is checked against the API server before a write that depends on
+    /// it, such as an adoption or a scale-down.
+    OwnerCheck,
+    /// An orphaned child is adopted.
+    OrphanAdopted,
+    /// An orphaned child cannot be reused and is deleted.
+    OrphanObsolete,
+    /// A worker StatefulSet has a retention policy that deletes claims, or labels or annotations of
+    /// a deployment tool that were copied from the LeaderWorkerSet.
+    WorkerStsDiffers,
+    /// The metadata of a PersistentVolumeClaim does not match the retention policy.
+    ClaimDiffers,
+    /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
+    ClaimScaledDown,
+    /// A new template is checked with a dry-run pod creation before it is rolled out.
+    TemplateChanged,
+    /// A headless Service does not exist.
+    ServiceMissing,
+    /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
+    ServiceDiffers,
+    /// A disruption policy has no PodDisruptionBudget.
+    PdbMissing,
+    /// A PodDisruptionBudget does not match the disruption policy and the replicas.
+    PdbDiffers,
+    /// A PodDisruptionBudget is not needed, overlaps with a user's, or has an edited selector.
+    PdbObsolete,
+    /// A group has no worker StatefulSet.
+    WorkerStsMissing,
+    /// All workers of a group exist, and their UIDs are recorded on the leader.
+    WorkersRecorded,
+    /// A group whose failure policy has deadlines is ready for the first time.
+    StartupCompleted,
+    /// A container restart matches an `Ignore` rule.
+    RestartIgnored,
+    /// The cause of a failure and the action of the failure policy are annotated on the leader.
+    FailureRecorded,
+    /// The workers of a crashed group get the grace period of the failure policy.
+    GroupCrashed,
+    /// A pod of the group failed.
+    GroupFailed,
+    /// A leader with `groupIdentity: Hash` is in a terminal phase, and its ReplicaSet does not
+    /// delete such pods.
+    LeaderTerminated,
+    /// The node of a pod of the group is not ready.
+    NodeLost,
+    /// The leader is stuck terminating on a node that is not ready, so its workers are deleted.
+    LeaderStuck,
+    /// The pod is stuck terminating on an unreachable node, and is force-deleted.
+    PodUnreachable,
+    /// The group has exhausted `maxGroupRestarts`.
+    BudgetExhausted,
+    /// The group failed and is recreated after the restart backoff.
+    BackoffStarted,
+    /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
+    ParallelTermination,
+    /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
+    GroupReleased,
+    /// The restart counts of deleted groups or revisions are removed.
+    CountsObsolete,
+    /// With `groupIdentity: Hash`, a replacement group inherits the restart count of a deleted
+    /// group.
+    CountInherited,
+    /// The scheduling gate of a leader is removed.
+    GateRemoved,
+    /// The workers of a group became ready, or no longer are.
+    GroupReadyDiffers,
+    /// The workers of a ready group appear unready, which is checked against the API server.
+    WorkersUnready,
+    /// The stored status is out of date.
+    StatusDiffers,
+    /// A role has no LeaderWorkerSet for a slice and revision.
+    ChildMissing,
+    /// A child LeaderWorkerSet differs from its role in fields that are updated in place.
+    ChildDiffers,
+    /// A DisaggregatedSet rollout scales a child LeaderWorkerSet.
+    ChildRolled,
+    /// The slice of a child LeaderWorkerSet was scaled down.
+    SliceRemoved,
+    /// An old revision of a DisaggregatedSet has no groups left.
+    RevisionDrained,
+    /// An existing child LeaderWorkerSet is adopted for its role.
+    ChildAdopted,
+    /// An annotation that the controller maintains on the DisaggregatedSet is missing or outdated.
+    AnnotationsOutdated,
+    /// An externally scaled role has no DisaggregatedSetRoleScaler.
+    ScalerMissing,
+    /// The role of a scaler is no longer scaled externally.
+    ScalerObsolete,
+    /// A group is assigned to another sub-role.
+    GroupReassigned,
+    /// A gang-scheduled LeaderWorkerSet has no Workload.
+    WorkloadMissing,
+    /// The `minCount` values of a Workload are out of date.
+    WorkloadDiffers,
+    /// Pods that are scheduled together have no PodGroup.
+    PodGroupMissing,
+    /// The mutable fields of a PodGroup are out of date.
+    PodGroupDiffers,
+    /// Nothing needs the PodGroup any more.
+    PodGroupObsolete,
+    /// The workers of a group do not join the PodGroup of their leader.
+    GroupSplit,
+    /// A rollout replaces an old group that the StatefulSet controller would not reach.
+    GroupBlocksRollout,
+}
+
+impl Reason {
+    /// Returns the value for logs and metric labels.
+    pub fn as_str(self) -> &'static str {
+        self.into()
+    }
+}

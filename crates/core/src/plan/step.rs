@@ -1,0 +1,115 @@
+//! One write of a plan, with what follows from its success or failure.
+
+use super::events::Event;
+use super::{Cause, Intent, Reason};
+
+/// One write with its reason, events and error policy.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    /// The write.
+    pub intent: Intent,
+    /// The reason, for logs and metrics.
+    pub reason: Reason,
+    /// The role of the step, if the status depends on more than its success or failure.
+    pub purpose: Option<Purpose>,
+    /// The pod failure that caused the write, for the log.
+    pub cause: Option<Cause>,
+    /// The events to record if this reconcile performs the write.
+    pub on_success: Vec<Event>,
+    /// The event to record on failure. The error message is appended to its note.
+    pub on_failure: Option<Event>,
+    /// The prefix of the error message on failure.
+    pub context: Option<String>,
+    /// The error policy.
+    pub on_error: OnError,
+    /// The batch for [`OnError::SkipBatch`]: consecutive steps with the same number.
+    pub batch: u32,
+}
+
+impl Step {
+    /// Creates a step that has no events and aborts the reconcile if it fails.
+    pub fn new(reason: Reason, intent: Intent) -> Self {
+        Self {
+            intent,
+            reason,
+            purpose: None,
+            cause: None,
+            on_success: Vec::new(),
+            on_failure: None,
+            context: None,
+            on_error: OnError::Stop,
+            batch: 0,
+        }
+    }
+
+    /// Sets what the result means for the status.
+    #[must_use]
+    pub fn purpose(mut self, purpose: Purpose) -> Self {
+        self.purpose = Some(purpose);
+        self
+    }
+
+    /// Sets the pod failure that caused the write.
+    #[must_use]
+    pub fn caused_by(mut self, cause: impl Into<Option<Cause>>) -> Self {
+        self.cause = cause.into();
+        self
+    }
+
+    /// Adds an event to record if the write succeeds.
+    #[must_use]
+    pub fn event_on_success(mut self, event: Event) -> Self {
+        self.on_success.push(event);
+        self
+    }
+
+    /// Sets the event to record if the write fails.
+    #[must_use]
+    pub fn event_on_failure(mut self, event: Event) -> Self {
+        self.on_failure = Some(event);
+        self
+    }
+
+    /// Sets the prefix of the error message.
+    #[must_use]
+    pub fn context(mut self, context: String) -> Self {
+        self.context = Some(context);
+        self
+    }
+
+    /// Sets the error policy.
+    #[must_use]
+    pub fn on_error(mut self, policy: OnError) -> Self {
+        self.on_error = policy;
+        self
+    }
+}
+
+/// The effect of a failed step on the rest of the reconcile.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnError {
+    /// Abort without writing the status.
+    Stop,
+    /// Skip the remaining steps, but write the status.
+    SkipToStatus,
+    /// Continue with the next step.
+    Continue,
+    /// Skip the remaining steps of this batch and continue with the next batch.
+    SkipBatch,
+}
+
+/// The role of a step whose result affects the status of a LeaderWorkerSet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Stores or checks the restart counts. The status patch needs the resourceVersion of the
+    /// response.
+    RestartCounts,
+    /// Writes the leader workload. The response is newer than the snapshot.
+    LeaderWorkload,
+    /// Writes the Service without which the pods cannot resolve each other.
+    SharedService,
+    /// Writes the gang scheduling Workload that the leader workload requires.
+    GangWorkload,
+    /// Writes a PodGroup that the leader workload requires.
+    GangPodGroup,
+}

@@ -1,0 +1,9 @@
+//! The parts of a status that LeaderWorkerSets and DisaggregatedSets have in common: conditions,
+//! the progress deadline, the revision history and the dry run of a new template.
+
+pub mod conditions;
+pub mod history;
+pub(crate) mod patch;
+pub mod progress;
+pub mod template_check;
+mod unsupported;
