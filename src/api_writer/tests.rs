@@ -7,7 +7,9 @@ use kube::client::Body;
 use lws_core::model::{Kind, ObjectKey, Target};
 use lws_core::plan::outcome::{Expectation, Outcome};
 use lws_core::plan::ownership::ExpectedController;
-use lws_core::plan::{Intent, OnAlreadyExists, OnError, Propagation, Reason, Step, Subresource};
+use lws_core::plan::{
+    Intent, OnAlreadyExists, OnError, Precondition, Propagation, Reason, Step, Subresource,
+};
 use serde_json::json;
 use tower_test::mock;
 
@@ -60,8 +62,10 @@ fn create() -> Intent {
 fn apply() -> Intent {
     Intent::Apply {
         target: target(Kind::StatefulSet),
-        uid: "u1".into(),
-        resource_version: None,
+        precondition: Precondition {
+            uid: "u1".into(),
+            resource_version: None,
+        },
         body: Arc::new(json!({"spec": {}})),
         upgrade_managed_fields: false,
     }
@@ -70,8 +74,10 @@ fn apply() -> Intent {
 fn patch(subresource: Subresource) -> Intent {
     Intent::Patch {
         target: target(Kind::LeaderWorkerSet),
-        uid: "u1".into(),
-        resource_version: Some("7".into()),
+        precondition: Precondition {
+            uid: "u1".into(),
+            resource_version: Some("7".into()),
+        },
         subresource,
         body: json!({"status": {"replicas": 1}}),
     }
@@ -80,8 +86,10 @@ fn patch(subresource: Subresource) -> Intent {
 fn delete(propagation: Propagation) -> Intent {
     Intent::Delete {
         target: target(Kind::Pod),
-        uid: "u1".into(),
-        resource_version: None,
+        precondition: Precondition {
+            uid: "u1".into(),
+            resource_version: None,
+        },
         propagation,
         grace_period_seconds: None,
     }
@@ -147,8 +155,10 @@ async fn encodes_each_intent() {
         (
             Intent::SetCondition {
                 target: target(Kind::Pod),
-                uid: "u1".into(),
-                resource_version: Some("7".into()),
+                precondition: Precondition {
+                    uid: "u1".into(),
+                    resource_version: Some("7".into()),
+                },
                 condition: json!({"type": "t"}),
             },
             Method::PATCH,

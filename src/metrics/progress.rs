@@ -237,13 +237,21 @@ impl Progress {
             let Some(counter) = Counter::for_step(step).filter(|_| response.is_some()) else {
                 continue;
             };
-            let (Intent::Delete { target, uid, .. } | Intent::Patch { target, uid, .. }) =
-                &step.intent
+            let (Intent::Delete {
+                target,
+                precondition,
+                ..
+            }
+            | Intent::Patch {
+                target,
+                precondition,
+                ..
+            }) = &step.intent
             else {
                 continue;
             };
             let mut state = self.state.lock();
-            let action = (uid.clone(), step.reason);
+            let action = (precondition.uid.clone(), step.reason);
             if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
                 let counters = state.counters.entry(lws.clone()).or_default();
                 *counters.entry(counter).or_default() += 1;
@@ -271,7 +279,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use lws_core::model::{Kind, Target};
-    use lws_core::plan::Propagation;
+    use lws_core::plan::{Precondition, Propagation};
 
     use super::*;
 
@@ -303,8 +311,10 @@ mod tests {
                     kind: Kind::Pod,
                     key: lws.sibling("x-0"),
                 },
-                uid: leader_uid.into(),
-                resource_version: None,
+                precondition: Precondition {
+                    uid: leader_uid.into(),
+                    resource_version: None,
+                },
                 propagation: Propagation::Foreground,
                 grace_period_seconds: None,
             };

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 pub use self::cause::{Cause, CauseEvent};
 use self::events::Event;
-pub use self::intent::{Intent, OnAlreadyExists, Propagation, Subresource};
+pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
 pub use self::reason::Reason;
 pub use self::requirement::Requirement;
 pub use self::step::{OnError, Purpose, Step};
@@ -80,6 +80,15 @@ impl PlanError {
         Self {
             message,
             retry_after: None,
+        }
+    }
+
+    /// Creates an error that is retried after a fixed `delay`, for a problem that only a user can
+    /// resolve, such as a name conflict.
+    pub fn with_retry_after(message: String, delay: Duration) -> Self {
+        Self {
+            message,
+            retry_after: Some(delay),
         }
     }
 }

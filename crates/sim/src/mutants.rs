@@ -19,7 +19,7 @@ use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::{disaggregatedset, leaderworkerset};
 use lws_core::model::{ControllerRef, Kind, Lws, Meta, Phase, Pod, Target, Uid};
-use lws_core::plan::{Intent, Propagation, Reason, Step, Subresource};
+use lws_core::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 use serde_json::{Value, json};
 
 /// A bug that can be injected into the manager.
@@ -240,9 +240,8 @@ impl Mutation {
         {
             let Intent::Patch {
                 target,
-                uid,
+                precondition,
                 body,
-                resource_version,
                 ..
             } = &mut step.intent
             else {
@@ -255,7 +254,7 @@ impl Mutation {
             };
             let current = i64::from(child.replicas());
             match mutant {
-                PatchesWithoutVersion => *resource_version = None,
+                PatchesWithoutVersion => precondition.resource_version = None,
                 GrowsInOneStep if next > current => body["spec"]["replicas"] = json!(4),
                 _ if next >= current => {}
                 GrowsOldRevision => body["spec"]["replicas"] = json!(current + 1),
@@ -266,7 +265,7 @@ impl Mutation {
                 }
                 DeletesUndrained => {
                     step.reason = Reason::RevisionDrained;
-                    step.intent = delete(target, uid);
+                    step.intent = delete(target, &precondition.uid);
                 }
                 _ => {}
             }
@@ -285,13 +284,11 @@ fn owner(api_version: &'static str, kind: &'static str, meta: &Meta) -> Controll
 }
 
 fn delete(target: &Target, uid: &Uid) -> Intent {
-    Intent::Delete {
-        target: target.clone(),
+    let precondition = Precondition {
         uid: uid.clone(),
         resource_version: None,
-        propagation: Propagation::Background,
-        grace_period_seconds: None,
-    }
+    };
+    Intent::delete(target.clone(), precondition, Propagation::Background)
 }
 
 /// Returns whether a mutant omits a step.
@@ -345,10 +342,16 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         (DeletesInForeground, _, Intent::Delete { propagation, .. }) => {
             *propagation = Propagation::Foreground;
         }
-        (IgnoresRetentionPolicy, _, Intent::Patch { target, uid, .. })
-            if target.kind == Kind::PersistentVolumeClaim =>
-        {
-            step.intent = delete(target, uid);
+        (
+            IgnoresRetentionPolicy,
+            _,
+            Intent::Patch {
+                target,
+                precondition,
+                ..
+            },
+        ) if target.kind == Kind::PersistentVolumeClaim => {
+            step.intent = delete(target, &precondition.uid);
         }
         (DeletesRunningLeader, Reason::GroupFailed, _) => step.reason = Reason::LeaderTerminated,
         (RemovesLiveSlice, Reason::RevisionDrained, _) => step.reason = Reason::SliceRemoved,

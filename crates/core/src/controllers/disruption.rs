@@ -315,20 +315,13 @@ impl Budgets {
     }
 
     fn create(&self, name: &str, spec: PodDisruptionBudgetSpec) -> Step {
-        let intent = Intent::Create {
-            target: Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name)),
-            body: Arc::new(disruption_budget::budget(
-                name,
-                spec,
-                self.owner_kind,
-                &self.owner,
-            )),
-            on_already_exists: OnAlreadyExists::AcceptIfControlled {
-                controller: self.controller(),
-                foreign: name_conflict(name),
-            },
-            upgrade_managed_fields: false,
+        let body = disruption_budget::budget(name, spec, self.owner_kind, &self.owner);
+        let target = Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name));
+        let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+            controller: self.controller(),
+            foreign: name_conflict(name),
         };
+        let intent = Intent::create(target, body, on_already_exists);
         Step::new(Reason::PdbMissing, intent)
             .event_on_failure(self.warning("FailedCreate", Action::Create, name))
             .on_error(OnError::Continue)

@@ -1,6 +1,6 @@
 //! The kinds that the controllers write, and references to their objects.
 
-use super::ObjectKey;
+use super::{Meta, ObjectKey};
 
 /// Kinds that the controllers send requests for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
@@ -89,5 +89,10 @@ impl Target {
     /// Refers to the object of this kind with this namespace and name.
     pub fn new(kind: Kind, key: ObjectKey) -> Self {
         Self { kind, key }
+    }
+
+    /// Returns the target of the object of `kind` that has the metadata `meta`.
+    pub fn of(kind: Kind, meta: &Meta) -> Self {
+        Self::new(kind, meta.key.clone())
     }
 }

@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::plan::{Intent, Step};
-
 /// The number of objects or groups after which a reconcile defers further changes of one type.
 pub(crate) const BATCH_SIZE: usize = 100;
 
@@ -26,15 +24,8 @@ pub(crate) struct CreateBatch {
 }
 
 impl CreateBatch {
-    /// Counts `step` if it creates an object.
-    pub(crate) fn record(&mut self, step: &Step) {
-        if let Intent::Create { body, .. } = &step.intent {
-            self.record_body(body);
-        }
-    }
-
     /// Counts an object that is to be created.
-    pub(crate) fn record_body(&mut self, body: &Value) {
+    pub(crate) fn record(&mut self, body: &Value) {
         self.objects += 1;
         self.bytes += body.to_string().len();
     }

@@ -20,7 +20,7 @@ use crate::plan::outcome::{
     lacks_permission,
 };
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Propagation, Step, Subresource};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, Step, Subresource};
 
 /// One request to the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -251,7 +251,11 @@ impl Executor {
 
     fn handle_success(&mut self, step: &Step, object: Value) {
         match &step.intent {
-            Intent::Delete { target, uid, .. } => self.expect_deletion(target, uid),
+            Intent::Delete {
+                target,
+                precondition,
+                ..
+            } => self.expect_deletion(target, &precondition.uid),
             Intent::Create { .. }
             | Intent::Apply { .. }
             | Intent::Patch { .. }
@@ -308,14 +312,13 @@ impl Executor {
             (
                 Intent::Delete {
                     target,
-                    uid,
-                    resource_version,
+                    precondition,
                     ..
                 },
                 kind @ (ErrorKind::NotFound | ErrorKind::Conflict),
-            ) if kind == ErrorKind::NotFound || resource_version.is_none() => {
+            ) if kind == ErrorKind::NotFound || precondition.resource_version.is_none() => {
                 // The object is already deleted, but the cache has yet to observe that.
-                self.expect_deletion(target, uid);
+                self.expect_deletion(target, &precondition.uid);
                 self.advance();
             }
             (Intent::Create { .. }, ErrorKind::AlreadyExists)
@@ -455,14 +458,8 @@ impl Executor {
 
     /// Starts the `managedFields` upgrade if `object` meets the preconditions of the apply.
     fn upgrade_before_apply(&mut self, step: &Step, object: Value) {
-        let meta = metadata(&object);
-        let is_stale = |version: &Arc<str>| *version != meta.resource_version;
-        if let Intent::Apply {
-            uid,
-            resource_version,
-            ..
-        } = &step.intent
-            && (meta.uid != *uid || resource_version.as_ref().is_some_and(is_stale))
+        if let Intent::Apply { precondition, .. } = &step.intent
+            && !precondition.is_met_by(&metadata(&object))
         {
             return self.stop_on_conflict();
         }
@@ -529,29 +526,27 @@ fn already_exists(message: String) -> Failure {
 fn conflicting_version(intent: &Intent) -> Option<Written> {
     let (Intent::Patch {
         target,
-        uid,
-        resource_version: Some(version),
+        precondition,
         ..
     }
     | Intent::SetCondition {
         target,
-        uid,
-        resource_version: Some(version),
+        precondition,
         ..
     }
     | Intent::Delete {
         target,
-        uid,
-        resource_version: Some(version),
+        precondition,
         ..
     }) = intent
     else {
         return None;
     };
+    let version = precondition.resource_version.clone()?;
     Some(Written {
         target: target.clone(),
-        uid: uid.clone(),
-        expectation: Expectation::NotVersion(version.clone()),
+        uid: precondition.uid.clone(),
+        expectation: Expectation::NotVersion(version),
     })
 }
 
@@ -572,63 +567,60 @@ fn request(intent: Intent) -> Request {
         },
         Intent::Apply {
             target,
-            uid,
-            resource_version,
+            mut precondition,
             body,
             upgrade_managed_fields,
-        } => Request::Apply {
-            target,
+        } => {
             // The `managedFields` upgrade has already checked the version, and changed it.
-            body: with_preconditions(
-                Arc::unwrap_or_clone(body),
-                &uid,
-                resource_version.filter(|_| !upgrade_managed_fields),
-            ),
-        },
+            if upgrade_managed_fields {
+                precondition.resource_version = None;
+            }
+            Request::Apply {
+                target,
+                body: with_precondition(Arc::unwrap_or_clone(body), &precondition),
+            }
+        }
         Intent::Patch {
             target,
-            uid,
-            resource_version,
+            precondition,
             subresource,
             body,
         } => Request::Patch {
             target,
             subresource,
-            body: with_preconditions(body, &uid, resource_version),
+            body: with_precondition(body, &precondition),
         },
         Intent::SetCondition {
             target,
-            uid,
-            resource_version,
+            precondition,
             condition,
         } => Request::MergeStatus {
             target,
-            body: with_preconditions(
+            body: with_precondition(
                 json!({"status": {"conditions": [condition]}}),
-                &uid,
-                resource_version,
+                &precondition,
             ),
         },
         Intent::Delete {
             target,
-            uid,
-            resource_version,
+            precondition,
             propagation,
             grace_period_seconds,
         } => Request::Delete {
             target,
-            uid,
-            resource_version,
+            uid: precondition.uid,
+            resource_version: precondition.resource_version,
             propagation,
             grace_period_seconds,
         },
     }
 }
 
-fn with_preconditions(mut body: Value, uid: &Uid, resource_version: Option<Arc<str>>) -> Value {
-    json_patch::merge(&mut body, &json!({"metadata": {"uid": uid.as_str()}}));
-    if let Some(version) = resource_version {
-        let metadata = json!({"resourceVersion": &*version});
+fn with_precondition(mut body: Value, precondition: &Precondition) -> Value {
+    let uid = precondition.uid.as_str();
+    json_patch::merge(&mut body, &json!({"metadata": {"uid": uid}}));
+    if let Some(version) = &precondition.resource_version {
+        let metadata = json!({"resourceVersion": &**version});
         json_patch::merge(&mut body, &json!({"metadata": metadata}));
     }
     body

@@ -24,11 +24,8 @@ pub(crate) fn format_step(step: &Step) -> String {
 /// garbage collector has orphaned it.
 pub(crate) fn deletes_only_if_unchanged(step: &Step) -> bool {
     matches!(
-        step.intent,
-        Intent::Delete {
-            resource_version: Some(_),
-            ..
-        }
+        &step.intent,
+        Intent::Delete { precondition, .. } if precondition.resource_version.is_some()
     )
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::Requirement;
 use super::events::Event;
 use super::ownership::ExpectedController;
-use crate::model::{Kind, Meta, Target, Uid};
+use crate::model::{Kind, Meta, Pod, Target, Uid};
 
 /// One write, or a check that precedes one.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,11 +47,9 @@ pub enum Intent {
     Apply {
         /// The object to update.
         target: Target,
-        /// The UID precondition.
-        uid: Uid,
-        /// The resourceVersion precondition, or `None` if the cache is known to reflect the last
-        /// apply.
-        resource_version: Option<Arc<str>>,
+        /// The condition on the stored object. It needs no resourceVersion if the cache is known to
+        /// reflect the last apply.
+        precondition: Precondition,
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
         /// Whether the `managedFields` entry of the create must be converted to `Apply` first.
@@ -61,11 +59,8 @@ pub enum Intent {
     Patch {
         /// The object to patch.
         target: Target,
-        /// The UID precondition.
-        uid: Uid,
-        /// The resourceVersion precondition, or `None` if the patch does not depend on other
-        /// fields.
-        resource_version: Option<Arc<str>>,
+        /// The condition on the stored object.
+        precondition: Precondition,
         /// The subresource to patch.
         subresource: Subresource,
         /// The patch, without UID and resourceVersion.
@@ -75,11 +70,8 @@ pub enum Intent {
     SetCondition {
         /// The pod.
         target: Target,
-        /// The UID precondition.
-        uid: Uid,
-        /// The resourceVersion precondition, or `None` if the condition does not depend on other
-        /// fields.
-        resource_version: Option<Arc<str>>,
+        /// The condition on the stored object.
+        precondition: Precondition,
         /// The whole condition.
         condition: Value,
     },
@@ -87,11 +79,8 @@ pub enum Intent {
     Delete {
         /// The object to delete.
         target: Target,
-        /// The UID precondition, which protects a replacement of the same name.
-        uid: Uid,
-        /// The resourceVersion precondition, or `None` if the deletion does not depend on the
-        /// object's state.
-        resource_version: Option<Arc<str>>,
+        /// The condition on the stored object.
+        precondition: Precondition,
         /// The propagation policy.
         propagation: Propagation,
         /// The grace period of a pod, or `None` for the one in its spec.
@@ -100,34 +89,139 @@ pub enum Intent {
 }
 
 impl Intent {
-    /// Builds an empty patch, which changes nothing but fails if the cached object is stale.
-    pub fn assert_unchanged(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
-        Self::patch_subresource(kind, meta, subresource, Value::Object(Map::new()))
+    /// Builds the creation of an object that is later changed only by patches, if at all.
+    pub fn create(target: Target, body: Value, on_already_exists: OnAlreadyExists) -> Self {
+        Self::Create {
+            target,
+            body: Arc::new(body),
+            on_already_exists,
+            upgrade_managed_fields: false,
+        }
+    }
+
+    /// Builds the creation of an object that is later changed by [`Self::apply`].
+    pub fn create_for_apply(
+        target: Target,
+        body: Value,
+        on_already_exists: OnAlreadyExists,
+    ) -> Self {
+        Self::Create {
+            target,
+            body: Arc::new(body),
+            on_already_exists,
+            upgrade_managed_fields: true,
+        }
+    }
+
+    /// Builds the check that the API server would accept the creation of `body`. `on_unauthorized`
+    /// is recorded if the manager lacks the permission to find out.
+    pub fn dry_run(target: Target, body: Value, on_unauthorized: Event) -> Self {
+        Self::DryRun {
+            target,
+            body: Arc::new(body),
+            on_unauthorized: Box::new(on_unauthorized),
+        }
+    }
+
+    /// Builds the check that the object on the API server meets `requirement`.
+    pub fn verify(target: Target, requirement: Requirement) -> Self {
+        Self::Verify {
+            target,
+            requirement,
+        }
+    }
+
+    /// Builds a server-side apply. With `upgrade_managed_fields`, it first takes over the fields
+    /// that were set when the object was created.
+    pub fn apply(
+        target: Target,
+        precondition: Precondition,
+        body: Value,
+        upgrade_managed_fields: bool,
+    ) -> Self {
+        Self::Apply {
+            target,
+            precondition,
+            body: Arc::new(body),
+            upgrade_managed_fields,
+        }
+    }
+
+    /// Builds a merge patch of the metadata or spec.
+    pub fn patch(target: Target, precondition: Precondition, body: Value) -> Self {
+        Self::Patch {
+            target,
+            precondition,
+            subresource: Subresource::None,
+            body,
+        }
+    }
+
+    /// Builds a merge patch of the status subresource.
+    pub fn patch_status(target: Target, precondition: Precondition, body: Value) -> Self {
+        Self::Patch {
+            target,
+            precondition,
+            subresource: Subresource::Status,
+            body,
+        }
     }
 
     /// Builds a merge patch that fails if the object changed since it was read.
     pub fn patch_unchanged(kind: Kind, meta: &Meta, body: Value) -> Self {
-        Self::patch_subresource(kind, meta, Subresource::None, body)
+        Self::patch(Target::of(kind, meta), Precondition::unchanged(meta), body)
     }
 
-    fn patch_subresource(kind: Kind, meta: &Meta, subresource: Subresource, body: Value) -> Self {
+    /// Builds an empty patch, which changes nothing but fails if the cached object is stale.
+    pub fn assert_unchanged(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
         Self::Patch {
-            target: Target::new(kind, meta.key.clone()),
-            uid: meta.uid.clone(),
-            resource_version: Some(meta.resource_version.clone()),
+            target: Target::of(kind, meta),
+            precondition: Precondition::unchanged(meta),
             subresource,
-            body,
+            body: Value::Object(Map::new()),
+        }
+    }
+
+    /// Builds the patch that sets one condition of a pod.
+    pub fn set_condition(target: Target, precondition: Precondition, condition: Value) -> Self {
+        Self::SetCondition {
+            target,
+            precondition,
+            condition,
+        }
+    }
+
+    /// Builds a deletion with the default grace period of the object.
+    pub fn delete(target: Target, precondition: Precondition, propagation: Propagation) -> Self {
+        Self::Delete {
+            target,
+            precondition,
+            propagation,
+            grace_period_seconds: None,
         }
     }
 
     /// Builds a background deletion that fails if the object changed since it was read.
     pub fn delete_unchanged(kind: Kind, meta: &Meta) -> Self {
+        Self::delete(
+            Target::of(kind, meta),
+            Precondition::unchanged(meta),
+            Propagation::Background,
+        )
+    }
+
+    /// Builds the deletion of a pod in whatever state it is by then. Without
+    /// `grace_period_seconds`, the one in its spec applies.
+    pub fn delete_pod(
+        pod: &Pod,
+        propagation: Propagation,
+        grace_period_seconds: Option<u32>,
+    ) -> Self {
         Self::Delete {
-            target: Target::new(kind, meta.key.clone()),
-            uid: meta.uid.clone(),
-            resource_version: Some(meta.resource_version.clone()),
-            propagation: Propagation::Background,
-            grace_period_seconds: None,
+            target: Target::of(Kind::Pod, &pod.meta),
+            precondition: Precondition::same_object(&pod.meta),
+            propagation,
+            grace_period_seconds,
         }
     }
 
@@ -142,6 +236,51 @@ impl Intent {
             | Self::SetCondition { target, .. }
             | Self::Delete { target, .. } => target,
         }
+    }
+}
+
+/// The condition on the stored object under which a write takes effect. Otherwise the API server
+/// responds with a conflict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Precondition {
+    /// The required UID. It protects a replacement of the same name, so every write has one.
+    pub uid: Uid,
+    /// The required resourceVersion, or `None` if any version will do.
+    pub resource_version: Option<Arc<str>>,
+}
+
+impl Precondition {
+    /// Requires the object that was read, in any state. This is for a write that stays correct
+    /// whatever has happened to the object since.
+    pub fn same_object(meta: &Meta) -> Self {
+        Self {
+            uid: meta.uid.clone(),
+            resource_version: None,
+        }
+    }
+
+    /// Requires the object exactly as it was read. This is for a write that was derived from its
+    /// state, which the cache may show late.
+    pub fn unchanged(meta: &Meta) -> Self {
+        Self::unchanged_since(meta, meta.resource_version.clone())
+    }
+
+    /// Requires the object at `resource_version`. This is for a write that follows another one of
+    /// the same reconcile, after which the cached version would conflict.
+    pub fn unchanged_since(meta: &Meta, resource_version: Arc<str>) -> Self {
+        Self {
+            uid: meta.uid.clone(),
+            resource_version: Some(resource_version),
+        }
+    }
+
+    /// Returns whether an object with the metadata `meta` meets the precondition.
+    pub(super) fn is_met_by(&self, meta: &Meta) -> bool {
+        meta.uid == self.uid
+            && self
+                .resource_version
+                .as_ref()
+                .is_none_or(|version| *version == meta.resource_version)
     }
 }
 

@@ -63,6 +63,13 @@ impl Step {
         self
     }
 
+    /// Adds any number of events to record if the write succeeds.
+    #[must_use]
+    pub fn events_on_success(mut self, events: impl IntoIterator<Item = Event>) -> Self {
+        self.on_success.extend(events);
+        self
+    }
+
     /// Sets the event to record if the write fails.
     #[must_use]
     pub fn event_on_failure(mut self, event: Event) -> Self {
@@ -81,6 +88,13 @@ impl Step {
     #[must_use]
     pub fn on_error(mut self, policy: OnError) -> Self {
         self.on_error = policy;
+        self
+    }
+
+    /// Sets the batch for [`OnError::SkipBatch`].
+    #[must_use]
+    pub fn in_batch(mut self, batch: u32) -> Self {
+        self.batch = batch;
         self
     }
 }

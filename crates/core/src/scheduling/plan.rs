@@ -115,9 +115,6 @@ pub(crate) struct GroupGangPlan {
 
 impl From<SchedulingError> for PlanError {
     fn from(error: SchedulingError) -> Self {
-        Self {
-            message: error.message,
-            retry_after: None,
-        }
+        Self::new(error.message)
     }
 }

@@ -7,11 +7,10 @@
 pub(super) mod plan;
 mod resources;
 
-use std::sync::Arc;
-
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
+use serde_json::Value;
 
 use super::{SchedulingError, SchedulingReason};
 use crate::model::{Kind, Level, Lws, Pod, Target, VolcanoGroup};
@@ -168,22 +167,19 @@ fn unexpected_owner(regarding: Reference, message: String) -> Event {
     )
 }
 
-/// Builds the step that creates the PodGroup. If it already exists, the executor applies the same
-/// checks as [`check_existing`].
-fn create(desired: &DesiredPodGroup<'_>) -> Step {
+/// Builds the step that creates the PodGroup `body`. If it already exists, the executor applies the
+/// same checks as [`check_existing`].
+fn create(desired: &DesiredPodGroup<'_>, body: Value) -> Step {
     let controller = desired.owner.expected();
     let message = conflict_message(desired.name, &controller);
-    let intent = Intent::Create {
-        target: Target::new(
-            Kind::VolcanoPodGroup,
-            desired.lws.key().sibling(desired.name),
-        ),
-        body: Arc::new(resources::volcano_group(desired)),
-        on_already_exists: OnAlreadyExists::AcceptUnlessTerminating {
-            controller,
-            foreign: Box::new(unexpected_owner(desired.regarding.clone(), message)),
-        },
-        upgrade_managed_fields: false,
+    let target = Target::new(
+        Kind::VolcanoPodGroup,
+        desired.lws.key().sibling(desired.name),
+    );
+    let on_already_exists = OnAlreadyExists::AcceptUnlessTerminating {
+        controller,
+        foreign: Box::new(unexpected_owner(desired.regarding.clone(), message)),
     };
+    let intent = Intent::create(target, body, on_already_exists);
     Step::new(Reason::PodGroupMissing, intent)
 }

@@ -6,7 +6,6 @@
 //! `status.dryRunFailure`, so it survives a restart of the manager.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference, Time};
@@ -96,11 +95,7 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
     let note = format!("Revision {revision} is rolled out without a complete dry run");
     let warning = Event::warning(set, "DryRunForbidden", Action::Ignore, note);
     let step = |(target, body)| {
-        let intent = Intent::DryRun {
-            target,
-            body: Arc::new(body),
-            on_unauthorized: Box::new(warning.clone()),
-        };
+        let intent = Intent::dry_run(target, body, warning.clone());
         Step::new(Reason::TemplateChanged, intent)
             .context(prefix(revision))
             .on_error(OnError::SkipToStatus)

@@ -306,7 +306,7 @@ impl World {
         let reason = step.map(|step| step.reason);
         let cause = step.and_then(|step| step.cause.as_ref().map(ToString::to_string));
         let planned_uid = match step.map(|step| &step.intent) {
-            Some(Intent::Delete { uid, .. }) => Some(uid.as_str().to_owned()),
+            Some(Intent::Delete { precondition, .. }) => Some(precondition.uid.as_str().to_owned()),
             _ => None,
         };
         let fault = self.random_request_fault(request);

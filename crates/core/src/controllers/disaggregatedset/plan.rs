@@ -32,7 +32,9 @@ use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::ownership::{ExpectedController, check_owner};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
+use crate::plan::{
+    Intent, OnAlreadyExists, OnError, Plan, PlanError, Precondition, Propagation, Reason, Step,
+};
 use crate::resources;
 use crate::status::template_check::Rejection;
 
@@ -349,10 +351,9 @@ impl<'a> PlanBuilder<'a> {
             events::foreign_child(ds, &other.key().name)
         };
         self.report_name_conflict(events::child_conflict(ds, message.clone()));
-        self.plan.errors.push(PlanError {
-            message,
-            retry_after: Some(CONFLICT_RETRY),
-        });
+        self.plan
+            .errors
+            .push(PlanError::with_retry_after(message, CONFLICT_RETRY));
     }
 
     /// Emits `event`. The status repeats the message of the first conflict.
@@ -373,32 +374,25 @@ fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign: String) -
         name: ds.key().name.to_string(),
         uid: ds.meta.uid.clone(),
     };
-    Intent::Create {
-        target: Target { kind, key },
-        body: Arc::new(body),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller,
-            foreign,
-        },
-        upgrade_managed_fields: false,
-    }
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller,
+        foreign,
+    };
+    Intent::create(Target::new(kind, key), body, on_already_exists)
 }
 
 /// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
 /// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
 fn delete(child: &Child, reason: Reason, event: Event) -> Step {
-    let intent = Intent::Delete {
-        target: Target::new(Kind::LeaderWorkerSet, child.lws.key().clone()),
-        uid: child.lws.meta.uid.clone(),
-        resource_version: Some(child.lws.meta.resource_version.clone()),
-        // Foreground deletion stops all pods concurrently. With background deletion, the workers
-        // are collected only after their leader has finished its requests and exited.
-        propagation: if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
-            Propagation::Foreground
-        } else {
-            Propagation::Background
-        },
-        grace_period_seconds: None,
+    // Foreground deletion stops all pods concurrently. With background deletion, the workers are
+    // collected only after their leader has finished its requests and exited.
+    let propagation = if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
+        Propagation::Foreground
+    } else {
+        Propagation::Background
     };
+    let meta = &child.lws.meta;
+    let target = Target::of(Kind::LeaderWorkerSet, meta);
+    let intent = Intent::delete(target, Precondition::unchanged(meta), propagation);
     Step::new(reason, intent).event_on_success(event)
 }

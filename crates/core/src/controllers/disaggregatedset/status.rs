@@ -13,7 +13,7 @@ use super::{events, status_builder};
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::{ErrorKind, Outcome};
-use crate::plan::{Intent, OnError, Reason, Step, Subresource};
+use crate::plan::{Intent, OnError, Precondition, Reason, Step, Subresource};
 use crate::status::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::status::patch::{ds_status_patch, scaler_status_patch};
 use crate::status::template_check;
@@ -46,9 +46,11 @@ pub fn plan_status(
             now,
         )
     };
-    let version =
-        patched_version(plan, outcome).unwrap_or_else(|| snapshot.ds.meta.resource_version.clone());
-    steps.extend(ds_status_step(snapshot, version, status, now));
+    let precondition = match patched_version(plan, outcome) {
+        Some(version) => Precondition::unchanged_since(&snapshot.ds.meta, version.into()),
+        None => Precondition::unchanged(&snapshot.ds.meta),
+    };
+    steps.extend(ds_status_step(snapshot, precondition, status, now));
     steps
 }
 
@@ -119,16 +121,13 @@ fn scaler_status_steps<'a>(
             if status == scaler.status {
                 return None;
             }
-            let intent = Intent::Patch {
-                target: Target::new(Kind::RoleScaler, scaler.key().clone()),
-                uid: scaler.meta.uid.clone(),
-                // A concurrent write to /scale must not delay the status that the autoscaler reads.
-                resource_version: None,
-                subresource: Subresource::Status,
-                body: scaler_status_patch(&status),
-            };
-            let mut step = Step::new(Reason::StatusDiffers, intent).on_error(OnError::Continue);
-            step.on_success.extend(event);
+            // A concurrent write to /scale must not delay the status that the autoscaler reads.
+            let precondition = Precondition::same_object(&scaler.meta);
+            let target = Target::of(Kind::RoleScaler, &scaler.meta);
+            let intent = Intent::patch_status(target, precondition, scaler_status_patch(&status));
+            let step = Step::new(Reason::StatusDiffers, intent)
+                .events_on_success(event)
+                .on_error(OnError::Continue);
             Some(step)
         })
 }
@@ -152,7 +151,7 @@ fn patched_version(plan: &DsPlan, outcome: &Outcome) -> Option<Arc<str>> {
 
 fn ds_status_step(
     snapshot: &Snapshot,
-    resource_version: Arc<str>,
+    precondition: Precondition,
     mut status: DisaggregatedSetStatus,
     now: Timestamp,
 ) -> Option<Step> {
@@ -165,17 +164,11 @@ fn ds_status_step(
     if status == ds.status {
         return None;
     }
-    let intent = Intent::Patch {
-        target: Target::new(Kind::DisaggregatedSet, ds.key().clone()),
-        uid: ds.meta.uid.clone(),
-        resource_version: Some(resource_version),
-        subresource: Subresource::Status,
-        body: ds_status_patch(&status),
-    };
-    let mut step = Step::new(Reason::StatusDiffers, intent);
-    step.on_success.extend(ignored_policy);
-    step.on_success.extend(event);
-    step.on_success
-        .extend(events::deadline_exceeded(ds, &status));
+    let target = Target::of(Kind::DisaggregatedSet, &ds.meta);
+    let intent = Intent::patch_status(target, precondition, ds_status_patch(&status));
+    let step = Step::new(Reason::StatusDiffers, intent)
+        .events_on_success(ignored_policy)
+        .events_on_success(event)
+        .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)
 }

@@ -45,10 +45,8 @@ impl<'a> LostPod<'a> {
 
     /// Builds the check that the node is still lost.
     pub(super) fn verify_node(self) -> Step {
-        let intent = Intent::Verify {
-            requirement: Requirement::NodeState(self.node),
-            target: Target::new(Kind::Node, ObjectKey::new("", &self.pod.node)),
-        };
+        let node = Target::new(Kind::Node, ObjectKey::new("", &self.pod.node));
+        let intent = Intent::verify(node, Requirement::NodeState(self.node));
         Step::new(Reason::NodeLost, intent)
     }
 
@@ -202,7 +200,7 @@ pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
             StuckPod::Unreachable(lost, lws) => force_delete(lws, lost),
         };
         for step in steps {
-            all.push(Step { batch, ..step }.on_error(OnError::SkipBatch));
+            all.push(step.in_batch(batch).on_error(OnError::SkipBatch));
         }
     }
     all
@@ -224,7 +222,7 @@ fn force_delete(lws: &Lws, lost: LostPod<'_>) -> Vec<Step> {
         pod.node
     );
     let event = Event::warning(lws, "PodForceDeleted", Action::Delete, note).related(pod);
-    let delete = steps::delete_pod(pod, propagation, Some(0));
+    let delete = Intent::delete_pod(pod, propagation, Some(0));
     let delete = Step::new(Reason::PodUnreachable, delete).event_on_success(event);
     let claims = pod.claims.iter().map(|claim| verify_claim(lws, pod, claim));
     claims
@@ -243,10 +241,8 @@ fn seconds(seconds: i32) -> SignedDuration {
 /// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
 /// server, because only claims from `volumeClaimTemplates` are cached.
 fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
-    let intent = Intent::Verify {
-        requirement: Requirement::SharedClaim,
-        target: Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim)),
-    };
+    let target = Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim));
+    let intent = Intent::verify(target, Requirement::SharedClaim);
     let note = format!(
         "Pod {} is not force-deleted, because node {} may still have exclusive access to claim {claim}",
         pod.key().name,

@@ -12,10 +12,9 @@ use serde_json::json;
 use super::context::Group;
 use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
-use super::steps;
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{Kind, Phase, Pod, StatefulSet};
-use crate::plan::{Intent, Reason, Step, Subresource};
+use crate::model::{Kind, Phase, Pod, StatefulSet, Target};
+use crate::plan::{Intent, Precondition, Reason, Step, Subresource};
 
 /// Updates the conditions that differ from the readiness of the group. `creates_workers` says
 /// whether the same reconcile creates the worker StatefulSet.
@@ -131,21 +130,17 @@ fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
         ("False", "WorkerStatefulSetNotReady")
     };
     // A stale snapshot must not mark a serving group as unready.
-    let resource_version = if is_ready {
-        None
+    let precondition = if is_ready {
+        Precondition::same_object(&pod.meta)
     } else {
-        Some(pod.meta.resource_version.clone())
+        Precondition::unchanged(&pod.meta)
     };
-    let intent = Intent::SetCondition {
-        target: steps::pod(pod),
-        uid: pod.meta.uid.clone(),
-        resource_version,
-        condition: json!({
-            "type": GROUP_READY,
-            "status": status,
-            "reason": reason,
-            "lastTransitionTime": now.to_string(),
-        }),
-    };
+    let condition = json!({
+        "type": GROUP_READY,
+        "status": status,
+        "reason": reason,
+        "lastTransitionTime": now.to_string(),
+    });
+    let intent = Intent::set_condition(Target::of(Kind::Pod, &pod.meta), precondition, condition);
     Step::new(Reason::GroupReadyDiffers, intent)
 }

@@ -10,7 +10,7 @@ use super::recorded_failure::RecordedFailure;
 use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Cause, CauseEvent, OnError, Propagation, Reason, Step};
+use crate::plan::{Cause, CauseEvent, Intent, OnError, Propagation, Reason, Step};
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
 pub(super) enum Recreation<'a> {
@@ -101,14 +101,14 @@ pub(super) fn delete_group(
             steps.extend(shorten_replacements(group, seconds));
         }
         for pod in workers {
-            let delete = steps::delete_pod(pod, Propagation::Background, Some(seconds));
+            let delete = Intent::delete_pod(pod, Propagation::Background, Some(seconds));
             steps.push(Step::new(Reason::GroupCrashed, delete));
         }
         if is_longer(group.leader) {
             leader_grace_period = Some(seconds);
         }
     }
-    let delete = steps::delete_pod(group.leader, Propagation::Foreground, leader_grace_period);
+    let delete = Intent::delete_pod(group.leader, Propagation::Foreground, leader_grace_period);
     steps.push(
         Step::new(reason, delete)
             .event_on_success(event)

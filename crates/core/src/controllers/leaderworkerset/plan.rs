@@ -15,8 +15,8 @@ use super::rollout::InvalidLimit;
 use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
 use super::{hash, ordinal, template_check};
-use crate::model::{Lws, Uid};
-use crate::plan::{Intent, Plan, PlanError, Reason, Step, Subresource};
+use crate::model::{Kind, Lws, Target, Uid};
+use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
 use crate::status::patch::lws_status_patch;
 use crate::status::progress::time_left;
 use crate::status::template_check::Rejection;
@@ -250,13 +250,11 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
     let event = lws
         .unsupported
         .report(lws, lws.meta.generation, &mut status.conditions, now)?;
-    let intent = Intent::Patch {
-        target: event.regarding.target.clone(),
-        uid: lws.meta.uid.clone(),
-        resource_version: Some(lws.meta.resource_version.clone()),
-        subresource: Subresource::Status,
-        body: lws_status_patch(&status),
-    };
+    let intent = Intent::patch_status(
+        Target::of(Kind::LeaderWorkerSet, &lws.meta),
+        Precondition::unchanged(&lws.meta),
+        lws_status_patch(&status),
+    );
     Some(Step::new(Reason::StatusDiffers, intent).event_on_success(event))
 }
 

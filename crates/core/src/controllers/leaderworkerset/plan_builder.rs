@@ -5,7 +5,6 @@ mod ownership;
 mod service;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::leaderworkerset::PodTerminationPolicy;
@@ -24,8 +23,8 @@ use crate::plan::batch::truncate_messages;
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::{check_owner, controller};
 use crate::plan::{
-    FailedWrite, Intent, OnAlreadyExists, OnError, Plan, PlanError, Purpose, Reason, Step,
-    Subresource,
+    FailedWrite, Intent, OnAlreadyExists, OnError, Plan, PlanError, Precondition, Purpose, Reason,
+    Step, Subresource,
 };
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
@@ -100,14 +99,10 @@ impl<'a> PlanBuilder<'a> {
         let target = Target::new(Kind::ControllerRevision, self.lws.key().sibling(&new.name));
         let body = resources::revision::revision(self.lws, &new.name, key, new.number, &new.data);
         let event = events::creating_revision(self.lws, new.reason, key, self.revision_reference());
-        let intent = Intent::Create {
-            target,
-            body: Arc::new(body),
-            on_already_exists: OnAlreadyExists::AcceptIfSameData {
-                controller: controller(self.lws),
-            },
-            upgrade_managed_fields: false,
+        let on_already_exists = OnAlreadyExists::AcceptIfSameData {
+            controller: controller(self.lws),
         };
+        let intent = Intent::create(target, body, on_already_exists);
         let step = Step::new(Reason::RevisionMissing, intent)
             .event_on_success(event)
             .event_on_failure(events::revision_not_created(self.lws));
@@ -248,12 +243,7 @@ impl<'a> PlanBuilder<'a> {
             controller: controller(self.lws),
             foreign: events::workload_name_conflict(self.lws, self.kind),
         };
-        let intent = Intent::Create {
-            target: self.target(self.kind),
-            body: Arc::new(body),
-            on_already_exists,
-            upgrade_managed_fields: true,
-        };
+        let intent = Intent::create_for_apply(self.target(self.kind), body, on_already_exists);
         let step = Step::new(Reason::LeaderWorkloadMissing, intent)
             .purpose(Purpose::LeaderWorkload)
             .event_on_success(events::created_leaders(
@@ -273,23 +263,18 @@ impl<'a> PlanBuilder<'a> {
         // based on it could raise the partition again. So the first apply is conditional. An
         // adoption is guarded by the resource version of the LWS instead.
         let is_first = self.snapshot.applied.is_none() && workload.meta.controller_ref.is_some();
-        let resource_version = if is_first {
-            Some(workload.meta.resource_version.clone())
+        let precondition = if is_first {
+            Precondition::unchanged(workload.meta)
         } else {
-            None
+            Precondition::same_object(workload.meta)
         };
-        let intent = Intent::Apply {
-            target: self.target(self.kind),
-            uid: workload.meta.uid.clone(),
-            resource_version,
-            body: Arc::new(body),
-            upgrade_managed_fields,
-        };
-        let mut step = Step::new(Reason::LeaderWorkloadDiffers, intent)
+        let target = self.target(self.kind);
+        let intent = Intent::apply(target, precondition, body, upgrade_managed_fields);
+        let step = Step::new(Reason::LeaderWorkloadDiffers, intent)
+            .events_on_success(on_update)
             .purpose(Purpose::LeaderWorkload)
             .event_on_failure(events::leaders_not_updated(self.lws, self.kind))
             .on_error(OnError::Continue);
-        step.on_success = on_update;
         self.push(step);
     }
 
@@ -313,10 +298,10 @@ impl<'a> PlanBuilder<'a> {
     /// Reports a write that cannot be attempted, and schedules a retry.
     fn report_blocked(&mut self, purpose: Purpose, event: Event, error: String) {
         self.plan.events.push(event.clone().with_cause(&error));
-        self.plan.errors.push(PlanError {
-            message: error.clone(),
-            retry_after: Some(BLOCKED_RETRY_DELAY),
-        });
+        self.plan.errors.push(PlanError::with_retry_after(
+            error.clone(),
+            BLOCKED_RETRY_DELAY,
+        ));
         self.plan.blocked_writes.push(FailedWrite {
             purpose: Some(purpose),
             event,

@@ -22,7 +22,7 @@ use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failu
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, Reason, Step, Subresource};
+use crate::plan::{Intent, Precondition, Reason, Step};
 use crate::resources::revision::canonical;
 use crate::status::history;
 use crate::status::patch::lws_status_patch;
@@ -136,24 +136,19 @@ fn write_status(
     update: status_builder::StatusUpdate,
 ) -> Step {
     let lws = &*snapshot.lws;
-    let intent = Intent::Patch {
-        target: Target::new(Kind::LeaderWorkerSet, lws.key().clone()),
-        uid: lws.meta.uid.clone(),
-        resource_version: Some(
-            version.map_or_else(|| lws.meta.resource_version.clone(), Into::into),
-        ),
-        subresource: Subresource::Status,
-        body: lws_status_patch(&update.status),
+    let precondition = match version {
+        Some(version) => Precondition::unchanged_since(&lws.meta, version.into()),
+        None => Precondition::unchanged(&lws.meta),
     };
-    let mut step = Step::new(Reason::StatusDiffers, intent);
-    step.on_success.extend(
-        update
-            .event
-            .map(|(reason, message)| Event::normal(lws, reason, Action::Update, message)),
-    );
-    step.on_success.extend(update.warnings);
-    step.on_success.extend(health::pod_failure_event(snapshot));
-    step
+    let target = Target::of(Kind::LeaderWorkerSet, &lws.meta);
+    let intent = Intent::patch_status(target, precondition, lws_status_patch(&update.status));
+    let transition = update
+        .event
+        .map(|(reason, message)| Event::normal(lws, reason, Action::Update, message));
+    Step::new(Reason::StatusDiffers, intent)
+        .events_on_success(transition)
+        .events_on_success(update.warnings)
+        .events_on_success(health::pod_failure_event(snapshot))
 }
 
 /// Returns whether Kubernetes can no longer create a leader from an old template.

@@ -48,8 +48,10 @@ fn create(name: &str, upgrade_managed_fields: bool) -> Step {
 fn apply(resource_version: Option<&str>) -> Step {
     let intent = Intent::Apply {
         target: target("x"),
-        uid: "u".into(),
-        resource_version: resource_version.map(Arc::from),
+        precondition: Precondition {
+            uid: "u".into(),
+            resource_version: resource_version.map(Arc::from),
+        },
         body: Arc::new(json!({"kind": "StatefulSet"})),
         upgrade_managed_fields: true,
     };
@@ -59,8 +61,10 @@ fn apply(resource_version: Option<&str>) -> Step {
 fn delete() -> Step {
     let intent = Intent::Delete {
         target: target("x"),
-        uid: "u".into(),
-        resource_version: None,
+        precondition: Precondition {
+            uid: "u".into(),
+            resource_version: None,
+        },
         propagation: Propagation::Foreground,
         grace_period_seconds: None,
     };
@@ -261,8 +265,10 @@ fn stale_patch_aborts_and_waits_for_the_cache() {
     for kind in [ErrorKind::Conflict, ErrorKind::NotFound] {
         let intent = Intent::Patch {
             target: target("x"),
-            uid: "u".into(),
-            resource_version: Some("5".into()),
+            precondition: Precondition {
+                uid: "u".into(),
+                resource_version: Some("5".into()),
+            },
             subresource: Subresource::None,
             body: json!({"metadata": {"annotations": {"a": "b"}}}),
         };

@@ -59,15 +59,12 @@ pub(crate) fn ensure(
 }
 
 fn create(desired: &DesiredPodGroup<'_>) -> Step {
-    let intent = Intent::Create {
-        target: Target::new(Kind::PodGroup, desired.lws.key().sibling(&desired.name)),
-        body: Arc::new(pod_group(desired)),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller: controller(desired.lws),
-            foreign: desired.conflict_message(),
-        },
-        upgrade_managed_fields: false,
+    let target = Target::new(Kind::PodGroup, desired.lws.key().sibling(&desired.name));
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller: controller(desired.lws),
+        foreign: desired.conflict_message(),
     };
+    let intent = Intent::create(target, pod_group(desired), on_already_exists);
     Step::new(Reason::PodGroupMissing, intent)
 }
 

@@ -89,15 +89,13 @@ fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
         display_name(key),
         lws.key().name
     );
-    let intent = Intent::Create {
-        target: Target::new(Kind::Workload, key.clone()),
-        body: Arc::new(build::workload(lws, key, templates)),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller: controller(lws),
-            foreign,
-        },
-        upgrade_managed_fields: false,
+    let body = build::workload(lws, key, templates);
+    let target = Target::new(Kind::Workload, key.clone());
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller: controller(lws),
+        foreign,
     };
+    let intent = Intent::create(target, body, on_already_exists);
     Step::new(Reason::WorkloadMissing, intent)
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
+use super::resources::volcano_group;
 use super::{DesiredPodGroup, Owner, check, check_existing, create, is_member, name, name_for};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::Purpose;
@@ -81,7 +82,7 @@ fn ensure_pod_groups(
             }
             None => match (ordinals.spec_at)(expected.revision) {
                 Ok(spec) => {
-                    let step = create(&DesiredPodGroup {
+                    let pod_group = DesiredPodGroup {
                         lws,
                         spec: spec.as_ref().unwrap_or(&lws.spec),
                         name: &name,
@@ -89,9 +90,10 @@ fn ensure_pod_groups(
                         revision: expected.revision,
                         owner,
                         regarding,
-                    });
-                    batch.record(&step);
-                    out.require(Some(step), Purpose::GangPodGroup);
+                    };
+                    let body = volcano_group(&pod_group);
+                    batch.record(&body);
+                    out.require(Some(create(&pod_group, body)), Purpose::GangPodGroup);
                 }
                 Err(error) => errors.push(error),
             },
@@ -169,7 +171,7 @@ pub(crate) fn plan_group(
             out.blocked = Some(SchedulingError::pod_group_missing(name))
         }
         None => {
-            let step = create(&DesiredPodGroup {
+            let pod_group = DesiredPodGroup {
                 lws,
                 spec,
                 name,
@@ -177,7 +179,8 @@ pub(crate) fn plan_group(
                 revision: leader.meta.label(label::REVISION),
                 owner,
                 regarding: leader.into(),
-            });
+            };
+            let step = create(&pod_group, volcano_group(&pod_group));
             let note = format!("Failed to create PodGroup {name}");
             let event = input.warning(SchedulingReason::PodGroupCreateFailed, note);
             out.steps.push(step.event_on_failure(event));

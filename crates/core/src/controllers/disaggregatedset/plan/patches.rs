@@ -53,9 +53,7 @@ impl<'a> Patches<'a> {
             let patch = self.by_name.remove(child.name())?;
             let intent =
                 Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, patch.body);
-            let mut step = Step::new(patch.reason, intent);
-            step.on_success = patch.events;
-            Some(step)
+            Some(Step::new(patch.reason, intent).events_on_success(patch.events))
         });
         steps.collect()
     }

@@ -123,7 +123,7 @@ pub(super) fn decide<'a>(
             plan,
         };
         for child in decision.new_children() {
-            batch.record_body(&child.body);
+            batch.record(&child.body);
         }
         decisions.push(decision);
     }

@@ -112,14 +112,11 @@ fn hash_version_is_recorded_before_the_first_child() {
         .responses
         .push(Some(json!({"metadata": {"resourceVersion": "77"}})));
     let status = plan_status(&observed, &plan, &outcome, NOW);
-    let Intent::Patch {
-        resource_version, ..
-    } = &status[0].intent
-    else {
+    let Intent::Patch { precondition, .. } = &status[0].intent else {
         panic!("expected a status patch")
     };
     assert_eq!(
-        resource_version.as_deref(),
+        precondition.resource_version.as_deref(),
         Some("77"),
         "the status patch uses the version from the annotation patch"
     );
@@ -498,13 +495,10 @@ fn completion_deletes_all_old_children_if_unchanged() {
         ]
     );
     for step in plan.plan.steps {
-        let Intent::Delete {
-            resource_version, ..
-        } = step.intent
-        else {
+        let Intent::Delete { precondition, .. } = step.intent else {
             panic!("{step:?}");
         };
-        assert_eq!(resource_version.as_deref(), Some("1"));
+        assert_eq!(precondition.resource_version.as_deref(), Some("1"));
     }
 }
 

@@ -92,16 +92,14 @@ fn labels_workers_first_and_skips_matching_pods() {
             |step| step.reason == Reason::GroupReassigned && step.on_error == OnError::Continue
         )
     );
-    let Intent::Patch {
-        uid,
-        resource_version,
-        ..
-    } = &steps[0].intent
-    else {
+    let Intent::Patch { precondition, .. } = &steps[0].intent else {
         panic!("a patch")
     };
     assert_eq!(
-        (uid.as_str(), resource_version.as_deref()),
+        (
+            precondition.uid.as_str(),
+            precondition.resource_version.as_deref()
+        ),
         ("c-1-1-uid", Some("4"))
     );
 }

@@ -42,10 +42,10 @@ impl Obstacle {
             Self::Error(error) => plan.errors.push(error),
             Self::NameConflict { failure, message } => {
                 plan.events.push(failure.with_cause(&message));
-                plan.errors.push(PlanError {
+                plan.errors.push(PlanError::with_retry_after(
                     message,
-                    retry_after: Some(CONFLICT_RETRY_INTERVAL),
-                });
+                    CONFLICT_RETRY_INTERVAL,
+                ));
             }
         }
     }

@@ -1,6 +1,5 @@
 //! The per-group headless Service of `subdomainPolicy: UniquePerReplica`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
@@ -42,18 +41,13 @@ pub(super) fn ensure(group: &Group<'_>, timers: &mut Timers) -> Result<Option<St
 }
 
 fn create(group: &Group<'_>) -> Step {
-    let intent = Intent::Create {
-        target: Target::new(
-            Kind::Service,
-            group.leader.key().sibling(&group.leader.subdomain),
-        ),
-        body: Arc::new(replica_service(group.lws, group.leader)),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller: group.controller(),
-            foreign: conflict_message(group),
-        },
-        upgrade_managed_fields: false,
+    let key = group.leader.key().sibling(&group.leader.subdomain);
+    let body = replica_service(group.lws, group.leader);
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller: group.controller(),
+        foreign: conflict_message(group),
     };
+    let intent = Intent::create(Target::new(Kind::Service, key), body, on_already_exists);
     Step::new(Reason::ServiceMissing, intent).event_on_failure(failure(group))
 }
 

@@ -1,6 +1,5 @@
 //! Creates the worker StatefulSet of a group.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -157,15 +156,12 @@ fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
         topology,
         pod_group: pod_group.as_ref(),
     };
-    let intent = Intent::Create {
-        target: Target::new(Kind::StatefulSet, key(group)),
-        body: Arc::new(worker_sts(&template)),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller: group.controller(),
-            foreign: conflict_message(group),
-        },
-        upgrade_managed_fields: false,
+    let target = Target::new(Kind::StatefulSet, key(group));
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller: group.controller(),
+        foreign: conflict_message(group),
     };
+    let intent = Intent::create(target, worker_sts(&template), on_already_exists);
     let created = format!(
         "Created worker statefulset for leader pod {}",
         group.leader.key().name

@@ -96,9 +96,7 @@ impl Reconciled {
     /// Returns, for each step, whether it is a patch with a resourceVersion precondition.
     pub fn version_checks(&self) -> Vec<bool> {
         let is_checked = |step: &Step| match &step.intent {
-            Intent::Patch {
-                resource_version, ..
-            } => resource_version.is_some(),
+            Intent::Patch { precondition, .. } => precondition.resource_version.is_some(),
             _ => false,
         };
         self.steps().iter().map(is_checked).collect()
@@ -108,8 +106,10 @@ impl Reconciled {
     pub fn foreground_deletion(&self) -> Option<&str> {
         match &self.steps()[0].intent {
             Intent::Delete {
-                uid, propagation, ..
-            } if *propagation == Propagation::Foreground => Some(uid.as_str()),
+                precondition,
+                propagation,
+                ..
+            } if *propagation == Propagation::Foreground => Some(precondition.uid.as_str()),
             _ => None,
         }
     }
@@ -425,19 +425,31 @@ impl Fixture {
                     json!(format!("created#{}", self.last_resource_version));
                 return self.put(kind, object);
             }
-            Intent::Patch { uid, body, .. } => (uid, body.clone()),
-            Intent::SetCondition { uid, condition, .. } => {
+            Intent::Patch {
+                precondition, body, ..
+            } => (&precondition.uid, body.clone()),
+            Intent::SetCondition {
+                precondition,
+                condition,
+                ..
+            } => {
                 let stored = self.pod(name)["status"]["conditions"]
                     .as_array()
                     .into_iter()
                     .flatten();
                 let others = stored.filter(|other| other["type"] != condition["type"]);
                 let conditions: Vec<_> = others.chain([condition]).collect();
-                (uid, json!({"status": {"conditions": conditions}}))
+                (
+                    &precondition.uid,
+                    json!({"status": {"conditions": conditions}}),
+                )
             }
-            Intent::Delete { uid, .. } => {
+            Intent::Delete { precondition, .. } => {
                 let now = time(self.now_seconds).to_string();
-                (uid, json!({"metadata": {"deletionTimestamp": now}}))
+                (
+                    &precondition.uid,
+                    json!({"metadata": {"deletionTimestamp": now}}),
+                )
             }
             Intent::Verify { .. } => return,
             other => panic!("unexpected write: {other:?}"),

@@ -211,10 +211,15 @@ fn condition_has_a_uid_precondition_and_transition_time() {
     add_group(&mut fixture, LEADER, KEY, 2);
     fixture.now_seconds = 7;
     let result = fixture.reconcile(LEADER);
-    let Intent::SetCondition { uid, condition, .. } = &result.steps()[0].intent else {
+    let Intent::SetCondition {
+        precondition,
+        condition,
+        ..
+    } = &result.steps()[0].intent
+    else {
         panic!("expected a condition")
     };
-    assert_eq!(uid.as_str(), LEADER);
+    assert_eq!(precondition.uid.as_str(), LEADER);
     assert_eq!(condition["lastTransitionTime"], time(7).to_string());
 }
 

@@ -1,7 +1,5 @@
 //! Reconciles the headless Service that all groups share.
 
-use std::sync::Arc;
-
 use lws_api::leaderworkerset::SubdomainPolicy;
 
 use super::PlanBuilder;
@@ -35,16 +33,13 @@ impl PlanBuilder<'_> {
     }
 
     fn create_service(&mut self) {
-        let intent = Intent::Create {
-            target: self.target(Kind::Service),
-            body: Arc::new(shared_service(self.lws)),
-            on_already_exists: OnAlreadyExists::AcceptIfSelectorMatches {
-                controller: controller(self.lws),
-                selector: shared_selector(self.lws),
-                foreign: events::service_name_conflict(self.lws),
-            },
-            upgrade_managed_fields: false,
+        let target = self.target(Kind::Service);
+        let on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
+            controller: controller(self.lws),
+            selector: shared_selector(self.lws),
+            foreign: events::service_name_conflict(self.lws),
         };
+        let intent = Intent::create(target, shared_service(self.lws), on_already_exists);
         self.write_service(Reason::ServiceMissing, intent);
     }
 

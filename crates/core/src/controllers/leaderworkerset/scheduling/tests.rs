@@ -328,8 +328,8 @@ fn plan_cleanup(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
     let deletes = planned.plan.steps.iter().filter(|step| {
         let has_preconditions = matches!(
             &step.intent,
-            Intent::Delete { uid, resource_version, .. }
-                if uid.as_str() == "old-uid" && resource_version.as_deref() == Some("80")
+            Intent::Delete { precondition, .. }
+                if precondition.uid.as_str() == "old-uid" && precondition.resource_version.as_deref() == Some("80")
         );
         step.intent.target().kind.name() == "PodGroup" && has_preconditions
     });

@@ -67,10 +67,10 @@ fn orphaned_stateful_set_is_adopted() {
     assert_eq!(owner["uid"], "demo-uid");
     assert_eq!(owner["controller"], true);
     assert_eq!(owner["blockOwnerDeletion"], true);
-    let crate::plan::Intent::Apply { uid, .. } = &result.plan.plan.steps[2].intent else {
+    let crate::plan::Intent::Apply { precondition, .. } = &result.plan.plan.steps[2].intent else {
         panic!("no apply")
     };
-    assert_eq!(uid.as_str(), "demo-workload-uid");
+    assert_eq!(precondition.uid.as_str(), "demo-workload-uid");
 }
 
 #[test]

@@ -92,9 +92,7 @@ fn first_apply_after_a_manager_restart_has_a_resource_version_precondition() {
     let is_conditional = |snapshot: &Snapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {
-            Intent::Apply {
-                resource_version, ..
-            } => Some(resource_version.is_some()),
+            Intent::Apply { precondition, .. } => Some(precondition.resource_version.is_some()),
             _ => None,
         })
     };

@@ -112,14 +112,12 @@ fn restart_counts_are_pruned_before_scaling_down() {
         result.body("LeaderWorkerSet")["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         format!(r#"{{"{key}/0":1}}"#)
     );
-    let crate::plan::Intent::Patch {
-        resource_version, ..
-    } = &result.status_plan.steps[0].intent
+    let crate::plan::Intent::Patch { precondition, .. } = &result.status_plan.steps[0].intent
     else {
         panic!("no status")
     };
     assert_eq!(
-        resource_version.as_deref(),
+        precondition.resource_version.as_deref(),
         Some("99"),
         "the status patch uses the resource version from the previous patch"
     );

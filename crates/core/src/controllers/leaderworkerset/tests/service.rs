@@ -41,16 +41,15 @@ fn changed_service_is_repaired_with_preconditions() {
     ] {
         let result = reconcile(&with_service(patch));
         assert_eq!(result.writes(), ["patch Service service_differs"]);
-        let crate::plan::Intent::Patch {
-            uid,
-            resource_version,
-            ..
-        } = &result.plan.plan.steps[0].intent
+        let crate::plan::Intent::Patch { precondition, .. } = &result.plan.plan.steps[0].intent
         else {
             panic!("no patch")
         };
         assert_eq!(
-            (uid.as_str(), resource_version.as_deref()),
+            (
+                precondition.uid.as_str(),
+                precondition.resource_version.as_deref()
+            ),
             ("service-uid", Some("60"))
         );
     }
