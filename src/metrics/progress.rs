@@ -233,8 +233,11 @@ impl Progress {
 
     /// Increments the [`Counter`] of each successful write in the reconcile of a group of `lws`.
     fn record_group_writes(&self, lws: &ObjectKey, plan: &Plan, outcome: &Outcome) {
-        for (step, response) in plan.steps.iter().zip(&outcome.responses) {
-            let Some(counter) = Counter::for_step(step).filter(|_| response.is_some()) else {
+        for (step, result) in outcome.results_of(&plan.steps) {
+            if result.response().is_none() {
+                continue;
+            }
+            let Some(counter) = Counter::for_step(step) else {
                 continue;
             };
             let (Intent::Delete {
@@ -279,6 +282,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use lws_core::model::{Kind, Target};
+    use lws_core::plan::outcome::StepResult;
     use lws_core::plan::{Precondition, Propagation};
 
     use super::*;
@@ -322,8 +326,13 @@ mod tests {
                 steps: vec![Step::new(reason, intent)],
                 ..Plan::default()
             };
+            let result = if succeeded {
+                StepResult::Performed(Default::default())
+            } else {
+                StepResult::Skipped
+            };
             let outcome = Outcome {
-                responses: vec![succeeded.then(Default::default)],
+                results: vec![result],
                 ..Outcome::default()
             };
             progress.record_group_writes(&lws, &plan, &outcome);

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
 use crate::plan::outcome::{
-    ErrorKind, Expectation, Failure, Outcome, Written, exceeds_quota, is_template_error,
-    lacks_permission,
+    ErrorKind, Expectation, Failure, Outcome, StepResult, Written, exceeds_quota,
+    is_template_error, lacks_permission,
 };
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, Step, Subresource};
@@ -150,7 +150,7 @@ pub struct Executor {
 impl Executor {
     /// Creates an executor for `steps`.
     pub fn new(steps: Vec<Step>) -> Self {
-        let responses = vec![None; steps.len()];
+        let results = vec![StepResult::Skipped; steps.len()];
         Self {
             steps: steps.into_iter().map(Arc::new).collect(),
             position: 0,
@@ -158,7 +158,7 @@ impl Executor {
             upgrading: None,
             over_quota: Vec::new(),
             outcome: Outcome {
-                responses,
+                results,
                 ..Outcome::default()
             },
         }
@@ -273,11 +273,11 @@ impl Executor {
                 ..
             }
         ) {
-            self.store_response(object.clone());
+            self.record(StepResult::Performed(object.clone()));
             self.upgrading = Some(object);
             self.state = State::UpgradingAfterCreate;
         } else {
-            self.store_response(object);
+            self.record(StepResult::Performed(object));
             self.advance();
         }
     }
@@ -399,7 +399,7 @@ impl Executor {
             (OnAlreadyExists::AcceptIfSelectorMatches { selector, .. }, Ownership::Foreign)
                 if is_reusable_service(&object, selector) =>
             {
-                self.store_response(object);
+                self.record(StepResult::Found(object));
                 self.advance();
             }
             (
@@ -413,7 +413,7 @@ impl Executor {
     /// Accepts an object that an earlier reconcile created, without repeating its event.
     fn accept(&mut self, step: &Step, object: Value) {
         self.expect_version(step, &object);
-        self.store_response(object);
+        self.record(StepResult::Found(object));
         self.advance();
     }
 
@@ -428,16 +428,13 @@ impl Executor {
 
     /// Records a failure without an event, and applies the step's error policy.
     fn fail(&mut self, step: &Step, failure: Failure) {
-        self.outcome
-            .errors
-            .insert(self.position, failure.message.clone());
+        self.record(StepResult::Failed(failure.message.clone()));
         if self.outcome.failure.is_none() {
             let message = match &step.context {
                 Some(context) => format!("{context}: {}", failure.message),
                 None => failure.message,
             };
             self.outcome.failure = Some(Failure { message, ..failure });
-            self.outcome.failed_at = Some(self.position);
         }
         self.apply_error_policy(step);
     }
@@ -492,9 +489,10 @@ impl Executor {
         });
     }
 
-    fn store_response(&mut self, object: Value) {
-        if let Some(slot) = self.outcome.responses.get_mut(self.position) {
-            *slot = Some(object);
+    /// Records the result of the current step.
+    fn record(&mut self, result: StepResult) {
+        if let Some(slot) = self.outcome.results.get_mut(self.position) {
+            *slot = result;
         }
     }
 

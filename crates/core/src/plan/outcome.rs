@@ -1,6 +1,5 @@
 //! The results of executing a plan, from which statuses and retries are derived.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,14 +74,10 @@ pub struct Outcome {
     pub written: Vec<Written>,
     /// Events to post.
     pub events: Vec<Event>,
-    /// The object that each step wrote or accepted, indexed by step.
-    pub responses: Vec<Option<Value>>,
-    /// The first failure.
+    /// The result of each step, in the order of the steps.
+    pub results: Vec<StepResult>,
+    /// The first failure, whose message starts with the [`Step::context`].
     pub failure: Option<Failure>,
-    /// Position of the step that failed first.
-    pub failed_at: Option<usize>,
-    /// The error message of every step that failed, by position.
-    pub errors: BTreeMap<usize, String>,
     /// The reason for which the API server rejected a dry run.
     pub rejected_dry_run: Option<String>,
     /// Whether a write conflicted because the cache was stale.
@@ -98,25 +93,58 @@ impl Outcome {
     }
 
     /// Pairs each of the executed `steps` with its result.
-    pub(crate) fn results<'a>(&'a self, steps: &'a [Step]) -> impl Iterator<Item = StepResult<'a>> {
-        steps.iter().enumerate().map(|(position, step)| StepResult {
-            step,
-            response: self.responses.get(position).and_then(Option::as_ref),
-            error: self.errors.get(&position).map(String::as_str),
-            is_first_failure: self.failed_at == Some(position),
-        })
+    pub fn results_of<'a>(
+        &'a self,
+        steps: &'a [Step],
+    ) -> impl Iterator<Item = (&'a Step, &'a StepResult)> {
+        steps.iter().zip(&self.results)
+    }
+
+    /// Returns the one of the executed `steps` that [`Self::failure`] belongs to.
+    pub(crate) fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
+        self.results_of(steps)
+            .find(|(_, result)| result.error().is_some())
+            .map(|(step, _)| step)
     }
 }
 
-/// The result of one step. A skipped step has neither a response nor an error.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct StepResult<'a> {
-    pub step: &'a Step,
-    /// The object that the step wrote or accepted.
-    pub response: Option<&'a Value>,
-    pub error: Option<&'a str>,
-    /// Whether [`Outcome::failure`] is the failure of this step.
-    pub is_first_failure: bool,
+/// The result of one step.
+#[derive(Clone, Debug, PartialEq)]
+pub enum StepResult {
+    /// The step was not reached, or ended without effect and without an error: for example, it
+    /// conflicted, or the object to delete was already gone.
+    Skipped,
+    /// The request succeeded with this response, which is null for a tolerated denial of a dry run.
+    Performed(Value),
+    /// A create found this object and accepted it. Its content may differ from the desired one.
+    Found(Value),
+    /// The step failed with this message. A write may still have been stored.
+    Failed(String),
+}
+
+impl StepResult {
+    /// Returns the object that the step wrote or accepted.
+    pub fn response(&self) -> Option<&Value> {
+        match self {
+            Self::Performed(object) | Self::Found(object) => Some(object),
+            Self::Skipped | Self::Failed(_) => None,
+        }
+    }
+
+    /// Returns the resourceVersion of [`Self::response`].
+    pub(crate) fn resource_version(&self) -> Option<&str> {
+        self.response()?
+            .pointer("/metadata/resourceVersion")?
+            .as_str()
+    }
+
+    /// Returns the error message of a failed step.
+    pub(crate) fn error(&self) -> Option<&str> {
+        match self {
+            Self::Failed(message) => Some(message),
+            Self::Skipped | Self::Performed(_) | Self::Found(_) => None,
+        }
+    }
 }
 
 /// Parts of the messages of dry-run denials that are unrelated to the pod template. The API server

@@ -112,7 +112,7 @@ pub enum OnError {
     SkipBatch,
 }
 
-/// The role of a step whose result affects the status of a LeaderWorkerSet.
+/// The role of a step whose result affects the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Stores or checks the restart counts. The status patch needs the resourceVersion of the
@@ -126,4 +126,9 @@ pub enum Purpose {
     GangWorkload,
     /// Writes a PodGroup that the leader workload requires.
     GangPodGroup,
+    /// Checks a new template with a dry run.
+    TemplateCheck,
+    /// Patches the annotations of a DisaggregatedSet. The status patch needs the resourceVersion of
+    /// the response.
+    DsAnnotations,
 }

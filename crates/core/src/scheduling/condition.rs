@@ -37,24 +37,30 @@ pub(crate) enum Prerequisites {
 impl Prerequisites {
     /// Reads the result from the `outcome` of executing `steps`.
     pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
-        let (Some(failure), Some(_)) = (&outcome.failure, outcome.failed_at) else {
+        let Some(failure) = &outcome.failure else {
             return Self::Written;
         };
-        let mut prerequisites = Self::Written;
-        for result in outcome.results(steps) {
-            let reason = match result.step.purpose {
-                Some(Purpose::GangWorkload) => SchedulingReason::WorkloadCreateFailed,
-                Some(Purpose::GangPodGroup) => SchedulingReason::PodGroupCreateFailed,
-                _ => continue,
-            };
-            if result.is_first_failure {
-                return Self::Failed(SchedulingError::new(reason, failure.message.clone()));
-            }
-            if result.response.is_none() {
-                prerequisites = Self::Unknown;
-            }
+        if let Some(reason) = outcome.first_failed(steps).and_then(failure_reason) {
+            return Self::Failed(SchedulingError::new(reason, failure.message.clone()));
         }
-        prerequisites
+        let all_succeeded = outcome
+            .results_of(steps)
+            .filter(|(step, _)| failure_reason(step).is_some())
+            .all(|(_, result)| result.response().is_some());
+        if all_succeeded {
+            Self::Written
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+/// Returns the reason of the condition if `step` fails, or `None` if it is no prerequisite.
+fn failure_reason(step: &Step) -> Option<SchedulingReason> {
+    match step.purpose? {
+        Purpose::GangWorkload => Some(SchedulingReason::WorkloadCreateFailed),
+        Purpose::GangPodGroup => Some(SchedulingReason::PodGroupCreateFailed),
+        _ => None,
     }
 }
 

@@ -19,7 +19,7 @@ use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
-use crate::plan::{FailedWrite, Intent, OnError, Reason, Step};
+use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
@@ -97,6 +97,7 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
     let step = |(target, body)| {
         let intent = Intent::dry_run(target, body, warning.clone());
         Step::new(Reason::TemplateChanged, intent)
+            .purpose(Purpose::TemplateCheck)
             .context(prefix(revision))
             .on_error(OnError::SkipToStatus)
     };
@@ -145,8 +146,9 @@ impl Verdict {
     /// Reads the result from the `outcome` of executing `steps`.
     pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
         let dry_runs: Vec<_> = outcome
-            .results(steps)
-            .filter(|result| matches!(result.step.intent, Intent::DryRun { .. }))
+            .results_of(steps)
+            .filter(|(step, _)| step.purpose == Some(Purpose::TemplateCheck))
+            .map(|(_, result)| result)
             .collect();
         let Some(last) = dry_runs.last() else {
             return Self::NotPlanned;
@@ -154,10 +156,10 @@ impl Verdict {
         if let Some(message) = &outcome.rejected_dry_run {
             return Self::Rejected(Rejection::from_response(message));
         }
-        if last.response.is_some() {
+        if last.response().is_some() {
             return Self::Passed;
         }
-        match dry_runs.iter().find_map(|result| result.error) {
+        match dry_runs.iter().find_map(|result| result.error()) {
             Some(error) => Self::ServerError(error.to_owned()),
             None => Self::NotReached,
         }

@@ -2,8 +2,6 @@
 //!
 //! A status is written only if it changed. A failed write in a slice does not prevent that.
 
-use std::sync::Arc;
-
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 
@@ -13,7 +11,7 @@ use super::{events, status_builder};
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::{ErrorKind, Outcome};
-use crate::plan::{Intent, OnError, Precondition, Reason, Step, Subresource};
+use crate::plan::{Intent, OnError, Precondition, Purpose, Reason, Step};
 use crate::status::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::status::patch::{ds_status_patch, scaler_status_patch};
 use crate::status::template_check;
@@ -74,7 +72,7 @@ fn failure(
 /// Explains why the write of a child or scaler failed.
 fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Cause> {
     let failure = outcome.failure.as_ref()?;
-    let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
+    let intent = &outcome.first_failed(&plan.plan.steps)?.intent;
     // The groups do not depend on the history, so this failure must not show in the conditions that
     // deployment tools wait for.
     if intent.target().kind == Kind::ControllerRevision {
@@ -133,20 +131,11 @@ fn scaler_status_steps<'a>(
 }
 
 /// Returns the `resourceVersion` of the DisaggregatedSet if this reconcile patched its annotations.
-fn patched_version(plan: &DsPlan, outcome: &Outcome) -> Option<Arc<str>> {
-    for result in outcome.results(&plan.plan.steps) {
-        if let Intent::Patch {
-            target,
-            subresource: Subresource::None,
-            ..
-        } = &result.step.intent
-            && target.kind == Kind::DisaggregatedSet
-        {
-            let version = result.response?.pointer("/metadata/resourceVersion")?;
-            return version.as_str().map(Into::into);
-        }
-    }
-    None
+fn patched_version<'a>(plan: &'a DsPlan, outcome: &'a Outcome) -> Option<&'a str> {
+    let (_, result) = outcome
+        .results_of(&plan.plan.steps)
+        .find(|(step, _)| step.purpose == Some(Purpose::DsAnnotations))?;
+    result.resource_version()
 }
 
 fn ds_status_step(

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::plan::outcome::Outcome;
+use crate::plan::outcome::{Outcome, StepResult};
 use crate::plan::{FailedWrite, Plan, Purpose};
 use crate::scheduling::condition::Prerequisites;
 use crate::status::template_check;
@@ -47,29 +47,20 @@ impl<'a> WriteResults<'a> {
         let mut lws_version = None;
         let mut workload = WorkloadResult::NoResponse;
         let mut failed_writes = plan.blocked_writes.clone();
-        for result in outcome.results(&plan.steps) {
-            let step = result.step;
-            match (step.purpose, result.response) {
-                (Some(Purpose::RestartCounts), Some(lws)) => {
-                    lws_version = lws
-                        .pointer("/metadata/resourceVersion")
-                        .and_then(Value::as_str);
+        for (step, result) in outcome.results_of(&plan.steps) {
+            match (step.purpose, result) {
+                (Some(Purpose::RestartCounts), StepResult::Performed(_)) => {
+                    lws_version = result.resource_version();
                 }
-                (Some(Purpose::LeaderWorkload), Some(response)) => {
-                    // The outcome tells the two apart only by the success event of the create.
-                    let is_written = step
-                        .on_success
-                        .iter()
-                        .all(|event| outcome.events.contains(event));
-                    workload = if is_written {
-                        WorkloadResult::Written(response)
-                    } else {
-                        WorkloadResult::Found(response)
-                    };
+                (Some(Purpose::LeaderWorkload), StepResult::Performed(response)) => {
+                    workload = WorkloadResult::Written(response);
+                }
+                (Some(Purpose::LeaderWorkload), StepResult::Found(response)) => {
+                    workload = WorkloadResult::Found(response);
                 }
                 _ => {}
             }
-            if let (Some(error), Some(event)) = (result.error, &step.on_failure) {
+            if let (Some(error), Some(event)) = (result.error(), &step.on_failure) {
                 failed_writes.push(FailedWrite {
                     purpose: step.purpose,
                     event: event.clone(),

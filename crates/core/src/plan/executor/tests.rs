@@ -383,7 +383,7 @@ fn quota_rejection_skips_later_creates_but_not_other_writes() {
             ..failure(ErrorKind::Rejected)
         }));
         assert_eq!(executor.next_request().unwrap().target(), &target(next));
-        assert_eq!(executor.outcome().failed_at, Some(0));
+        assert!(executor.outcome().results[0].error().is_some());
     }
 }
 

@@ -18,7 +18,7 @@ use crate::controllers::disaggregatedset::{DsPlan, Snapshot, observe, plan, plan
 use crate::model::Ds;
 use crate::plan::executor::Executor;
 use crate::plan::fixture::{deletes_only_if_unchanged, format_step};
-use crate::plan::outcome::{ErrorKind, Failure, Outcome};
+use crate::plan::outcome::{ErrorKind, Failure, Outcome, StepResult};
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
@@ -108,9 +108,9 @@ fn hash_version_is_recorded_before_the_first_child() {
     );
     assert_eq!(plan.plan.steps[0].on_error, OnError::Stop);
     let mut outcome = Outcome::default();
-    outcome
-        .responses
-        .push(Some(json!({"metadata": {"resourceVersion": "77"}})));
+    outcome.results.push(StepResult::Performed(
+        json!({"metadata": {"resourceVersion": "77"}}),
+    ));
     let status = plan_status(&observed, &plan, &outcome, NOW);
     let Intent::Patch { precondition, .. } = &status[0].intent else {
         panic!("expected a status patch")

@@ -147,7 +147,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
         "Warning FailedCreate Failed to create leader statefulset demo: denied"
     );
     assert!(
-        leader_sts.outcome.responses[2].is_some(),
+        leader_sts.outcome.results[2].response().is_some(),
         "the Service is still created"
     );
     assert_eq!(generation(&leader_sts), 3);
@@ -170,7 +170,14 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     );
 
     let revision = reconcile_with(&without_children(object()), rejecting("ControllerRevision"));
-    assert!(!revision.outcome.stopped && revision.outcome.responses.iter().all(Option::is_none));
+    assert!(
+        !revision.outcome.stopped
+            && revision
+                .outcome
+                .results
+                .iter()
+                .all(|result| result.response().is_none())
+    );
 }
 
 fn termination_annotation(snapshot: &Snapshot) -> Value {

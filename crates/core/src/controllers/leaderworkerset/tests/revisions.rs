@@ -44,7 +44,7 @@ fn rollback_requires_an_up_to_date_lws() {
             .then(|| failure(ErrorKind::Conflict, "the object has been modified"))
     };
     let outcome = reconcile_with(&snapshot, conflicts).outcome;
-    assert!(outcome.stopped && outcome.responses.last() == Some(&None));
+    assert!(outcome.stopped && outcome.results.last().unwrap().response().is_none());
 }
 
 #[test]
@@ -124,7 +124,11 @@ fn restart_counts_are_pruned_before_scaling_down() {
 
     let failed = reconcile_with(&snapshot, rejecting("LeaderWorkerSet"));
     assert!(
-        failed.outcome.responses.iter().all(Option::is_none),
+        failed
+            .outcome
+            .results
+            .iter()
+            .all(|result| result.response().is_none()),
         "nothing else is written"
     );
     assert_eq!(

@@ -18,7 +18,7 @@ use super::fixture::{
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
-use crate::plan::outcome::Outcome;
+use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
 
 fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
@@ -96,7 +96,7 @@ fn replicas_come_from_the_write_response() {
     let snapshot = two_ready_groups(default_lws());
     let replicas = |response: Option<Value>| {
         let outcome = Outcome {
-            responses: vec![response],
+            results: vec![response.map_or(StepResult::Skipped, StepResult::Performed)],
             ..Outcome::default()
         };
         let status_plan = plan_status(&snapshot, &plan(&snapshot, NOW), &outcome, NOW);
