@@ -248,6 +248,7 @@ impl Budgets {
     }
 
     /// Returns the steps of [`Self::writes`].
+    #[cfg(test)]
     pub(super) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
         self.writes(replicas)
             .into_iter()

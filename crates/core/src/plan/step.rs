@@ -1,7 +1,8 @@
 //! One write of a plan, with what follows from its success or failure.
 
-use super::events::Event;
+use super::events::{Action, Event, Reference};
 use super::{Cause, Intent, Reason};
+use crate::model::Target;
 
 /// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]
@@ -75,6 +76,14 @@ impl Step {
     pub fn event_on_failure(mut self, event: Event) -> Self {
         self.on_failure = Some(event);
         self
+    }
+
+    /// Sets the failure event to a `FailedUpdate` warning about `owner` that names the target.
+    #[must_use]
+    pub fn warn_on_failure(self, owner: impl Into<Reference>) -> Self {
+        let Target { kind, key } = self.intent.target();
+        let note = format!("Failed to reconcile {} {}", kind.name(), key.name);
+        self.event_on_failure(Event::warning(owner, "FailedUpdate", Action::Update, note))
     }
 
     /// Sets the prefix of the error message.

@@ -53,7 +53,8 @@ impl Claims {
         self.owners.contains(child.name())
     }
 
-    /// Returns the writes that make the retained claims match the policy of their role.
+    /// Returns the writes that make the retained claims match the policy of their role, preceded
+    /// by a check of `ds`.
     pub(super) fn plan(&self, ds: &Ds) -> Vec<Step> {
         let writes: Vec<Step> = self
             .retained

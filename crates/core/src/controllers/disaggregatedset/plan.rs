@@ -28,12 +28,14 @@ use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::{events, revision, scalers, timing};
+use crate::controllers::disruption::BudgetWrite;
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{
-    Intent, OnAlreadyExists, OnError, Plan, PlanError, Precondition, Propagation, Reason, Step,
+    Intent, OnAlreadyExists, OnError, Plan, PlanError, Precondition, Propagation, Purpose, Reason,
+    Step,
 };
 use crate::resources;
 use crate::status::template_check::Rejection;
@@ -157,6 +159,21 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
     }
 }
 
+/// The effect that the writes of a reconcile would have if the cached DisaggregatedSet were stale.
+///
+/// After a change of leader, the cache can hold the children of a newer spec or scaler than the
+/// cached one, and they would be deleted, drained or reverted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StaleSpecRisk {
+    /// The writes only create objects, which takes nothing away.
+    Harmless,
+    /// The first write that is not a creation goes to the DisaggregatedSet itself. It would fail
+    /// and abort the reconcile.
+    Guarded,
+    /// An existing object would be changed or deleted.
+    Destructive,
+}
+
 struct PlanBuilder<'a> {
     snapshot: &'a Snapshot,
     plan: Plan,
@@ -164,6 +181,7 @@ struct PlanBuilder<'a> {
     name_conflict: Option<String>,
     /// A role or sub-role may lose groups or claims, which depends on the replicas of the scalers.
     shrinks_a_role: bool,
+    risk: StaleSpecRisk,
 }
 
 impl<'a> PlanBuilder<'a> {
@@ -174,6 +192,7 @@ impl<'a> PlanBuilder<'a> {
             ignored_children: None,
             name_conflict: None,
             shrinks_a_role: false,
+            risk: StaleSpecRisk::Harmless,
         }
     }
 
@@ -190,8 +209,29 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    fn push(&mut self, step: Step) {
+    /// Appends a step that creates an object.
+    fn push_creation(&mut self, step: Step) {
         self.plan.steps.push(step);
+    }
+
+    /// Appends a step that changes or deletes an existing object other than the DisaggregatedSet.
+    fn push_change(&mut self, step: Step) {
+        self.record_risk(StaleSpecRisk::Destructive);
+        self.plan.steps.push(step);
+    }
+
+    /// Appends a patch or check of the DisaggregatedSet, or a step that follows one.
+    fn push_guarded(&mut self, step: Step) {
+        self.record_risk(StaleSpecRisk::Guarded);
+        self.plan.steps.push(step);
+    }
+
+    /// Records the risk of the next write. The first one that is not harmless decides, because a
+    /// guard protects only the writes after it.
+    fn record_risk(&mut self, risk: StaleSpecRisk) {
+        if self.risk == StaleSpecRisk::Harmless {
+            self.risk = risk;
+        }
     }
 
     /// Emits a warning whenever the list of ignored children changes.
@@ -225,7 +265,7 @@ impl<'a> PlanBuilder<'a> {
             if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
                 let meta = &child.lws.meta;
                 let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, patch.body());
-                self.push(Step::new(Reason::ChildAdopted, intent));
+                self.push_change(Step::new(Reason::ChildAdopted, intent));
             }
         }
     }
@@ -237,14 +277,15 @@ impl<'a> PlanBuilder<'a> {
             let is_removed = child.slice >= snapshot.slices() && !child.is_terminating();
             if is_removed && !snapshot.claims.block_deletion(child) {
                 let event = events::deleted_with_slice(self.ds(), child);
-                self.push(delete(child, Reason::SliceRemoved, event));
+                self.push_change(delete(child, Reason::SliceRemoved, event));
             }
         }
     }
 
     fn reconcile_claims(&mut self) {
-        let steps = self.snapshot.claims.plan(self.ds());
-        self.plan.steps.extend(steps);
+        for step in self.snapshot.claims.plan(self.ds()) {
+            self.push_guarded(step);
+        }
     }
 
     /// Updates the DisaggregatedSet's annotations in one patch.
@@ -265,29 +306,20 @@ impl<'a> PlanBuilder<'a> {
         }
         let body = MetadataPatch::Annotations(annotations).body();
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
-        self.push(Step::new(Reason::AnnotationsOutdated, intent));
+        self.push_guarded(
+            Step::new(Reason::AnnotationsOutdated, intent).purpose(Purpose::DsAnnotations),
+        );
     }
 
     /// Returns the steps that abort the reconcile if the desired state in the cache is stale.
-    ///
-    /// After a change of leader, the cache can hold the children of a newer spec or scaler than the
-    /// cached one, and they would be deleted, drained or reverted. Creations need no check, because
-    /// they take nothing away.
     fn staleness_checks(&self, scalers: &Scalers) -> Vec<Step> {
-        let first_change = self
-            .plan
-            .steps
-            .iter()
-            .map(|step| &step.intent)
-            .find(|intent| !matches!(intent, Intent::Create { .. } | Intent::DryRun { .. }));
-        let Some(first_change) = first_change else {
-            return Vec::new();
+        let mut checks = match self.risk {
+            StaleSpecRisk::Harmless => return Vec::new(),
+            StaleSpecRisk::Guarded => Vec::new(),
+            StaleSpecRisk::Destructive => {
+                vec![check_owner(Kind::DisaggregatedSet, &self.ds().meta)]
+            }
         };
-        let mut checks = Vec::new();
-        // A patch of the DisaggregatedSet itself has the same precondition as the check.
-        if first_change.target().kind != Kind::DisaggregatedSet {
-            checks.push(check_owner(Kind::DisaggregatedSet, &self.ds().meta));
-        }
         if self.shrinks_a_role {
             for (_, scaler) in scalers.usable() {
                 checks.push(check_owner(Kind::RoleScaler, &scaler.meta));
@@ -301,18 +333,31 @@ impl<'a> PlanBuilder<'a> {
             let role = desired.iter().find(|role| *role.role == *name)?;
             u32::try_from(role.replicas?).ok()
         };
-        if let Some(budgets) = &self.snapshot.budgets {
-            self.plan.steps.extend(budgets.plan(replicas));
+        let Some(budgets) = &self.snapshot.budgets else {
+            return;
+        };
+        for write in budgets.writes(replicas) {
+            match write {
+                BudgetWrite::Create(..) => self.push_creation(budgets.step(write)),
+                BudgetWrite::CheckOwner | BudgetWrite::Adopt(_) => {
+                    self.push_guarded(budgets.step(write))
+                }
+                BudgetWrite::Update(..) | BudgetWrite::Delete(_) => {
+                    self.push_change(budgets.step(write))
+                }
+            }
         }
     }
 
     fn reconcile_scalers(&mut self, scalers: &Scalers, missing: &[MissingScaler]) {
         for scaler in scalers.obsolete() {
-            self.push(self.remove_scaler(scaler));
+            self.push_change(self.remove_scaler(scaler));
         }
         for scaler in missing {
             match scaler {
-                MissingScaler::Create { leaf, name } => self.push(self.create_scaler(leaf, name)),
+                MissingScaler::Create { leaf, name } => {
+                    self.push_creation(self.create_scaler(leaf, name))
+                }
                 MissingScaler::AwaitsDeletion => {}
                 MissingScaler::NameTaken(name) => {
                     self.report_name_conflict(events::scaler_conflict(self.ds(), name));

@@ -78,19 +78,20 @@ pub(super) struct Emitted<'a> {
 }
 
 /// The template that a reconcile works towards.
-enum TemplateVerdict {
+enum TemplateVerdict<'a> {
     /// The template of the spec is not known to be rejected.
     FollowSpec,
     /// The API server rejects the template. The revision of the leader workload is reconciled
     /// instead, so that scaling and repairs continue.
     KeepPrevious {
-        rejection: Rejection,
-        /// The snapshot with the spec reverted to that revision.
-        previous: Box<Snapshot>,
+        /// The planner for the spec as it is in that revision.
+        planner: Planner<'a>,
+        /// Whether the dry runs are repeated, because the rejection can end without an edit.
+        retries: bool,
     },
     /// The API server rejects the template, and there is no revision to fall back on. The dry runs
     /// are repeated, and hold back the writes that follow them.
-    Retry(Rejection),
+    Retry,
 }
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
@@ -123,25 +124,26 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
 /// Decides which template to reconcile, and then emits the steps for it.
 fn plan_writes(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     let desired = Planner::new(snapshot, now)?;
-    let verdict = assess_template(desired.builder(), now);
     // The status refers to the spec, whichever template is reconciled.
     let revision_key = desired.builder().revision.key.clone();
     let group_input = desired.group_input();
 
-    let (emitted, rejection) = match &verdict {
-        TemplateVerdict::FollowSpec => (desired.emit(now), None),
-        TemplateVerdict::Retry(rejection) => (desired.emit(now), Some(rejection.clone())),
-        TemplateVerdict::KeepPrevious {
-            rejection,
-            previous,
-        } => {
-            let mut emitted = Planner::new(previous, now)?.emit(now);
+    let rejection = desired.builder().known_rejection();
+    let previous = match rejection {
+        Some(_) => template_check::with_previous_template(snapshot),
+        None => None,
+    };
+    let emitted = match assess_template(rejection.as_ref(), previous.as_ref(), now) {
+        TemplateVerdict::FollowSpec | TemplateVerdict::Retry => desired.emit(now),
+        TemplateVerdict::KeepPrevious { planner, retries } => {
+            let mut emitted = planner.emit(now);
             // The dry runs come last, because a failed one skips all later steps.
-            if !rejection.is_permanent {
-                let retries = template_check::dry_runs(snapshot, &revision_key);
-                emitted.builder.plan.steps.extend(retries);
+            if retries {
+                for dry_run in template_check::dry_runs(snapshot, &revision_key) {
+                    emitted.builder.push(dry_run);
+                }
             }
-            (emitted, Some(rejection.clone()))
+            emitted
         }
     };
     let Emitted {
@@ -169,23 +171,26 @@ fn plan_writes(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> 
     })
 }
 
-/// Decides what to do about the template of the spec, for which `desired` would plan.
-fn assess_template(desired: &PlanBuilder<'_>, now: Timestamp) -> TemplateVerdict {
-    let Some(rejection) = desired.known_rejection() else {
+/// Decides what to do about the template of the spec. `previous` is the snapshot with the spec
+/// reverted to the revision of the leader workload.
+fn assess_template<'a>(
+    rejection: Option<&Rejection>,
+    previous: Option<&'a Snapshot>,
+    now: Timestamp,
+) -> TemplateVerdict<'a> {
+    let Some(rejection) = rejection else {
         return TemplateVerdict::FollowSpec;
     };
-    let Some(previous) = template_check::with_previous_template(desired.snapshot) else {
-        return TemplateVerdict::Retry(rejection);
+    let Some(planner) = previous.and_then(|previous| Planner::new(previous, now).ok()) else {
+        return TemplateVerdict::Retry;
     };
     // A fallback that needs a dry run would itself start a rollout.
-    let is_usable =
-        Planner::new(&previous, now).is_ok_and(|planner| !planner.builder().needs_dry_run());
-    if !is_usable {
-        return TemplateVerdict::Retry(rejection);
+    if planner.builder().needs_dry_run() {
+        return TemplateVerdict::Retry;
     }
     TemplateVerdict::KeepPrevious {
-        rejection,
-        previous: Box::new(previous),
+        planner,
+        retries: !rejection.is_permanent,
     }
 }
 

@@ -37,22 +37,25 @@ impl<'a> PlanBuilder<'a> {
             &snapshot.target,
             &snapshot.revisions,
         );
-        let mut steps: Vec<Step> = entries
+        let creations: Vec<Step> = entries
             .iter()
             .filter_map(|entry| self.create_revision(entry))
+            .take(BATCH_SIZE)
             .collect();
+        let room = BATCH_SIZE.saturating_sub(creations.len());
+        let mut changes = Vec::new();
         if let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) {
             let in_use: BTreeSet<_> = entries
                 .iter()
                 .filter(|entry| entry.is_in_use)
                 .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
                 .collect();
-            steps.extend(promote(&snapshot.revisions, current, &ds.meta));
+            changes.extend(promote(&snapshot.revisions, current, &ds.meta));
             // An undo needs the last good revision until a rollout has completed.
             let is_complete = find_true(&ds.status.conditions, "Available")
                 .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
             if is_complete {
-                steps.extend(prune(
+                changes.extend(prune(
                     &snapshot.revisions,
                     &ds.meta.uid,
                     ds.spec.effective_history_limit(),
@@ -60,8 +63,11 @@ impl<'a> PlanBuilder<'a> {
                 ));
             }
         }
-        for step in steps.into_iter().take(BATCH_SIZE) {
-            self.push(step.on_error(OnError::Continue));
+        for step in creations {
+            self.push_creation(step.on_error(OnError::Continue));
+        }
+        for step in changes.into_iter().take(room) {
+            self.push_change(step.on_error(OnError::Continue));
         }
     }
 
@@ -80,10 +86,10 @@ impl<'a> PlanBuilder<'a> {
     fn adopt_history(&mut self, orphans: &[&Meta]) {
         let ds = self.ds();
         let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
-        self.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
+        self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for orphan in orphans.iter().take(BATCH_SIZE) {
             let step = adopt(Kind::ControllerRevision, orphan, vec![owner.clone()]);
-            self.push(step.on_error(OnError::Continue));
+            self.push_guarded(step.on_error(OnError::Continue));
         }
     }
 

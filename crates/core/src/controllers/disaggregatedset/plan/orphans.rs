@@ -55,7 +55,7 @@ impl PlanBuilder<'_> {
     pub(super) fn adopt_orphans(&mut self, orphans: &Orphans<'_>) {
         let ds = self.ds();
         let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
-        self.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
+        self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for child in &orphans.children {
             // Children do not block the foreground deletion of their DisaggregatedSet.
             let owner = OwnerReference {
@@ -72,6 +72,6 @@ impl PlanBuilder<'_> {
     fn adopt_orphan(&mut self, kind: Kind, orphan: &Meta, owner: OwnerReference) {
         let message = format!("Failed to adopt {} {}", kind.name(), orphan.key.name);
         let failed = Event::warning(self.ds(), "FailedUpdate", Action::Update, message);
-        self.push(adopt(kind, orphan, vec![owner]).event_on_failure(failed));
+        self.push_guarded(adopt(kind, orphan, vec![owner]).event_on_failure(failed));
     }
 }

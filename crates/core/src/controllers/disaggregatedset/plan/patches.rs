@@ -47,6 +47,11 @@ impl<'a> Patches<'a> {
         }
     }
 
+    /// Returns whether no child is patched.
+    pub fn is_empty(&self) -> bool {
+        self.order.is_empty()
+    }
+
     /// Returns one step per patched child.
     pub fn into_steps(mut self) -> Vec<Step> {
         let steps = self.order.into_iter().filter_map(|child| {

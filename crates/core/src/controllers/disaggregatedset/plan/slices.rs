@@ -16,7 +16,7 @@ use super::slice_decision::{
     Creation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
 use super::template_check::TemplateCheck;
-use super::{PlanBuilder, create_owned, delete};
+use super::{PlanBuilder, StaleSpecRisk, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
@@ -53,11 +53,15 @@ impl<'a> PlanBuilder<'a> {
                 creations: decision.creations,
                 patches: Patches::default(),
                 others: Vec::new(),
+                is_destructive: false,
             };
             for action in decision.plan.actions {
                 self.add_action(action, templates, &mut dry_runs, &mut slice);
             }
             self.sync_in_place_fields(&mut slice);
+            if slice.is_destructive || !slice.patches.is_empty() {
+                self.record_risk(StaleSpecRisk::Destructive);
+            }
             self.plan.steps.extend(slice.into_steps());
         }
     }
@@ -117,7 +121,7 @@ impl<'a> PlanBuilder<'a> {
                 Some(Creation::New(child)) if templates.allows_creation() => {
                     // These are not part of the batch: if one fails, no slice may continue.
                     slice.others.append(dry_runs);
-                    slice.push(self.create_child(*child));
+                    slice.push_creation(self.create_child(*child));
                 }
                 Some(Creation::NameTaken(other)) => self.report_child_conflict(other),
                 // The template is invalid, or the slice is deferred.
@@ -242,12 +246,21 @@ pub(super) struct SliceWrites<'a, 'b> {
     pub patches: Patches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
     others: Vec<Step>,
+    /// Whether a child is deleted or a pod is patched.
+    is_destructive: bool,
 }
 
 impl SliceWrites<'_, '_> {
-    /// Adds a write that is not a patch of a child.
+    /// Adds the deletion of a child or the patch of a pod.
     pub fn push(&mut self, step: Step) {
-        self.others.push(in_batch(step, self.batch, self.on_error));
+        self.is_destructive = true;
+        self.others
+            .push(step.in_batch(self.batch).on_error(self.on_error));
+    }
+
+    fn push_creation(&mut self, step: Step) {
+        self.others
+            .push(step.in_batch(self.batch).on_error(self.on_error));
     }
 
     fn into_steps(self) -> impl Iterator<Item = Step> {
@@ -255,16 +268,8 @@ impl SliceWrites<'_, '_> {
         self.patches
             .into_steps()
             .into_iter()
-            .map(move |step| in_batch(step, batch, on_error))
+            .map(move |step| step.in_batch(batch).on_error(on_error))
             .chain(self.others)
-    }
-}
-
-fn in_batch(step: Step, batch: u32, on_error: OnError) -> Step {
-    Step {
-        on_error,
-        batch,
-        ..step
     }
 }
 

@@ -7,7 +7,6 @@ use super::PlanBuilder;
 use crate::controllers::leaderworkerset::leader_workload::WorkloadOwnership;
 use crate::controllers::leaderworkerset::{adoption, claims};
 use crate::model::{CompactMap, Kind, Lws, StatefulSet};
-use crate::plan::events::{Action, Event};
 use crate::plan::ownership::is_worker_sts;
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::retain_always;
@@ -19,34 +18,23 @@ impl PlanBuilder<'_> {
             return;
         }
         let (snapshot, lws) = (self.snapshot, self.lws);
-        let steps: Vec<Step> = snapshot
-            .stateful_sets
-            .values()
-            .filter_map(|sts| repair_worker_sts(lws, sts))
-            .chain(claims::plan(snapshot))
-            .chain(adoption::plan(snapshot))
-            .collect();
         // A leader workload that is created for an already deleted LWS is garbage collected. It
         // would take the leaders that it adopted with it, and leave new claims behind.
         let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
         let is_creation_risky = matches!(self.workload, WorkloadOwnership::Missing)
             && (has_claims || !snapshot.leaders.is_empty());
-        if is_creation_risky || !steps.is_empty() {
-            self.check_spec();
+        if is_creation_risky {
+            self.require_current_spec();
         }
-        for step in steps {
-            let target = step.intent.target();
-            let message = format!(
-                "Failed to reconcile {} {}",
-                target.kind.name(),
-                target.key.name
-            );
-            self.push(step.event_on_failure(Event::warning(
-                lws,
-                "FailedUpdate",
-                Action::Update,
-                message,
-            )));
+        let corrections = snapshot
+            .stateful_sets
+            .values()
+            .filter_map(|sts| repair_worker_sts(lws, sts))
+            .chain(claims::plan(snapshot))
+            .chain(adoption::plan(snapshot));
+        for correction in corrections {
+            self.require_current_spec();
+            self.push(correction.warn_on_failure(lws));
         }
     }
 }
