@@ -13,7 +13,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 use lws_core::controllers::leaderworkerset::incomplete_owners;
 use lws_core::model::ObjectKey;
-use lws_core::runtime::{Action, Controller, Planned, Reconcile, ReconcileOutcome, Snapshot};
+use lws_core::runtime::{Controller, NextAction, Planned, Reconcile, ReconcileOutcome, Snapshot};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -105,16 +105,16 @@ impl Context {
         }
         loop {
             match (reconcile.next_action(), reconcile.planned()) {
-                (Action::Send(request), _) => {
+                (NextAction::Send(request), _) => {
                     tokio.block_on(self.writer.execute(&request, &mut reconcile.executor))
                 }
-                (Action::PlanStatus, Planned::LeaderWorkerSet(snapshot, _)) => {
+                (NextAction::PlanStatus, Planned::LeaderWorkerSet(snapshot, _)) => {
                     let failure =
                         tokio.block_on(self.create_failures.find(&snapshot.lws, &incomplete));
                     reconcile.plan_status(failure);
                 }
-                (Action::PlanStatus, _) => reconcile.plan_status(None),
-                (Action::Finish, _) => break,
+                (NextAction::PlanStatus, _) => reconcile.plan_status(None),
+                (NextAction::Finish, _) => break,
             }
         }
         progress.record_reconcile(key, &reconcile, Timestamp::now());

@@ -13,7 +13,9 @@ use kube::api::PostParams;
 use kube::runtime::watcher;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource as _};
-use lws_core::runtime::leader_election::{Decision, Elector, Failed, Record, TimingError, Timings};
+use lws_core::runtime::leader_election::{
+    ElectionAction, Elector, Failed, Record, TimingError, Timings,
+};
 use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;
 
@@ -131,24 +133,24 @@ impl Election {
 
     async fn execute(
         &mut self,
-        decision: Decision,
+        decision: ElectionAction,
         events: &mut (impl Stream<Item = watcher::Result<Event<Lease>>> + Unpin),
     ) -> Result<(), LeaseError> {
         match decision {
-            Decision::Lost => {
+            ElectionAction::Lost => {
                 self.fence.close();
                 tracing::error!(target: "setup", identity = self.identity, "stopped leading");
                 return Err(LeaseError::Lost);
             }
-            Decision::Read => {
+            ElectionAction::Read => {
                 self.metrics.slow_path.inc();
                 self.read().await;
             }
-            Decision::Acquire | Decision::Renew => {
+            ElectionAction::Acquire | ElectionAction::Renew => {
                 self.write(self.elector.desired_record(Timestamp::now()))
                     .await
             }
-            Decision::Wait(until) => tokio::select! {
+            ElectionAction::Wait(until) => tokio::select! {
                 () = tokio::time::sleep_until(self.started + until) => {}
                 Some(event) = events.next() => self.handle_watch_event(event),
             },

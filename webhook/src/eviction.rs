@@ -25,7 +25,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, 
 use kube::api::PostParams;
 use kube::core::Status;
 use kube::{Api, Client};
-use lws_core::admission::eviction::{Decision, Request, is_draining};
+use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining};
 use lws_core::model::{Meta, ObjectKey, Uid};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -109,7 +109,7 @@ impl From<Outcome> for Status {
 /// The eviction endpoint.
 pub struct Evictions {
     client: Client,
-    decide: Box<dyn Fn(&Request) -> Decision + Send + Sync>,
+    decide: Box<dyn Fn(&EvictionRequest) -> EvictionDecision + Send + Sync>,
     metrics: Metrics,
     token: Token,
     bodies: Semaphore,
@@ -122,7 +122,7 @@ impl Evictions {
     pub fn new(
         client: Client,
         metrics: Metrics,
-        decide: impl Fn(&Request) -> Decision + Send + Sync + 'static,
+        decide: impl Fn(&EvictionRequest) -> EvictionDecision + Send + Sync + 'static,
     ) -> Arc<Self> {
         metrics.init_series(PATH);
         metrics.init_evictions(<Outcome as strum::VariantNames>::VARIANTS);
@@ -159,13 +159,13 @@ impl Evictions {
         let is_dry_run =
             review.dry_run == Some(true) || options.dry_run.iter().flatten().next().is_some();
         options.dry_run = is_dry_run.then(|| vec!["All".to_owned()]);
-        let request = Request {
+        let request = EvictionRequest {
             pod: ObjectKey::new(&review.namespace, &review.name),
             preconditions: options.preconditions.take().unwrap_or_default(),
             is_node_draining: false,
         };
         let outcome = match self.decide(&request).await {
-            Decision::Allow => Outcome::Allowed,
+            EvictionDecision::Allow => Outcome::Allowed,
             decision => {
                 // The task outlives the response: an eviction that is cancelled after the API
                 // server has counted it in the PodDisruptionBudget would block the next one for 2
@@ -189,21 +189,21 @@ impl Evictions {
         Some(serde_json::from_slice::<Review>(&bytes).ok()?.request)
     }
 
-    async fn decide(self: &Arc<Self>, request: &Request) -> Decision {
+    async fn decide(self: &Arc<Self>, request: &EvictionRequest) -> EvictionDecision {
         let (this, request) = (self.clone(), request.clone());
         let decision = tokio::task::spawn_blocking(move || (this.decide)(&request)).await;
         decision
             .inspect_err(|_| self.metrics.record_panic())
-            .unwrap_or(Decision::Allow)
+            .unwrap_or(EvictionDecision::Allow)
     }
 
     async fn execute(
         self: Arc<Self>,
-        mut decision: Decision,
-        mut request: Request,
+        mut decision: EvictionDecision,
+        mut request: EvictionRequest,
         options: DeleteOptions,
     ) -> Result<Outcome, Outcome> {
-        if let Decision::Replaced { node, created } = &decision
+        if let EvictionDecision::Replaced { node, created } = &decision
             && !node.is_empty()
         {
             // The pod has just replaced an evicted one, so it is evicted only if its node is being
@@ -218,16 +218,19 @@ impl Evictions {
         let pod = &request.pod;
         let pods = Api::<Pod>::namespaced(self.client.clone(), &pod.namespace);
         Ok(match decision {
-            Decision::Allow => Outcome::Allowed,
-            Decision::Wait => Outcome::Waiting,
-            Decision::Conflict => Outcome::Conflict,
-            Decision::Replaced { .. } => Outcome::NotFound,
-            Decision::Uncached => match self.send(pod, pods.get_metadata_opt(&pod.name)).await? {
+            EvictionDecision::Allow => Outcome::Allowed,
+            EvictionDecision::Wait => Outcome::Waiting,
+            EvictionDecision::Conflict => Outcome::Conflict,
+            EvictionDecision::Replaced { .. } => Outcome::NotFound,
+            EvictionDecision::Uncached => match self
+                .send(pod, pods.get_metadata_opt(&pod.name))
+                .await?
+            {
                 None => Outcome::NotFound,
                 Some(pod) if Meta::filtered(&pod.metadata).lws_key().is_some() => Outcome::Waiting,
                 Some(_) => Outcome::Allowed,
             },
-            Decision::EvictLeader(leader, uid) => {
+            EvictionDecision::EvictLeader(leader, uid) => {
                 let (eviction, params) = (eviction(&leader, &uid, &options), PostParams::default());
                 let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
                 let _: Status = self.send(&leader, evict).await?;

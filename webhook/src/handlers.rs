@@ -136,7 +136,7 @@ impl Webhook {
                 }
             }
             Self::MutatePod if old.is_none() => {
-                let request = pod::Request {
+                let request = pod::PodRequest {
                     pod: object,
                     namespace: request.namespace.as_deref().unwrap_or_default(),
                     random: random()?,

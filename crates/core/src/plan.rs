@@ -20,7 +20,7 @@ mod step;
 
 use std::time::Duration;
 
-pub use self::cause::{Cause, CauseEvent};
+pub use self::cause::{CauseEvent, PodFailureCause};
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
 pub use self::reason::Reason;

@@ -62,13 +62,13 @@ pub(crate) fn to_json(value: impl Serialize) -> Value {
 pub(crate) fn custom_resource(kind: Kind, metadata: ObjectMeta, spec: impl Serialize) -> Value {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
-    struct Object<S> {
+    struct Manifest<S> {
         api_version: &'static str,
         kind: &'static str,
         metadata: ObjectMeta,
         spec: S,
     }
-    to_json(Object {
+    to_json(Manifest {
         api_version: kind.api_version(),
         kind: kind.name(),
         metadata,

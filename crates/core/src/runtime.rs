@@ -14,4 +14,6 @@ mod reconcile;
 pub mod workqueue;
 
 pub use driver::{COOLDOWN, Config, Controller, Dequeued, Runtime};
-pub use reconcile::{Action, Completed, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot};
+pub use reconcile::{
+    Completed, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
+};

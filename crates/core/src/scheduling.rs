@@ -22,6 +22,6 @@ pub(crate) use self::native::names::{
 pub use self::native::parent::Parent;
 pub(crate) use self::native::parent::TemplateSource;
 pub(crate) use self::native::pod_groups::DesiredPodGroup;
-pub use self::native::templates::Template;
+pub use self::native::templates::DesiredTemplate;
 pub(crate) use self::plan::{GangReadiness, GroupGangPlan, GroupInput, LwsInput, Ordinals};
 pub use self::snapshot::GangSnapshot;

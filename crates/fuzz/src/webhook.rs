@@ -36,7 +36,7 @@ pub(crate) fn admit(
     capabilities: &Capabilities,
 ) -> Result<Result<Value, pod::Denial>> {
     let mutate = |pod| {
-        let request = pod::Request {
+        let request = pod::PodRequest {
             pod,
             namespace: NAMESPACE,
             random: 7,

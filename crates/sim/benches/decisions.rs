@@ -26,7 +26,7 @@ fn pod_admission(criterion: &mut Criterion) {
     criterion.bench_function("admission/pod", |bencher| {
         bencher.iter(|| {
             let pod: Value = serde_json::from_str(&body).unwrap();
-            let request = pod::Request {
+            let request = pod::PodRequest {
                 pod: &pod,
                 namespace: "default",
                 random: 1,

@@ -8,7 +8,7 @@ use lws_core::model::ObjectKey;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::Failure;
 use lws_core::runtime::{
-    Action, COOLDOWN, Config, Controller, Reconcile, ReconcileOutcome, Runtime,
+    COOLDOWN, Config, Controller, NextAction, Reconcile, ReconcileOutcome, Runtime,
 };
 use serde_json::Value;
 
@@ -34,9 +34,9 @@ pub fn reconcile(
     let mut reconcile = Reconcile::new(runtime.observe(controller, key)?.into_snapshot(), NOW);
     loop {
         match reconcile.next_action() {
-            Action::Send(request) => reconcile.executor.handle_response(send(request)),
-            Action::PlanStatus => reconcile.plan_status(None),
-            Action::Finish => return Some(reconcile),
+            NextAction::Send(request) => reconcile.executor.handle_response(send(request)),
+            NextAction::PlanStatus => reconcile.plan_status(None),
+            NextAction::Finish => return Some(reconcile),
         }
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
-use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
+use lws_core::runtime::{Config, Dequeued, NextAction, ReconcileOutcome, Runtime};
 use reconcile::Phase;
 pub use reconcile::{Decision, RequestState, RunningReconcile};
 pub use watches::apply as apply_event;
@@ -285,15 +285,15 @@ impl ManagerState {
     ) -> bool {
         let running = &mut self.reconciles[index];
         match running.reconcile.next_action() {
-            Action::Send(request) => {
+            NextAction::Send(request) => {
                 running.request_state = RequestState::Sent(request);
                 return true;
             }
-            Action::PlanStatus => {
+            NextAction::PlanStatus => {
                 running.reconcile.plan_status(None);
                 running.mutate_and_check(Phase::Status, self.mutation, at, check);
             }
-            Action::Finish => {
+            NextAction::Finish => {
                 let running = self.reconciles.remove(index);
                 let outcome = ReconcileOutcome::Completed(running.reconcile.finish(at).into());
                 self.runtime

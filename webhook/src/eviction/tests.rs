@@ -17,7 +17,10 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(object: Value, decide: impl Fn(&Request) -> Decision + Send + Sync + 'static) -> Self {
+    fn new(
+        object: Value,
+        decide: impl Fn(&EvictionRequest) -> EvictionDecision + Send + Sync + 'static,
+    ) -> Self {
         let requests = Arc::new(Mutex::new(Vec::new()));
         let recorded = requests.clone();
         let api_server = move |request: axum::http::Request<kube::client::Body>| {
@@ -76,8 +79,8 @@ impl Fixture {
 
 const LEADER_EVICTION: &str = "/api/v1/namespaces/ns/pods/x-0/eviction";
 
-fn evict_leader(_: &Request) -> Decision {
-    Decision::EvictLeader(ObjectKey::new("ns", "x-0"), "leader-uid".into())
+fn evict_leader(_: &EvictionRequest) -> EvictionDecision {
+    EvictionDecision::EvictLeader(ObjectKey::new("ns", "x-0"), "leader-uid".into())
 }
 
 #[tokio::test]
@@ -121,7 +124,7 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
             if request.is_node_draining {
                 return evict_leader(request);
             }
-            Decision::Replaced {
+            EvictionDecision::Replaced {
                 node: node.into(),
                 created: jiff::Timestamp::UNIX_EPOCH,
             }
@@ -140,7 +143,7 @@ async fn uncached_pod_is_evicted_only_if_it_belongs_to_no_lws() {
     let member = json!({"leaderworkerset.sigs.k8s.io/name": "x"});
     for (labels, expected) in [(member, "429"), (json!({}), "allowed")] {
         let pod = json!({"metadata": {"namespace": "ns", "name": "x-0-1", "labels": labels}});
-        let fixture = Fixture::new(pod, |_| Decision::Uncached);
+        let fixture = Fixture::new(pod, |_| EvictionDecision::Uncached);
         assert_eq!(fixture.evict(TOKEN, json!({})).await, expected, "{labels}");
     }
 }

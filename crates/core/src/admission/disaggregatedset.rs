@@ -21,7 +21,7 @@ use self::role::{RoleView, static_replicas};
 use super::lws;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
-use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
+use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
@@ -37,7 +37,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     }
     let (name, spec): (_, DisaggregatedSetSpec) =
         match (decode(new, "metadata"), decode(new, "spec")) {
-            (Ok(Metadata { name, .. }), Ok(spec)) => (name, spec),
+            (Ok(SubmittedMetadata { name, .. }), Ok(spec)) => (name, spec),
             (Err(error), _) | (_, Err(error)) => return error.into(),
         };
     check_list_lengths(&spec, &mut errors);
@@ -146,9 +146,9 @@ fn check_role(
 
 /// Returns the labels, annotations and controller reference of the role's LeaderWorkerSets. Their
 /// names are generated later, so the name is empty.
-fn child_metadata(view: &RoleView<'_>) -> Metadata {
+fn child_metadata(view: &RoleView<'_>) -> SubmittedMetadata {
     let metadata = view.role.metadata.clone().unwrap_or_default();
-    Metadata {
+    SubmittedMetadata {
         labels: metadata.labels.unwrap_or_default(),
         annotations: metadata.annotations.unwrap_or_default(),
         owner_references: vec![OwnerReference {

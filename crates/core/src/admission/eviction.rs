@@ -26,19 +26,19 @@ const DRAIN_TAINTS: [&str; 3] = [
 
 /// An eviction to admit.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct EvictionRequest {
     /// The pod.
     pub pod: ObjectKey,
     /// The preconditions of the eviction.
     pub preconditions: Preconditions,
     /// Whether the pod's node is being drained. The caller starts with `false`, and looks the node
-    /// up with [`is_draining`] only after a [`Decision::Replaced`].
+    /// up with [`is_draining`] only after a [`EvictionDecision::Replaced`].
     pub is_node_draining: bool,
 }
 
 /// The response to an eviction, or the API request that determines it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum EvictionDecision {
     /// Leave the eviction to the API server.
     Allow,
     /// Respond with 429, because the group is already terminating.
@@ -62,12 +62,12 @@ pub enum Decision {
 
 /// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
 /// disruption policy.
-pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
+pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> EvictionDecision {
     let Some(pod) = cache.pod(&request.pod) else {
         return if has_member_name(&request.pod, cache) {
-            Decision::Uncached
+            EvictionDecision::Uncached
         } else {
-            Decision::Allow
+            EvictionDecision::Allow
         };
     };
     let lws = pod
@@ -75,20 +75,20 @@ pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
         .lws_key()
         .and_then(|key| protected_lws(&key, cache));
     let Some(lws) = lws.filter(|lws| cache.is_member(lws, pod)) else {
-        return Decision::Allow;
+        return EvictionDecision::Allow;
     };
     let uid = request.preconditions.uid.as_deref();
     let version = request.preconditions.resource_version.as_deref();
     if uid.is_some_and(|uid| uid != pod.meta.uid.as_str())
         || version.is_some_and(|version| *version != *pod.meta.resource_version)
     {
-        return Decision::Conflict;
+        return EvictionDecision::Conflict;
     }
     if pod.meta.is_terminating() {
         // Without a UID precondition, the API server could apply the eviction to the replacement
         // pod.
         return if uid.is_some() {
-            Decision::Allow
+            EvictionDecision::Allow
         } else {
             wait_for(pod, now)
         };
@@ -106,15 +106,15 @@ pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
         && let Some(created) = pod.meta.creation_timestamp
         && now.duration_since(created) < RETRY_WINDOW
     {
-        return Decision::Replaced {
+        return EvictionDecision::Replaced {
             node: pod.node.clone(),
             created,
         };
     }
     if pod.is_leader() {
-        Decision::Allow
+        EvictionDecision::Allow
     } else {
-        Decision::EvictLeader(leader.key().clone(), leader.meta.uid.clone())
+        EvictionDecision::EvictLeader(leader.key().clone(), leader.meta.uid.clone())
     }
 }
 
@@ -157,34 +157,42 @@ fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
 
 /// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
 /// leader.
-fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, Decision> {
+fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, EvictionDecision> {
     if pod.is_leader() {
         return Ok(pod);
     }
     // A pod whose owner no longer exists is about to be garbage collected, so its eviction waits.
     // Nothing deletes a pod without an owner reference, so its eviction is allowed.
-    let mut owner = pod.meta.controller_ref.as_ref().ok_or(Decision::Allow)?;
+    let mut owner = pod
+        .meta
+        .controller_ref
+        .as_ref()
+        .ok_or(EvictionDecision::Allow)?;
     let sts = cache.stateful_set_by_uid(&owner.uid).map(|sts| &**sts);
     if owner.kind == Kind::StatefulSet.name() {
-        let sts = sts.ok_or(Decision::Wait)?;
-        owner = sts.meta.controller_ref.as_ref().ok_or(Decision::Allow)?;
+        let sts = sts.ok_or(EvictionDecision::Wait)?;
+        owner = sts
+            .meta
+            .controller_ref
+            .as_ref()
+            .ok_or(EvictionDecision::Allow)?;
     }
     let leader = leader_name(pod)
         .and_then(|name| cache.pod(&pod.key().sibling(name)))
         .filter(|leader| leader.meta.uid == owner.uid)
-        .ok_or(Decision::Wait)?;
+        .ok_or(EvictionDecision::Wait)?;
     if leader.is_leader() && membership::has_worker_name(leader, sts, pod) {
         Ok(leader)
     } else {
-        Err(Decision::Allow)
+        Err(EvictionDecision::Allow)
     }
 }
 
 /// Waits for a terminating pod, unless a finalizer or a lost node keeps it indefinitely.
-fn wait_for(pod: &Pod, now: Timestamp) -> Decision {
+fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
     match pod.meta.deletion_timestamp {
-        Some(deadline) if now.duration_since(deadline) > STUCK_AFTER => Decision::Allow,
-        _ => Decision::Wait,
+        Some(deadline) if now.duration_since(deadline) > STUCK_AFTER => EvictionDecision::Allow,
+        _ => EvictionDecision::Wait,
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
 use serde_json::Value;
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
-use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
+use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
@@ -65,13 +65,13 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     if is_terminating(new) {
         return errors;
     }
-    let metadata: &Metadata = &match decode(new, "metadata") {
+    let metadata: &SubmittedMetadata = &match decode(new, "metadata") {
         Ok(metadata) => metadata,
         Err(error) => return error.into(),
     };
     metadata::check(metadata, &mut errors);
 
-    let old_metadata: Metadata = old
+    let old_metadata: SubmittedMetadata = old
         .and_then(|old| decode_stored(old, "metadata"))
         .unwrap_or_default();
     let old_lws = old.map(|old| LwsView {

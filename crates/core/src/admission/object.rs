@@ -14,7 +14,7 @@ use crate::revision::without_nulls;
 /// The fields of `ObjectMeta` that are validated. Absent fields are empty.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Metadata {
+pub(super) struct SubmittedMetadata {
     pub name: String,
     pub generate_name: String,
     pub namespace: String,
@@ -24,7 +24,7 @@ pub(super) struct Metadata {
     pub owner_references: Vec<OwnerReference>,
 }
 
-impl Metadata {
+impl SubmittedMetadata {
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.annotations.get(key).map(String::as_str)
     }

@@ -13,8 +13,8 @@ mod tpu;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
-use object::{Pod, Role, list_at, str_at};
-use placement::{Level, add_exclusive_terms};
+use object::{MemberRole, SubmittedPod, list_at, str_at};
+use placement::{PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
 
@@ -27,7 +27,7 @@ const MAX_ADDED_BYTES: usize = 1 << 20;
 
 /// The relevant fields of a request to create a pod.
 #[derive(Debug, Clone, Copy)]
-pub struct Request<'a> {
+pub struct PodRequest<'a> {
     /// The submitted pod.
     pub pod: &'a Value,
     /// Namespace of the request.
@@ -96,8 +96,11 @@ pub enum Denial {
 ///
 /// # Errors
 /// Denies a pod whose group metadata is missing or invalid, or that would grow too large.
-pub fn mutate(request: &Request<'_>, capabilities: &Capabilities) -> Result<Option<Patch>, Denial> {
-    let Some(mut pod) = Pod::new(request) else {
+pub fn mutate(
+    request: &PodRequest<'_>,
+    capabilities: &Capabilities,
+) -> Result<Option<Patch>, Denial> {
+    let Some(mut pod) = SubmittedPod::new(request) else {
         return Ok(None);
     };
     if !pod.json.get("spec").is_some_and(Value::is_object) {
@@ -105,8 +108,8 @@ pub fn mutate(request: &Request<'_>, capabilities: &Capabilities) -> Result<Opti
     }
     let size = pod.annotation_number(annotation::SIZE)?;
     match pod.role {
-        Role::Leader => identify_leader(&mut pod, request.random)?,
-        Role::Worker => identify_worker(&mut pod, size)?,
+        MemberRole::Leader => identify_leader(&mut pod, request.random)?,
+        MemberRole::Worker => identify_worker(&mut pod, size)?,
     }
     gang::join(&mut pod, capabilities, request.random)?;
     let tpu = tpu::variables(&pod, size)?;
@@ -116,7 +119,7 @@ pub fn mutate(request: &Request<'_>, capabilities: &Capabilities) -> Result<Opti
 }
 
 /// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.
-fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
+fn identify_leader(pod: &mut SubmittedPod<'_>, random: u128) -> Result<(), Denial> {
     add_gate(pod);
     let key = if pod.is_hash() {
         name_hash_leader(pod, random)
@@ -131,7 +134,7 @@ fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
         };
         pod.set(&["spec", "subdomain"], subdomain.into());
     }
-    add_exclusive_terms(pod, Level::Group, &key);
+    add_exclusive_terms(pod, PlacementUnit::Group, &key);
     if needs_subgroup(pod) && !pod.excludes_leader() {
         let group = if pod.is_hash() {
             key
@@ -144,7 +147,7 @@ fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
 }
 
 /// Derives the index and key of an Ordinal group from the leader's name. Returns the key.
-fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
+fn name_ordinal_leader(pod: &mut SubmittedPod<'_>) -> Result<String, Denial> {
     let (_, ordinal) = pod.parent_and_ordinal()?;
     let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, pod.name));
     pod.set_label(label::GROUP_INDEX, ordinal.to_string());
@@ -153,7 +156,7 @@ fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
 }
 
 /// Generates the key of a Hash group and derives the leader's hostname from it. Returns the key.
-fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
+fn name_hash_leader(pod: &mut SubmittedPod<'_>, random: u128) -> String {
     let key = restored_key(pod).unwrap_or_else(|| hash_group_key(pod.namespace, random));
     pod.set_label(label::GROUP_INDEX, key.clone());
     pod.set_label(label::GROUP_KEY, key.clone());
@@ -173,7 +176,7 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
 
 /// Sets the index and subgroup of a worker. It needs no group affinity, because a node selector
 /// ties it to the leader's topology domain.
-fn identify_worker(pod: &mut Pod<'_>, size: i64) -> Result<(), Denial> {
+fn identify_worker(pod: &mut SubmittedPod<'_>, size: i64) -> Result<(), Denial> {
     let (parent, ordinal) = pod.parent_and_ordinal()?;
     pod.set_label(label::WORKER_INDEX, ordinal.to_string());
     if needs_subgroup(pod) {
@@ -192,17 +195,17 @@ fn identify_worker(pod: &mut Pod<'_>, size: i64) -> Result<(), Denial> {
 }
 
 /// Sets the subgroup labels and the subgroup's exclusive placement.
-fn join_subgroup(pod: &mut Pod<'_>, group: &str, index: i64) {
+fn join_subgroup(pod: &mut SubmittedPod<'_>, group: &str, index: i64) {
     let index = index.to_string();
     let key = subgroup_key(group, &index);
     pod.set_label(label::SUBGROUP_INDEX, index);
     pod.set_label(label::SUBGROUP_KEY, key.clone());
-    add_exclusive_terms(pod, Level::Subgroup, &key);
+    add_exclusive_terms(pod, PlacementUnit::Subgroup, &key);
 }
 
 /// Adds the scheduling gate that keeps a leader from being scheduled until a controller removes it,
 /// for example once the pods of the previous group are gone.
-fn add_gate(pod: &mut Pod<'_>) {
+fn add_gate(pod: &mut SubmittedPod<'_>) {
     let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
     if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
         let name = REPLACEMENT_GATE.to_owned();
@@ -214,19 +217,19 @@ fn add_gate(pod: &mut Pod<'_>) {
 }
 
 /// Returns whether the pod has no node. The API server rejects a gated pod that has one.
-fn can_be_gated(pod: &Pod<'_>) -> bool {
+fn can_be_gated(pod: &SubmittedPod<'_>) -> bool {
     str_at(&pod.json, "/spec/nodeName").is_empty()
 }
 
 /// Returns whether the group has subgroups and the pod is not assigned to one yet.
-fn needs_subgroup(pod: &Pod<'_>) -> bool {
+fn needs_subgroup(pod: &SubmittedPod<'_>) -> bool {
     pod.annotation(annotation::SUBGROUP_SIZE).is_some()
         && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
 }
 
 /// Returns the group key of a leader that is restored from a backup, which has no owner and a
 /// hostname that matches its group index. Its affinity and its workers refer to that key.
-fn restored_key(pod: &Pod<'_>) -> Option<String> {
+fn restored_key(pod: &SubmittedPod<'_>) -> Option<String> {
     let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
     let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()
         && pod.hostname() == format!("{lws}-{}", short_key(index));

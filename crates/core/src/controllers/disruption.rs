@@ -24,7 +24,7 @@ use crate::plan::ownership::{
 };
 use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
 use crate::resources::{disruption_budget, string_map};
-use crate::status::conditions::{Cause, put};
+use crate::status::conditions::{ConditionDetail, put};
 
 /// The condition that is true while a PodDisruptionBudget covers every scope.
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
@@ -33,7 +33,7 @@ pub const BUDGET_MANAGED: &str = "BudgetManaged";
 
 /// The scopes of an owner, and the PodDisruptionBudgets that may select their pods.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Budgets {
+pub struct DisruptionBudgets {
     owner_kind: Kind,
     owner: Meta,
     /// Scopes by the name of their budget.
@@ -127,7 +127,7 @@ impl Scope {
     }
 }
 
-impl Budgets {
+impl DisruptionBudgets {
     /// Reads the state of a LeaderWorkerSet. Returns `None` if it neither has nor needs a budget.
     pub(super) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
         let controller = lws.meta.controller_ref.as_ref();
@@ -382,16 +382,17 @@ fn name_conflict(name: &str) -> String {
 
 /// Updates [`DISRUPTION_PROTECTED`]. Returns a warning if it changed and the policy is not in force.
 pub(super) fn update_condition(
-    budgets: Option<&Budgets>,
+    budgets: Option<&DisruptionBudgets>,
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> Option<Event> {
-    let Some((budgets, (protection, message))) = budgets.zip(budgets.and_then(Budgets::protection))
+    let Some((budgets, (protection, message))) =
+        budgets.zip(budgets.and_then(DisruptionBudgets::protection))
     else {
         conditions.retain(|condition| condition.type_ != DISRUPTION_PROTECTED);
         return None;
     };
-    let Cause { reason, message } = Cause::new(protection.into(), message);
+    let ConditionDetail { reason, message } = ConditionDetail::new(protection.into(), message);
     let is_new = conditions
         .iter()
         .all(|old| old.type_ != DISRUPTION_PROTECTED || old.message != message);

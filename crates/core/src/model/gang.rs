@@ -9,7 +9,7 @@ use super::{Meta, ObjectKey};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodGroupSettings {
     /// `schedulingPolicy`.
-    pub policy: Policy,
+    pub policy: PodGroupPolicy,
     /// The node label keys whose value must be the same for all pods.
     pub topology: Vec<String>,
     /// `disruptionMode`. `None` means [`Disruption::Single`].
@@ -22,7 +22,7 @@ pub struct PodGroupSettings {
 
 /// The scheduling policy of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Policy {
+pub enum PodGroupPolicy {
     /// Pods are scheduled independently.
     Basic,
     /// Pods are scheduled all-or-nothing.
@@ -123,7 +123,7 @@ impl PodGroup {
     }
 }
 
-impl Policy {
+impl PodGroupPolicy {
     fn from_api(policy: &api::PodGroupSchedulingPolicy) -> Self {
         match &policy.gang {
             Some(gang) => Self::Gang {
@@ -164,7 +164,7 @@ impl From<api::PodGroupTemplate> for StoredTemplate {
     fn from(template: api::PodGroupTemplate) -> Self {
         Self {
             settings: PodGroupSettings {
-                policy: Policy::from_api(&template.scheduling_policy),
+                policy: PodGroupPolicy::from_api(&template.scheduling_policy),
                 topology: topology(template.scheduling_constraints),
                 disruption: disruption(template.disruption_mode.as_ref()),
                 claims: claims(template.resource_claims),
@@ -210,7 +210,7 @@ impl From<api::PodGroup> for PodGroup {
             owners: group.metadata.owner_references.unwrap_or_default(),
             workload_ref,
             settings: PodGroupSettings {
-                policy: Policy::from_api(&spec.scheduling_policy),
+                policy: PodGroupPolicy::from_api(&spec.scheduling_policy),
                 topology: topology(spec.scheduling_constraints),
                 disruption: disruption(spec.disruption_mode.as_ref()),
                 claims: claims(spec.resource_claims),

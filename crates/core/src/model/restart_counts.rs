@@ -15,7 +15,7 @@ use crate::model::{Lws, Uid};
 
 /// An invalid annotation value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CountsError {
+pub enum RestartCountsError {
     /// The value is not a JSON object of 32-bit integers.
     #[error("invalid group restart counts: expected a JSON object")]
     NotAnObject,
@@ -40,7 +40,7 @@ impl RestartCounts {
     ///
     /// # Errors
     /// If the annotation is malformed or has a negative count.
-    pub fn from_lws(lws: &Lws) -> Result<Self, CountsError> {
+    pub fn from_lws(lws: &Lws) -> Result<Self, RestartCountsError> {
         let counted_leaders = lws
             .meta
             .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
@@ -55,14 +55,14 @@ impl RestartCounts {
     ///
     /// # Errors
     /// If the value is malformed or has a negative count.
-    pub fn parse(text: &str) -> Result<Self, CountsError> {
+    pub fn parse(text: &str) -> Result<Self, RestartCountsError> {
         if text.is_empty() {
             return Ok(Self::default());
         }
         let counts: BTreeMap<String, i32> =
-            serde_json::from_str(text).map_err(|_| CountsError::NotAnObject)?;
+            serde_json::from_str(text).map_err(|_| RestartCountsError::NotAnObject)?;
         match counts.iter().find(|(_, count)| **count < 0) {
-            Some((key, _)) => Err(CountsError::Negative { key: key.clone() }),
+            Some((key, _)) => Err(RestartCountsError::Negative { key: key.clone() }),
             None => Ok(Self {
                 counts,
                 ..Self::default()

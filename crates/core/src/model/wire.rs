@@ -113,7 +113,7 @@ pub struct StatefulSetSpec {
     pub(super) persistent_volume_claim_retention_policy:
         Option<apps::StatefulSetPersistentVolumeClaimRetentionPolicy>,
     pub(super) selector: Option<LabelSelector>,
-    pub(super) template: Option<Template>,
+    pub(super) template: Option<RawTemplate>,
 }
 
 /// The decoded fields of a Deployment's spec.
@@ -122,7 +122,7 @@ pub struct DeploymentSpec {
     pub(super) strategy: Option<Value>,
     pub(super) replicas: Option<i32>,
     pub(super) selector: Option<LabelSelector>,
-    pub(super) template: Option<Template>,
+    pub(super) template: Option<RawTemplate>,
 }
 
 /// The decoded fields of a ReplicaSet's spec.
@@ -133,9 +133,9 @@ pub struct ReplicaSetSpec {
 
 /// An unparsed pod template. Only those of leader pods are parsed completely.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Template(Box<RawValue>);
+pub struct RawTemplate(Box<RawValue>);
 
-impl Template {
+impl RawTemplate {
     pub(super) fn parse(&self) -> Option<Value> {
         super::decode::parse(self.0.get()).ok()
     }
@@ -143,14 +143,14 @@ impl Template {
     /// Parses only the annotations that the controllers read.
     pub(super) fn annotations(&self) -> CompactMap {
         #[derive(Deserialize)]
-        struct Template {
-            metadata: Option<Metadata>,
+        struct TemplateHead {
+            metadata: Option<TemplateMetadata>,
         }
         #[derive(Deserialize)]
-        struct Metadata {
+        struct TemplateMetadata {
             annotations: Option<BTreeMap<String, String>>,
         }
-        let template: Option<Template> = serde_json::from_str(self.0.get()).ok();
+        let template: Option<TemplateHead> = serde_json::from_str(self.0.get()).ok();
         let annotations = template.and_then(|template| template.metadata?.annotations);
         CompactMap::filtered(annotations.as_ref())
     }

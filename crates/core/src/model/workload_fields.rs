@@ -6,18 +6,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{label, role};
 use serde_json::Value;
 
-use super::wire::Template;
+use super::wire::RawTemplate;
 use super::{CompactMap, Meta};
 
 /// Parses the pod template if its pods are leaders. Worker templates are not cached, because there
 /// is one per group and no controller reads them.
-pub(super) fn leader_template(meta: &Meta, template: Option<&Template>) -> Option<Arc<Value>> {
+pub(super) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Arc<Value>> {
     let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
-    template.and_then(Template::parse).map(Arc::new)
+    template.and_then(RawTemplate::parse).map(Arc::new)
 }
 
-pub(super) fn template_annotations(template: Option<&Template>) -> CompactMap {
-    template.map(Template::annotations).unwrap_or_default()
+pub(super) fn template_annotations(template: Option<&RawTemplate>) -> CompactMap {
+    template.map(RawTemplate::annotations).unwrap_or_default()
 }
 
 /// Returns `matchLabels`, or `None` if the selector has expressions.

@@ -13,7 +13,7 @@ use crate::model::Restart;
 /// A pod failure, taken from the last observed state of the pod. The `group-failure` annotation
 /// stores its serialized form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cause {
+pub struct PodFailureCause {
     /// The failed pod.
     pub pod: Arc<str>,
     /// The node it was bound to, empty if none.
@@ -45,7 +45,7 @@ pub enum CauseEvent {
     WorkerLost,
 }
 
-impl Cause {
+impl PodFailureCause {
     /// Returns the termination reason of the container or pod, for the log.
     pub fn reason(&self) -> &str {
         match &self.event {
@@ -85,7 +85,7 @@ impl Cause {
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for PodFailureCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let on_node = match &*self.node {
             "" => String::new(),

@@ -1,7 +1,7 @@
 //! One write of a plan, with what follows from its success or failure.
 
 use super::events::{Action, Event, Reference};
-use super::{Cause, Intent, Reason};
+use super::{Intent, PodFailureCause, Reason};
 use crate::model::Target;
 
 /// One write with its reason, events and error policy.
@@ -14,7 +14,7 @@ pub struct Step {
     /// The role of the step, if the status depends on more than its success or failure.
     pub purpose: Option<Purpose>,
     /// The pod failure that caused the write, for the log.
-    pub cause: Option<Cause>,
+    pub cause: Option<PodFailureCause>,
     /// The events to record if this reconcile performs the write.
     pub on_success: Vec<Event>,
     /// The event to record on failure. The error message is appended to its note.
@@ -52,7 +52,7 @@ impl Step {
 
     /// Sets the pod failure that caused the write.
     #[must_use]
-    pub fn caused_by(mut self, cause: impl Into<Option<Cause>>) -> Self {
+    pub fn caused_by(mut self, cause: impl Into<Option<PodFailureCause>>) -> Self {
         self.cause = cause.into();
         self
     }

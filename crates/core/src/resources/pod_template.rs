@@ -13,12 +13,12 @@ use crate::revision::without_nulls;
 /// A merge patch for a pod template.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct TemplatePatch {
-    metadata: MetadataPatch,
-    pub spec: SpecPatch,
+    metadata: PodMetadataPatch,
+    pub spec: PodSpecPatch,
 }
 
 #[derive(Debug, Default, Serialize)]
-struct MetadataPatch {
+struct PodMetadataPatch {
     labels: StringMap,
     annotations: StringMap,
 }
@@ -26,7 +26,7 @@ struct MetadataPatch {
 /// A subset of `PodSpec`. That type always serializes `containers`, which would erase the user's.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SpecPatch {
+pub(super) struct PodSpecPatch {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subdomain: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -52,7 +52,7 @@ fn service(lws: &Lws, name: &str, selector: StringMap, owner_kind: Kind, owner: 
 pub fn repair(service: &Service, selector: &BTreeMap<String, String>) -> Option<Value> {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
-    struct SpecPatch<'a> {
+    struct ServiceSpecPatch<'a> {
         selector: BTreeMap<&'a String, Option<&'a String>>,
         publish_not_ready_addresses: bool,
     }
@@ -60,7 +60,7 @@ pub fn repair(service: &Service, selector: &BTreeMap<String, String>) -> Option<
         return None;
     }
     let keys = service.selector.keys().chain(selector.keys());
-    let spec = SpecPatch {
+    let spec = ServiceSpecPatch {
         selector: keys.map(|key| (key, selector.get(key))).collect(),
         publish_not_ready_addresses: true,
     };

@@ -57,7 +57,7 @@ impl PendingWrite {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-struct Entry {
+struct KeyExpectations {
     pending: Vec<PendingWrite>,
     /// Whether the key must be enqueued once its expectations are satisfied.
     blocked: bool,
@@ -66,7 +66,7 @@ struct Entry {
 /// The writes of each key that the cache has not observed yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations<K> {
-    entries: BTreeMap<K, Entry>,
+    entries: BTreeMap<K, KeyExpectations>,
     /// The keys that have a pending write to each object.
     writers: BTreeMap<Target, BTreeSet<K>>,
     /// The time of the last relist request for each kind.

@@ -91,7 +91,7 @@ pub struct Record {
 
 /// The next action of the election loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum ElectionAction {
     /// Get the Lease, then call [`Elector::read`] or [`Elector::read_failed`].
     Read,
     /// Write [`Elector::desired_record`], then call [`Elector::succeeded`] or [`Elector::failed`].
@@ -123,7 +123,7 @@ pub struct Fence {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Role {
+enum ElectorRole {
     Candidate,
     Holder {
         /// The time at which the last successful renewal was sent.
@@ -137,7 +137,7 @@ enum Role {
 pub struct Elector {
     identity: Arc<str>,
     timings: Timings,
-    role: Role,
+    role: ElectorRole,
     /// The last observed Lease, or `None` if it does not exist.
     observed: Option<Record>,
     /// The time at which the observed Lease expires.
@@ -157,7 +157,7 @@ impl Elector {
         Self {
             identity: identity.into(),
             timings,
-            role: Role::Candidate,
+            role: ElectorRole::Candidate,
             observed: None,
             expires_at: Duration::ZERO,
             write_at: Duration::ZERO,
@@ -168,31 +168,35 @@ impl Elector {
     }
 
     /// Returns the next action.
-    pub fn decide(&self, now: Duration) -> Decision {
+    pub fn decide(&self, now: Duration) -> ElectionAction {
         let (write_at, write, deadline) = match self.role {
-            Role::Lost => return Decision::Lost,
-            Role::Holder { renewed } => (
+            ElectorRole::Lost => return ElectionAction::Lost,
+            ElectorRole::Holder { renewed } => (
                 self.write_at,
-                Decision::Renew,
+                ElectionAction::Renew,
                 Some(renewed + self.timings.renew),
             ),
-            Role::Candidate => (self.write_at.max(self.expires_at), Decision::Acquire, None),
+            ElectorRole::Candidate => (
+                self.write_at.max(self.expires_at),
+                ElectionAction::Acquire,
+                None,
+            ),
         };
         let write_at = (!self.is_stale).then_some(write_at);
         let is_due = |at: Option<Duration>| at.is_some_and(|at| now >= at);
         if is_due(deadline) {
-            Decision::Lost
+            ElectionAction::Lost
         } else if is_due(write_at) {
             write
         } else if is_due(self.read_at) {
-            Decision::Read
+            ElectionAction::Read
         } else {
             // At least one is set: if `write_at` is not, a read is scheduled.
             let earliest = [deadline, write_at, self.read_at]
                 .into_iter()
                 .flatten()
                 .min();
-            Decision::Wait(earliest.unwrap_or(now + self.timings.retry))
+            ElectionAction::Wait(earliest.unwrap_or(now + self.timings.retry))
         }
     }
 
@@ -242,12 +246,12 @@ impl Elector {
 
     /// Steps down if another replica holds the Lease, and renews immediately if none does.
     fn check_holder(&mut self, now: Duration) {
-        let Role::Holder { .. } = self.role else {
+        let ElectorRole::Holder { .. } = self.role else {
             return;
         };
         match self.observed.as_ref().map(|record| &record.holder) {
             Some(holder) if *holder == self.identity => {}
-            Some(holder) if !holder.is_empty() => self.role = Role::Lost,
+            Some(holder) if !holder.is_empty() => self.role = ElectorRole::Lost,
             Some(_) | None => self.write_at = now,
         }
     }
@@ -271,8 +275,10 @@ impl Elector {
     /// Handles the success of a write that was sent at `sent`.
     pub fn succeeded(&mut self, record: Record, sent: Duration) {
         match self.role {
-            Role::Lost => return,
-            Role::Candidate | Role::Holder { .. } => self.role = Role::Holder { renewed: sent },
+            ElectorRole::Lost => return,
+            ElectorRole::Candidate | ElectorRole::Holder { .. } => {
+                self.role = ElectorRole::Holder { renewed: sent }
+            }
         }
         self.observed = Some(record);
         self.is_stale = false;
@@ -296,17 +302,17 @@ impl Elector {
 
     /// Returns whether this replica acquired the Lease. Use [`Self::fence`] to check for expiry.
     pub fn is_leader(&self) -> bool {
-        matches!(self.role, Role::Holder { .. })
+        matches!(self.role, ElectorRole::Holder { .. })
     }
 
     /// Returns the write deadlines, if this replica leads.
     pub fn fence(&self) -> Option<Fence> {
         match self.role {
-            Role::Holder { renewed } => Some(Fence {
+            ElectorRole::Holder { renewed } => Some(Fence {
                 start_by: renewed + self.timings.renew,
                 finish_by: renewed + self.timings.lease,
             }),
-            Role::Candidate | Role::Lost => None,
+            ElectorRole::Candidate | ElectorRole::Lost => None,
         }
     }
 

@@ -70,7 +70,7 @@ impl Planned {
 
 /// The next thing that the caller must do for a [`Reconcile`].
 #[derive(Clone, Debug, PartialEq)]
-pub enum Action {
+pub enum NextAction {
     /// Send the request, and pass the response to [`Executor::handle_response`].
     Send(Request),
     /// Call [`Reconcile::plan_status`].
@@ -124,16 +124,16 @@ impl Reconcile {
     }
 
     /// Returns the next action.
-    pub fn next_action(&mut self) -> Action {
+    pub fn next_action(&mut self) -> NextAction {
         if let Some(request) = self.executor.next_request() {
-            return Action::Send(request);
+            return NextAction::Send(request);
         }
         let has_status = !matches!(self.planned, Planned::Group(..));
         // After an aborted plan the snapshot may be stale, so no status is derived from it.
         if has_status && self.plan_outcome.is_none() && !self.executor.outcome().stopped {
-            Action::PlanStatus
+            NextAction::PlanStatus
         } else {
-            Action::Finish
+            NextAction::Finish
         }
     }
 

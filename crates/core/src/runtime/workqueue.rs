@@ -105,7 +105,7 @@ pub struct WorkItem<K> {
 
 /// Cumulative counters for the `workqueue_*` metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Counts {
+pub struct QueueCounters {
     /// Keys that became ready.
     pub adds: u64,
     /// Reconciles that requested a retry.
@@ -113,7 +113,7 @@ pub struct Counts {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-enum Phase {
+enum KeyPhase {
     #[default]
     Idle,
     Ready {
@@ -127,8 +127,8 @@ enum Phase {
 
 /// The state of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-struct Entry {
-    phase: Phase,
+struct KeyState {
+    phase: KeyPhase,
     /// The deadline of the key's timer.
     due: Option<Duration>,
     /// The number of consecutive failures.
@@ -149,10 +149,10 @@ struct Cooldown {
 /// A deduplicating queue with delays, backoff and fairness between namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkQueue<K> {
-    entries: BTreeMap<K, Entry>,
+    entries: BTreeMap<K, KeyState>,
     ready: FairQueue<K>,
     timers: BTreeSet<(Duration, K)>,
-    counts: Counts,
+    counts: QueueCounters,
 }
 
 impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
@@ -162,7 +162,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             entries: BTreeMap::new(),
             ready: FairQueue::new(workers),
             timers: BTreeSet::new(),
-            counts: Counts::default(),
+            counts: QueueCounters::default(),
         }
     }
 
@@ -170,16 +170,16 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     pub fn add(&mut self, key: K, now: Duration) {
         let mut entry = self.entry(&key);
         match (&mut entry.phase, &mut entry.cooldown) {
-            (Phase::Ready { .. }, _) => return,
-            (Phase::Running { triggered, .. }, _) => *triggered = triggered.or(Some(now)),
-            (Phase::Idle, Some(cooldown)) if cooldown.until > now => {
+            (KeyPhase::Ready { .. }, _) => return,
+            (KeyPhase::Running { triggered, .. }, _) => *triggered = triggered.or(Some(now)),
+            (KeyPhase::Idle, Some(cooldown)) if cooldown.until > now => {
                 cooldown.triggered = true;
                 entry.due = earlier(entry.due, Some(cooldown.until));
             }
-            (Phase::Idle, _) => {
+            (KeyPhase::Idle, _) => {
                 self.counts.adds += 1;
                 self.ready.push(key.clone());
-                entry.phase = Phase::Ready { since: now };
+                entry.phase = KeyPhase::Ready { since: now };
                 (entry.due, entry.cooldown) = (None, None);
             }
         }
@@ -196,7 +196,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Adds `key` after `delay`, unless it becomes ready earlier.
     pub fn add_after(&mut self, key: K, delay: Duration, now: Duration) {
         let mut entry = self.entry(&key);
-        if !matches!(entry.phase, Phase::Ready { .. }) {
+        if !matches!(entry.phase, KeyPhase::Ready { .. }) {
             entry.due = earlier(entry.due, Some(now.saturating_add(delay)));
             self.put(key, entry);
         }
@@ -208,14 +208,14 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         let key = self.ready.pop()?;
         let entry = self.entry(&key);
         let waited = match entry.phase {
-            Phase::Ready { since } => now.saturating_sub(since),
-            Phase::Idle | Phase::Running { .. } => Duration::ZERO,
+            KeyPhase::Ready { since } => now.saturating_sub(since),
+            KeyPhase::Idle | KeyPhase::Running { .. } => Duration::ZERO,
         };
-        let phase = Phase::Running {
+        let phase = KeyPhase::Running {
             since: now,
             triggered: None,
         };
-        self.put(key.clone(), Entry { phase, ..entry });
+        self.put(key.clone(), KeyState { phase, ..entry });
         Some(WorkItem { key, waited })
     }
 
@@ -226,7 +226,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             until: now + duration,
             triggered: false,
         });
-        self.put(key.clone(), Entry { cooldown, ..entry });
+        self.put(key.clone(), KeyState { cooldown, ..entry });
     }
 
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
@@ -288,8 +288,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         self.entries
             .iter()
             .filter_map(|(key, entry)| match entry.phase {
-                Phase::Running { since, .. } => Some((key, since)),
-                Phase::Idle | Phase::Ready { .. } => None,
+                KeyPhase::Running { since, .. } => Some((key, since)),
+                KeyPhase::Idle | KeyPhase::Ready { .. } => None,
             })
     }
 
@@ -304,7 +304,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     }
 
     /// Returns the cumulative counters.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> QueueCounters {
         self.counts
     }
 
@@ -314,17 +314,17 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
                 return;
             }
             let entry = self.entry(&key);
-            self.put(key.clone(), Entry { due: None, ..entry });
+            self.put(key.clone(), KeyState { due: None, ..entry });
             self.add(key, due);
         }
     }
 
-    fn release(&mut self, key: &K, mut entry: Entry, due: Option<Duration>) {
-        let Phase::Running { triggered, .. } = entry.phase else {
+    fn release(&mut self, key: &K, mut entry: KeyState, due: Option<Duration>) {
+        let KeyPhase::Running { triggered, .. } = entry.phase else {
             return;
         };
         self.ready.done(key);
-        entry.phase = Phase::Idle;
+        entry.phase = KeyPhase::Idle;
         entry.due = earlier(entry.due, due);
         self.put(key.clone(), entry);
         if let Some(since) = triggered {
@@ -332,19 +332,19 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         }
     }
 
-    fn entry(&self, key: &K) -> Entry {
+    fn entry(&self, key: &K) -> KeyState {
         self.entries.get(key).copied().unwrap_or_default()
     }
 
     /// Updates the timer and stores the entry, or removes the entry if it holds no state.
-    fn put(&mut self, key: K, entry: Entry) {
+    fn put(&mut self, key: K, entry: KeyState) {
         if let Some(old) = self.entry(&key).due {
             self.timers.remove(&(old, key.clone()));
         }
         if let Some(new) = entry.due {
             self.timers.insert((new, key.clone()));
         }
-        let is_empty = entry.phase == Phase::Idle
+        let is_empty = entry.phase == KeyPhase::Idle
             && entry.due.is_none()
             && entry.attempts == 0
             && entry.cooldown.is_none();

@@ -16,12 +16,12 @@ use crate::plan::ownership::{
 };
 
 /// Leader pods by group index.
-type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
+type LeadersByIndex<'a> = BTreeMap<&'a str, &'a Pod>;
 
 impl GangSnapshot {
     /// Returns the writes for orphaned PodGroups and duplicate Workloads. If the LeaderWorkerSet
     /// has no Workload, the code that would create one adopts the orphan instead.
-    pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &Leaders<'_>) -> Vec<Step> {
+    pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &LeadersByIndex<'_>) -> Vec<Step> {
         let native = self.pod_groups.values();
         let duplicates = self
             .adoptable_workloads(lws)
@@ -81,7 +81,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
 
 /// Adopts a Volcano PodGroup for its LeaderWorkerSet or leader, or deletes it if that leader is
 /// gone.
-fn volcano_group(lws: &Lws, leaders: &Leaders<'_>, meta: &Meta) -> Option<Step> {
+fn volcano_group(lws: &Lws, leaders: &LeadersByIndex<'_>, meta: &Meta) -> Option<Step> {
     let index = meta.label(label::GROUP_INDEX);
     if *meta.key.name != volcano::name(&lws.key().name, index, meta.label(label::REVISION)) {
         return None;

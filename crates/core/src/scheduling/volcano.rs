@@ -68,7 +68,7 @@ fn check(scheduling: &Scheduling) -> Result<(), SchedulingError> {
 
 /// A desired PodGroup.
 #[derive(Clone, Debug)]
-struct DesiredPodGroup<'a> {
+struct DesiredVolcanoGroup<'a> {
     pub lws: &'a Lws,
     /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
@@ -106,14 +106,14 @@ impl Owner<'_> {
 
 /// The reason why an existing PodGroup is unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Blocked {
+enum UnusablePodGroup {
     /// It is terminating or awaits garbage collection.
     Terminating(SchedulingError),
     /// It has another controller, or none.
     Foreign(SchedulingError),
 }
 
-impl Blocked {
+impl UnusablePodGroup {
     /// Returns a warning unless the conflict resolves by itself.
     fn event(&self, regarding: Reference) -> Option<Event> {
         match self {
@@ -130,11 +130,11 @@ impl Blocked {
 }
 
 /// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
-fn check_existing(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked> {
+fn check_existing(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), UnusablePodGroup> {
     let name = &stored.key().name;
     let expected = owner.expected();
     if stored.meta.is_terminating() {
-        return Err(Blocked::Terminating(SchedulingError::new(
+        return Err(UnusablePodGroup::Terminating(SchedulingError::new(
             SchedulingReason::CleanupBlocked,
             format!("PodGroup {name} is being deleted"),
         )));
@@ -142,11 +142,13 @@ fn check_existing(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked
     let error = |message| SchedulingError::new(SchedulingReason::PodGroupCreateFailed, message);
     match ownership::classify(&stored.meta, &expected) {
         Ownership::Owned => Ok(()),
-        Ownership::Leftover => Err(Blocked::Terminating(error(format!(
+        Ownership::Leftover => Err(UnusablePodGroup::Terminating(error(format!(
             "PodGroup {name} belongs to a previous {} {}",
             expected.kind, expected.name
         )))),
-        Ownership::Foreign => Err(Blocked::Foreign(error(conflict_message(name, &expected)))),
+        Ownership::Foreign => Err(UnusablePodGroup::Foreign(error(conflict_message(
+            name, &expected,
+        )))),
     }
 }
 
@@ -169,7 +171,7 @@ fn unexpected_owner(regarding: Reference, message: String) -> Event {
 
 /// Builds the step that creates the PodGroup `body`. If it already exists, the executor applies the
 /// same checks as [`check_existing`].
-fn create(desired: &DesiredPodGroup<'_>, body: Value) -> Step {
+fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
     let controller = desired.owner.expected();
     let message = conflict_message(desired.name, &controller);
     let target = Target::new(

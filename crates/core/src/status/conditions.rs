@@ -25,14 +25,14 @@ pub const NODE_LOST: &str = "NodeLost";
 
 /// The reason and message of a true condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub struct ConditionDetail {
     /// The reason, in CamelCase.
     pub reason: String,
     /// The message.
     pub message: String,
 }
 
-impl Cause {
+impl ConditionDetail {
     /// Creates a cause, shortening a message that is too long for an event.
     pub fn new(reason: &str, message: impl Into<String>) -> Self {
         let mut message = message.into();
@@ -53,11 +53,11 @@ pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Cond
 pub fn set_or_remove(
     conditions: &mut Vec<Condition>,
     kind: &str,
-    cause: Option<Cause>,
+    cause: Option<ConditionDetail>,
     generation: i64,
     now: Timestamp,
 ) {
-    let Some(Cause { reason, message }) = cause else {
+    let Some(ConditionDetail { reason, message }) = cause else {
         return conditions.retain(|condition| condition.type_ != kind);
     };
     let condition = Condition {

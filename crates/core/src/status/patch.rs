@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
-    struct Patch<'a> {
+    struct LwsStatusPatch<'a> {
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
         dry_run_failure: Option<Value>,
@@ -44,7 +44,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
     } = status;
-    status_patch(Patch {
+    status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
         dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
@@ -62,7 +62,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
 pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
-    struct Patch<'a> {
+    struct DsStatusPatch<'a> {
         observed_generation: Option<NonZeroI64>,
         role_statuses: Option<&'a Vec<RoleStatus>>,
         desired_replicas: &'a i32,
@@ -84,7 +84,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         rollout_progress,
         dry_run_failure,
     } = status;
-    status_patch(Patch {
+    status_patch(DsStatusPatch {
         observed_generation: NonZeroI64::new(*observed_generation),
         role_statuses: non_empty(role_statuses),
         desired_replicas,
@@ -101,7 +101,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
 pub(crate) fn scaler_status_patch(status: &DisaggregatedSetRoleScalerStatus) -> Value {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
-    struct Patch<'a> {
+    struct ScalerStatusPatch<'a> {
         replicas: Option<NonZeroI32>,
         selector: &'a str,
         observed_generation: Option<NonZeroI64>,
@@ -113,7 +113,7 @@ pub(crate) fn scaler_status_patch(status: &DisaggregatedSetRoleScalerStatus) -> 
         observed_generation,
         conditions,
     } = status;
-    status_patch(Patch {
+    status_patch(ScalerStatusPatch {
         replicas: NonZeroI32::new(*replicas),
         selector,
         observed_generation: NonZeroI64::new(*observed_generation),

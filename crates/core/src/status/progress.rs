@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::progress::RolloutProgress;
 
-use super::conditions::{Cause, put};
+use super::conditions::{ConditionDetail, put};
 use crate::model::availability::until_next;
 
 /// The reason of the conditions and the event of a rollout that missed its deadline.
@@ -19,7 +19,7 @@ pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 
 /// The observed state of a rollout. All numbers count groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rollout {
+pub struct ObservedRollout {
     /// Identifies what is rolled out, such as a revision. A new target restarts the deadline.
     pub target: String,
     /// Desired groups. The other counts are comparable only while it is unchanged.
@@ -36,7 +36,7 @@ pub struct Rollout {
     pub is_complete: bool,
 }
 
-impl Rollout {
+impl ObservedRollout {
     /// Returns the next `status.rolloutProgress`, or `None` without a deadline (in seconds).
     ///
     /// As for a Deployment, scaling and failures after a complete rollout have no deadline.
@@ -94,11 +94,11 @@ pub fn exceeded(
     progress: Option<&RolloutProgress>,
     deadline: Option<i32>,
     now: Timestamp,
-) -> Option<Cause> {
+) -> Option<ConditionDetail> {
     let seconds = deadline?;
     (expires_at(progress, deadline)? <= now).then(|| {
         let message = format!("The rollout exceeded its progress deadline of {seconds}s");
-        Cause::new(DEADLINE_EXCEEDED, message)
+        ConditionDetail::new(DEADLINE_EXCEEDED, message)
     })
 }
 
@@ -108,7 +108,7 @@ pub fn exceeded(
 /// transition time in every reconcile.
 pub fn set_not_progressing(
     conditions: &mut Vec<Condition>,
-    cause: &Cause,
+    cause: &ConditionDetail,
     generation: i64,
     now: Timestamp,
 ) -> bool {
@@ -135,13 +135,13 @@ mod tests {
 
     /// Builds a rollout from the state of each group: `old`, `missing`, or, for an updated group,
     /// `unready`, `ready` or `available`.
-    fn rollout(target: &str, groups: &str) -> Rollout {
+    fn rollout(target: &str, groups: &str) -> ObservedRollout {
         let groups: Vec<_> = groups.split(' ').collect();
         let count = |state: &str| {
             let matching = groups.iter().filter(|group| **group == state);
             u32::try_from(matching.count()).unwrap()
         };
-        Rollout {
+        ObservedRollout {
             target: target.to_owned(),
             replicas: u32::try_from(groups.len()).unwrap(),
             outdated: count("old"),

@@ -25,7 +25,7 @@ use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
-use crate::status::conditions::{Cause, STALLED, find_true};
+use crate::status::conditions::{ConditionDetail, STALLED, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -58,7 +58,7 @@ impl Rejection {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {
     /// The cause of the `Stalled` condition.
-    pub stalled: Option<Cause>,
+    pub stalled: Option<ConditionDetail>,
     /// `status.dryRunFailure`.
     pub failure: Option<DryRunFailure>,
 }
@@ -79,7 +79,7 @@ impl Report {
                 invalid: rejection.as_ref().is_some_and(|found| found.is_permanent),
                 first_error_time,
             }),
-            stalled: rejection.map(|found| Cause::new(TEMPLATE_REJECTED, found.message)),
+            stalled: rejection.map(|found| ConditionDetail::new(TEMPLATE_REJECTED, found.message)),
         }
     }
 }
@@ -132,7 +132,7 @@ pub(crate) fn recorded(
 }
 
 /// The result of the dry runs of one reconcile.
-pub(crate) enum Verdict {
+pub(crate) enum DryRunResult {
     NotPlanned,
     /// An earlier step failed.
     NotReached,
@@ -142,7 +142,7 @@ pub(crate) enum Verdict {
     ServerError(String),
 }
 
-impl Verdict {
+impl DryRunResult {
     /// Reads the result from the `outcome` of executing `steps`.
     pub fn new(steps: &[Step], outcome: &Outcome) -> Self {
         let dry_runs: Vec<_> = outcome

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::model::unsupported::{UNSUPPORTED_FIELDS, Unsupported};
 use crate::plan::events::{Action, Event, Reference};
 use crate::status::conditions;
-use crate::status::conditions::Cause;
+use crate::status::conditions::ConditionDetail;
 
 impl Unsupported {
     /// Sets or removes the condition. Returns an event if its message is new.
@@ -17,8 +17,8 @@ impl Unsupported {
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let cause =
-            (*self != Self::default()).then(|| Cause::new(UNSUPPORTED_FIELDS, self.message()));
+        let cause = (*self != Self::default())
+            .then(|| ConditionDetail::new(UNSUPPORTED_FIELDS, self.message()));
         let known = conditions::find_true(conditions, UNSUPPORTED_FIELDS);
         let event = cause
             .as_ref()

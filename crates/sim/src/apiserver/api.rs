@@ -119,7 +119,7 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
             r#"Pod "" is invalid: spec.containers[0].image: Required value"#.to_owned(),
         ));
     }
-    let request = pod::Request {
+    let request = pod::PodRequest {
         pod,
         namespace,
         random: store.version().into(),

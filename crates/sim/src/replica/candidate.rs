@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::runtime::leader_election::{Decision, Elector, Failed, Fence, Record, Timings};
+use lws_core::runtime::leader_election::{ElectionAction, Elector, Failed, Fence, Record, Timings};
 use serde_json::{Value, json};
 
 use super::JITTER;
@@ -80,11 +80,11 @@ impl Candidate {
 
     /// Returns the elector's next action. The injected bug `StealsLease` advances a standby's clock
     /// so that the Lease appears to have expired.
-    fn decide(&self, now: Duration) -> Decision {
+    fn decide(&self, now: Duration) -> ElectionAction {
         let is_candidate = !self.elector.is_leader();
         let clock_skew = Duration::from_secs(if is_candidate { 3600 } else { 0 });
         match self.elector.decide(now) {
-            Decision::Wait(_) if self.mutation.is(Mutant::StealsLease) => {
+            ElectionAction::Wait(_) if self.mutation.is(Mutant::StealsLease) => {
                 self.elector.decide(now + clock_skew)
             }
             decision => decision,
@@ -95,7 +95,7 @@ impl Candidate {
     pub fn is_due(&self, now: Duration) -> bool {
         match self.request_state {
             RequestState::Idle if self.release_state != ReleaseState::NotStarted => true,
-            RequestState::Idle => !matches!(self.decide(now), Decision::Wait(_)),
+            RequestState::Idle => !matches!(self.decide(now), ElectionAction::Wait(_)),
             RequestState::Sent(..) | RequestState::Committed(..) => true,
         }
     }
@@ -108,7 +108,7 @@ impl Candidate {
     /// Returns the time of the next step.
     pub fn deadline(&self, now: Duration) -> Option<Duration> {
         match self.decide(now) {
-            Decision::Wait(until) => Some(until),
+            ElectionAction::Wait(until) => Some(until),
             _ => None,
         }
     }
@@ -117,7 +117,7 @@ impl Candidate {
     pub fn has_lost(&self, now: Duration) -> bool {
         let is_idle = matches!(self.request_state, RequestState::Idle)
             && self.release_state == ReleaseState::NotStarted;
-        is_idle && self.decide(now) == Decision::Lost
+        is_idle && self.decide(now) == ElectionAction::Lost
     }
 
     /// Starts releasing the Lease and cancels any renewal in flight.
@@ -187,14 +187,16 @@ impl Candidate {
         match request_state {
             RequestState::Idle if self.is_releasing() => self.advance_release(now, wall_clock),
             RequestState::Idle => match self.decide(now) {
-                Decision::Read => self.request_state = RequestState::Sent(LeaseRequest::Read, now),
-                Decision::Acquire | Decision::Renew => {
+                ElectionAction::Read => {
+                    self.request_state = RequestState::Sent(LeaseRequest::Read, now)
+                }
+                ElectionAction::Acquire | ElectionAction::Renew => {
                     self.request_state = RequestState::Sent(
                         LeaseRequest::Write(self.elector.desired_record(wall_clock)),
                         now,
                     );
                 }
-                Decision::Wait(_) | Decision::Lost => {}
+                ElectionAction::Wait(_) | ElectionAction::Lost => {}
             },
             RequestState::Sent(request, sent) => {
                 let result = if fault == Some(RequestFault::NotCommitted) {

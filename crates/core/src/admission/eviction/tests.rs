@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
-use super::{Decision, Request, decide, is_draining};
+use super::{EvictionDecision, EvictionRequest, decide, is_draining};
 use crate::cache::tests::{
     Edit, annotated, key, labeled, leader, lws, owner, pod, terminating, worker, worker_sts,
 };
@@ -41,9 +41,9 @@ fn running(edits: &[Edit<'_>]) -> Cache {
 }
 
 /// Decides an eviction with an optional UID precondition, `seconds` after the pods' creation.
-fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Decision {
+fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> EvictionDecision {
     let preconditions = serde_json::from_value(json!({"uid": uid})).unwrap();
-    let request = Request {
+    let request = EvictionRequest {
         pod: key(name),
         preconditions,
         is_node_draining: false,
@@ -52,8 +52,8 @@ fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Decision
 }
 
 /// Returns the decision to evict the leader with this UID instead.
-fn evict_leader(uid: &str) -> Decision {
-    Decision::EvictLeader(key("x-0"), uid.into())
+fn evict_leader(uid: &str) -> EvictionDecision {
+    EvictionDecision::EvictLeader(key("x-0"), uid.into())
 }
 
 #[test]
@@ -62,17 +62,17 @@ fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
     cache.apply_pods(Change::Applied(pod("unrelated-1", "i", "1", "0", &[])));
     for (name, expected) in [
         ("x-0-1", evict_leader("a")),
-        ("x-0", Decision::Allow),
-        ("unrelated-1", Decision::Allow),
-        ("db-0", Decision::Allow),
-        ("x-1", Decision::Uncached),
-        ("x-1-1", Decision::Uncached),
+        ("x-0", EvictionDecision::Allow),
+        ("unrelated-1", EvictionDecision::Allow),
+        ("db-0", EvictionDecision::Allow),
+        ("x-1", EvictionDecision::Uncached),
+        ("x-1-1", EvictionDecision::Uncached),
     ] {
         assert_eq!(evict(&cache, name, None, 0), expected, "{name}");
     }
     let independent = ("/spec/leaderWorkerTemplate/restartPolicy", json!("None"));
     for cache in [running(&[]), running(&[policy(), independent])] {
-        assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+        assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
     }
 }
 
@@ -80,7 +80,7 @@ fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
 fn leader_of_an_unrelated_workload_is_not_evicted() {
     for (kind, name, expected) in [
         ("LeaderWorkerSet", "x", evict_leader("a")),
-        ("Database", "db", Decision::Allow),
+        ("Database", "db", EvictionDecision::Allow),
     ] {
         let mut cache = running(&[policy()]);
         let uid = if name == "x" {
@@ -108,28 +108,28 @@ fn retried_eviction_never_evicts_the_replacement_pod() {
     );
     cache.apply_pods(Change::Applied(evicted.clone()));
     for name in ["x-0", "x-0-1"] {
-        assert_eq!(evict(&cache, name, None, 0), Decision::Wait);
+        assert_eq!(evict(&cache, name, None, 0), EvictionDecision::Wait);
         assert_eq!(
             evict(&cache, name, None, 31),
-            Decision::Allow,
+            EvictionDecision::Allow,
             "the leader is stuck"
         );
     }
     cache.apply_pods(Change::Deleted(evicted));
-    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Wait);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Wait);
     cache.apply_pods(Change::Applied(leader("0", "b", &[])));
-    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Wait);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Wait);
 
     add_group(&mut cache, "b");
     for name in ["x-0", "x-0-1"] {
         assert!(matches!(
             evict(&cache, name, None, 29),
-            Decision::Replaced { .. }
+            EvictionDecision::Replaced { .. }
         ));
     }
     assert_eq!(
         evict(&cache, "x-0-1", Some("a-worker"), 0),
-        Decision::Conflict
+        EvictionDecision::Conflict
     );
     assert_eq!(
         evict(&cache, "x-0-1", Some("b-worker"), 0),
@@ -185,7 +185,7 @@ fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
         cache.apply_pods(Change::Applied(pod.clone()));
         assert_eq!(
             evict(&cache, &pod.key().name, None, 0),
-            Decision::Allow,
+            EvictionDecision::Allow,
             "{case}"
         );
     }
@@ -193,14 +193,14 @@ fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
     let mut cache = running(&[policy()]);
     let not_a_leader = leader("0", "a", &[labeled(label::WORKER_INDEX, "1")]);
     cache.apply_pods(Change::Applied(not_a_leader));
-    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
 
     let cache = running(&[policy(), terminating()]);
-    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
 
     // A Hash group is never replaced by pods of the same names.
     let cache = running(&[policy(), ("/spec/groupIdentity", json!("Hash"))]);
-    assert_eq!(evict(&cache, "x-1", None, 0), Decision::Allow);
+    assert_eq!(evict(&cache, "x-1", None, 0), EvictionDecision::Allow);
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn disruption_policy_of_a_role_protects_its_child() {
     ];
     for (policy, expected) in [
         (policy().1, evict_leader("a")),
-        (json!(null), Decision::Allow),
+        (json!(null), EvictionDecision::Allow),
     ] {
         let mut cache = running(&child);
         let roles = json!([{"name": "a", "spec": {"disruptionPolicy": policy}}]);
@@ -234,8 +234,8 @@ fn disruption_policy_of_a_role_protects_its_child() {
 
 #[test]
 fn leader_is_evicted_only_if_the_resource_version_of_the_worker_matches() {
-    for (version, expected) in [("1", evict_leader("a")), ("2", Decision::Conflict)] {
-        let request = Request {
+    for (version, expected) in [("1", evict_leader("a")), ("2", EvictionDecision::Conflict)] {
+        let request = EvictionRequest {
             pod: key("x-0-1"),
             preconditions: serde_json::from_value(json!({"resourceVersion": version})).unwrap(),
             is_node_draining: false,
@@ -254,9 +254,9 @@ fn terminating_worker_does_not_evict_its_leader() {
         &[terminating()],
     )));
     for (uid, seconds, expected) in [
-        (Some("a-worker"), 0, Decision::Allow),
-        (None, 30, Decision::Wait),
-        (None, 31, Decision::Allow),
+        (Some("a-worker"), 0, EvictionDecision::Allow),
+        (None, 30, EvictionDecision::Wait),
+        (None, 31, EvictionDecision::Allow),
     ] {
         assert_eq!(
             evict(&cache, "x-0-1", uid, seconds),
@@ -277,9 +277,9 @@ fn replacement_on_a_draining_node_is_evicted_again() {
     add_group(&mut cache, "b");
     assert!(matches!(
         evict(&cache, "x-0-1", None, 0),
-        Decision::Replaced { .. }
+        EvictionDecision::Replaced { .. }
     ));
-    let request = Request {
+    let request = EvictionRequest {
         pod: key("x-0-1"),
         preconditions: Default::default(),
         is_node_draining: true,

@@ -10,7 +10,7 @@ use super::view::LwsView;
 use crate::admission::formats::{
     is_dns1035_label, is_dns1123_subdomain, is_label_value, is_qualified_name,
 };
-use crate::admission::object::{Metadata, decode};
+use crate::admission::object::{SubmittedMetadata, decode};
 use crate::model::ErrorList;
 
 const NAME_PATH: &str = "metadata.name";
@@ -25,7 +25,7 @@ pub(in crate::admission) const DNS_LABEL: &str = "must be a DNS-1035 label: at m
 
 /// Validates the metadata of a LeaderWorkerSet. Its name is also the name of a Service, so the
 /// format is stricter than the one that the API server requires.
-pub(super) fn check(metadata: &Metadata, errors: &mut ErrorList) {
+pub(super) fn check(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     let (name, prefix) = (&metadata.name, &metadata.generate_name);
     let is_valid_prefix =
         prefix.len() <= MAX_LABEL_LENGTH && is_dns1035_label(prefix.trim_end_matches('-'));
@@ -45,7 +45,7 @@ pub(super) fn check(metadata: &Metadata, errors: &mut ErrorList) {
 
 /// Validates the metadata of any custom resource as the API server does.
 pub fn validate_metadata(object: &Value) -> ErrorList {
-    let metadata: Metadata = match decode(object, "metadata") {
+    let metadata: SubmittedMetadata = match decode(object, "metadata") {
         Ok(metadata) => metadata,
         Err(error) => return error.into(),
     };
@@ -61,7 +61,7 @@ pub fn validate_metadata(object: &Value) -> ErrorList {
     errors
 }
 
-fn check_common(metadata: &Metadata, errors: &mut ErrorList) {
+fn check_common(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     check_labels("metadata.labels", &metadata.labels, errors);
     check_annotations("metadata.annotations", &metadata.annotations, errors);
     check_owners(metadata, errors);
@@ -108,7 +108,7 @@ pub(in crate::admission) fn check_annotations(
     }
 }
 
-fn check_owners(metadata: &Metadata, errors: &mut ErrorList) {
+fn check_owners(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     let (path, owners) = ("metadata.ownerReferences", &metadata.owner_references);
     for (index, owner) in owners.iter().enumerate() {
         for (field, value) in [

@@ -10,7 +10,7 @@ pub(super) use delegation::check_owner;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
 use lws_api::scheduling::Scheduling;
-use policy::{PodGroupConfig, Scope};
+use policy::{CoveredPods, PodGroupConfig};
 
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
@@ -111,9 +111,9 @@ fn check_counts(size: i32, level: Level, configs: &[PodGroupConfig], errors: &mu
             continue;
         };
         let pods = match config.scope {
-            Scope::Leader => 1,
-            Scope::Workers => size.saturating_sub(1),
-            Scope::Lws | Scope::Group => {
+            CoveredPods::Leader => 1,
+            CoveredPods::Workers => size.saturating_sub(1),
+            CoveredPods::Lws | CoveredPods::Group => {
                 errors.forbidden(path, "is derived from replicas and size");
                 continue;
             }

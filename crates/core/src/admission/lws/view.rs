@@ -4,7 +4,7 @@ use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerT
 use lws_api::template::PodTemplate;
 use serde_json::Value;
 
-use crate::admission::object::Metadata;
+use crate::admission::object::SubmittedMetadata;
 
 /// The field path of the group template.
 pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
@@ -12,7 +12,7 @@ pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate"
 /// A decoded LeaderWorkerSet, or the one that a DisaggregatedSet role would create.
 #[derive(Debug)]
 pub(in crate::admission) struct LwsView<'a> {
-    pub metadata: &'a Metadata,
+    pub metadata: &'a SubmittedMetadata,
     pub spec: LeaderWorkerSetSpec,
     /// The spec as it was sent. Decoding drops unknown enum values, so only this shows them.
     pub raw_spec: &'a Value,

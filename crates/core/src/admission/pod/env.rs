@@ -6,7 +6,7 @@ use lws_api::names::{annotation, ds_env, ds_label, env, label};
 use serde_json::{Value, json};
 
 use super::Denial;
-use super::object::{Pod, Role, list_at};
+use super::object::{MemberRole, SubmittedPod, list_at};
 
 /// JSON pointers to the container lists of a pod.
 pub(super) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
@@ -26,7 +26,7 @@ pub(super) struct Addition {
 }
 
 /// Prepends the group's variables to every container, and appends `additions`.
-pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), Denial> {
+pub(super) fn inject(pod: &mut SubmittedPod<'_>, additions: &[Addition]) -> Result<(), Denial> {
     let common = group_variables(pod)?;
 
     // Every container gets a copy of the variables, so check the total size before allocating them.
@@ -87,7 +87,7 @@ fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
 
 /// Returns the variables that precede the user's: those of the group, then one for each
 /// DisaggregatedSet label that the pod has.
-fn group_variables(pod: &Pod<'_>) -> Result<Vec<Variable>, Denial> {
+fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
     let size = pod
         .annotation(annotation::SIZE)
         .unwrap_or_default()
@@ -106,7 +106,7 @@ fn group_variables(pod: &Pod<'_>) -> Result<Vec<Variable>, Denial> {
 
 /// Returns the leader's DNS name. The controller annotates workers with it. Without the annotation
 /// it is derived, which is impossible for workers with `groupIdentity: Hash`.
-fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
+fn leader_address(pod: &SubmittedPod<'_>) -> Result<String, Denial> {
     if let Some(address) = pod
         .annotation(annotation::LEADER_ADDRESS)
         .filter(|address| !address.is_empty())
@@ -114,7 +114,7 @@ fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
         return Ok(address.to_owned());
     }
     let (subdomain, namespace) = (pod.subdomain(), pod.namespace);
-    if pod.role == Role::Leader && !pod.hostname().is_empty() {
+    if pod.role == MemberRole::Leader && !pod.hostname().is_empty() {
         return Ok(format!("{}.{subdomain}.{namespace}", pod.hostname()));
     }
     if pod.is_hash() {

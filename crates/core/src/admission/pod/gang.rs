@@ -5,7 +5,7 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::Denial;
-use super::object::{Pod, Role};
+use super::object::{MemberRole, SubmittedPod};
 use crate::model::identity::{is_safe_string, safe_string};
 use crate::model::{Capabilities, Level, SchedulerProvider};
 use crate::scheduling::{
@@ -14,7 +14,7 @@ use crate::scheduling::{
 
 /// References the pod's PodGroup as the configured provider expects.
 pub(super) fn join(
-    pod: &mut Pod<'_>,
+    pod: &mut SubmittedPod<'_>,
     capabilities: &Capabilities,
     random: u128,
 ) -> Result<(), Denial> {
@@ -35,7 +35,7 @@ pub(super) fn join(
 }
 
 /// Joins the Volcano PodGroup of the pod's group and revision.
-fn join_volcano(pod: &mut Pod<'_>) {
+fn join_volcano(pod: &mut SubmittedPod<'_>) {
     let name = volcano::name(
         pod.label_or_empty(label::NAME),
         pod.label_or_empty(label::GROUP_INDEX),
@@ -45,16 +45,16 @@ fn join_volcano(pod: &mut Pod<'_>) {
 }
 
 /// Joins the `scheduling.k8s.io` PodGroup that covers the pod at this [`Level`].
-fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
-    let needs_unique_name = pod.role == Role::Leader && !pod.is_hash() && level != Level::Set;
+fn join_native(pod: &mut SubmittedPod<'_>, level: Level, random: u128) {
+    let needs_unique_name = pod.role == MemberRole::Leader && !pod.is_hash() && level != Level::Set;
     if needs_unique_name {
         add_random_suffix(pod, random);
     }
     let scope = match (level, pod.role) {
         (Level::Set, _) => PodGroupScope::Lws,
         (Level::Replica, _) => PodGroupScope::Group,
-        (Level::Role, Role::Leader) => PodGroupScope::Leader,
-        (Level::Role, Role::Worker) => PodGroupScope::Workers,
+        (Level::Role, MemberRole::Leader) => PodGroupScope::Leader,
+        (Level::Role, MemberRole::Worker) => PodGroupScope::Workers,
     };
     let group = pod.label_or_empty(label::GROUP_INDEX);
     let revision = pod.label_or_empty(label::REVISION);
@@ -69,7 +69,7 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
 /// With `groupIdentity: Ordinal`, a recreated group would otherwise reuse the previous PodGroup,
 /// toward which the terminating pods still count. The leader keeps its scheduling gate until the
 /// new PodGroup exists.
-fn add_random_suffix(pod: &mut Pod<'_>, random: u128) {
+fn add_random_suffix(pod: &mut SubmittedPod<'_>, random: u128) {
     let name = workload(pod);
     let (base, random_part) = split_random_suffix(name);
     if !is_safe_string(random_part, RANDOM_SUFFIX_LENGTH) {
@@ -79,7 +79,7 @@ fn add_random_suffix(pod: &mut Pod<'_>, random: u128) {
 }
 
 /// Returns the name of the pod's Workload, which defaults to that of the LeaderWorkerSet.
-fn workload<'d>(pod: &'d Pod<'_>) -> &'d str {
+fn workload<'d>(pod: &'d SubmittedPod<'_>) -> &'d str {
     let named = pod
         .annotation(annotation::WORKLOAD_NAME)
         .filter(|name| !name.is_empty());

@@ -5,29 +5,29 @@
 use lws_api::names::{annotation, label};
 use serde_json::Value;
 
-use super::{Denial, MAX_ADDED_BYTES, Request};
+use super::{Denial, MAX_ADDED_BYTES, PodRequest};
 use crate::model::identity::parse_ordinal;
 
 /// The position of a pod in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum MemberRole {
     Leader,
     Worker,
 }
 
 /// A mutable copy of the pod in an admission request.
 #[derive(Debug)]
-pub(super) struct Pod<'a> {
+pub(super) struct SubmittedPod<'a> {
     pub(super) json: Value,
     pub(super) name: &'a str,
     pub(super) namespace: &'a str,
-    pub(super) role: Role,
+    pub(super) role: MemberRole,
     added_bytes: usize,
 }
 
-impl<'a> Pod<'a> {
+impl<'a> SubmittedPod<'a> {
     /// Copies the pod. Returns `None` if it does not belong to a LeaderWorkerSet.
-    pub(super) fn new(request: &Request<'a>) -> Option<Self> {
+    pub(super) fn new(request: &PodRequest<'a>) -> Option<Self> {
         let labels = request.pod.pointer("/metadata/labels")?;
         labels.get(label::NAME)?.as_str()?;
         Some(Self {
@@ -38,8 +38,8 @@ impl<'a> Pod<'a> {
                 namespace => namespace,
             },
             role: match labels.get(label::WORKER_INDEX).and_then(Value::as_str) {
-                Some("0") => Role::Leader,
-                _ => Role::Worker,
+                Some("0") => MemberRole::Leader,
+                _ => MemberRole::Worker,
             },
             added_bytes: 0,
         })
@@ -63,8 +63,8 @@ impl<'a> Pod<'a> {
     pub(super) fn parent_and_ordinal(&self) -> Result<(&'a str, u32), Denial> {
         parse_ordinal(self.name).ok_or_else(|| Denial::NoOrdinal {
             role: match self.role {
-                Role::Leader => "leader",
-                Role::Worker => "worker",
+                MemberRole::Leader => "leader",
+                MemberRole::Worker => "worker",
             },
             pod: self.name.to_owned(),
         })

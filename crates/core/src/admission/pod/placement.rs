@@ -5,14 +5,14 @@ use kube::core::{Expression, Selector};
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::object::{Pod, list_at, str_at};
+use super::object::{SubmittedPod, list_at, str_at};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
 
 /// The unit that gets a topology domain to itself.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Level {
+pub(super) enum PlacementUnit {
     Group,
     Subgroup,
 }
@@ -22,10 +22,10 @@ pub(super) enum Level {
 ///
 /// Does nothing if no topology is requested, or if the pod already has both an affinity and an
 /// anti-affinity term for it.
-pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) {
+pub(super) fn add_exclusive_terms(pod: &mut SubmittedPod<'_>, level: PlacementUnit, value: &str) {
     let (source, key) = match level {
-        Level::Group => (annotation::EXCLUSIVE_TOPOLOGY, label::GROUP_KEY),
-        Level::Subgroup => (annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, label::SUBGROUP_KEY),
+        PlacementUnit::Group => (annotation::EXCLUSIVE_TOPOLOGY, label::GROUP_KEY),
+        PlacementUnit::Subgroup => (annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, label::SUBGROUP_KEY),
     };
     let topology = pod.annotation(source).unwrap_or_default().to_owned();
     let has_term = |affinity| {

@@ -12,7 +12,7 @@ mod tpu;
 use serde_json::{Value, json};
 
 use super::object::{list_at, str_at};
-use super::{Denial, Request, mutate};
+use super::{Denial, PodRequest, mutate};
 use crate::model::{Capabilities, SchedulerProvider};
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
@@ -114,7 +114,7 @@ impl Pod {
             scheduler_provider,
             ..Capabilities::default()
         };
-        let request = Request {
+        let request = PodRequest {
             pod: &self.value,
             namespace: "default",
             random: 42,

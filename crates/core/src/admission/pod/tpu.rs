@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::Denial;
 use super::env::{Addition, CONTAINER_LISTS};
-use super::object::{Pod, Role, list_at, str_at};
+use super::object::{MemberRole, SubmittedPod, list_at, str_at};
 use crate::model::is_positive;
 
 /// Default port of the first TPU container.
@@ -31,7 +31,7 @@ struct TpuSlice<'d> {
 }
 
 /// Returns the variables for the pod's TPU containers, or none if the user already set the hosts.
-pub(super) fn variables(pod: &Pod<'_>, size: i64) -> Result<Vec<Addition>, Denial> {
+pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Addition>, Denial> {
     let in_subgroup = pod.annotation(annotation::SUBGROUP_SIZE).is_some();
     let port_step = if in_subgroup { 0 } else { 1 };
     let containers: Vec<_> = tpu_containers(&pod.json, port_step).collect();
@@ -42,7 +42,7 @@ pub(super) fn variables(pod: &Pod<'_>, size: i64) -> Result<Vec<Addition>, Denia
         .iter()
         .any(|name| variable(first.env, name).is_some());
     // With `LeaderExcluded`, the leader is in no subgroup, so it is a member of no TPU slice.
-    if is_set_by_user || (in_subgroup && pod.role == Role::Leader && pod.excludes_leader()) {
+    if is_set_by_user || (in_subgroup && pod.role == MemberRole::Leader && pod.excludes_leader()) {
         Ok(Vec::new())
     } else if in_subgroup {
         Ok(vec![subgroup_variables(pod, first)?])
@@ -94,11 +94,11 @@ fn variable<'a>(env: &'a [Value], name: &str) -> Option<&'a Value> {
 
 /// Builds the variables for a slice that spans the group. Each TPU container is a TPU worker.
 fn group_variables(
-    pod: &Pod<'_>,
+    pod: &SubmittedPod<'_>,
     size: i64,
     containers: &[TpuContainer<'_>],
 ) -> Result<Vec<Addition>, Denial> {
-    let is_leader = pod.role == Role::Leader;
+    let is_leader = pod.role == MemberRole::Leader;
     let with_leader = is_leader || leader_requests_tpus(pod);
     let index = if is_leader {
         0
@@ -127,19 +127,22 @@ fn group_variables(
 }
 
 /// Builds the variables for a slice that spans a subgroup. Only one container per pod takes part.
-fn subgroup_variables(pod: &Pod<'_>, container: &TpuContainer<'_>) -> Result<Addition, Denial> {
+fn subgroup_variables(
+    pod: &SubmittedPod<'_>,
+    container: &TpuContainer<'_>,
+) -> Result<Addition, Denial> {
     let size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
     let subgroup = pod.label_number(label::SUBGROUP_INDEX)?;
     let worker = pod.label_number(label::WORKER_INDEX)?;
     let with_leader =
-        pod.role == Role::Leader || (leader_requests_tpus(pod) && !pod.excludes_leader());
+        pod.role == MemberRole::Leader || (leader_requests_tpus(pod) && !pod.excludes_leader());
     let position = worker.saturating_sub(if with_leader { 0 } else { 1 });
     let invalid_size = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
     let id = position.checked_rem(size).ok_or_else(invalid_size)?;
     let first = match pod.role {
-        Role::Leader => Some(0),
-        Role::Worker if with_leader => size.checked_mul(subgroup),
-        Role::Worker => position
+        MemberRole::Leader => Some(0),
+        MemberRole::Worker if with_leader => size.checked_mul(subgroup),
+        MemberRole::Worker => position
             .checked_div(size)
             .and_then(|own| size.checked_mul(own)?.checked_add(1)),
     };
@@ -157,16 +160,16 @@ fn subgroup_variables(pod: &Pod<'_>, container: &TpuContainer<'_>) -> Result<Add
 }
 
 /// Returns whether the group's leader is a TPU host.
-fn leader_requests_tpus(pod: &Pod<'_>) -> bool {
+fn leader_requests_tpus(pod: &SubmittedPod<'_>) -> bool {
     pod.annotation(annotation::LEADER_REQUESTS_TPUS) == Some("true")
 }
 
 /// Derives the hostnames of a slice from the pod's name.
-fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<TpuSlice<'d>, Denial> {
+fn slice<'d>(pod: &'d SubmittedPod<'_>, first: i64, last: i64) -> Result<TpuSlice<'d>, Denial> {
     let base = match pod.role {
-        Role::Leader if pod.is_hash() => pod.hostname(),
-        Role::Leader => pod.name,
-        Role::Worker => pod.parent_and_ordinal()?.0,
+        MemberRole::Leader if pod.is_hash() => pod.hostname(),
+        MemberRole::Leader => pod.name,
+        MemberRole::Worker => pod.parent_and_ordinal()?.0,
     };
     Ok(TpuSlice {
         base,
@@ -180,7 +183,11 @@ impl TpuSlice<'_> {
     /// Checks the size of the host and address lists before they are built.
     ///
     /// Both lists have an entry per host and container, and every container gets both lists.
-    fn check_size(&self, pod: &Pod<'_>, containers: &[TpuContainer<'_>]) -> Result<(), Denial> {
+    fn check_size(
+        &self,
+        pod: &SubmittedPod<'_>,
+        containers: &[TpuContainer<'_>],
+    ) -> Result<(), Denial> {
         // Count at least one host, because `base` is copied even if the lists are empty.
         let hosts = self
             .last

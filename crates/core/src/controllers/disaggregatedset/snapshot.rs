@@ -14,7 +14,7 @@ use super::readiness;
 use super::readiness::Observation;
 use super::revision::Target;
 use crate::cache::Cache;
-use crate::controllers::disruption::Budgets;
+use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
@@ -34,7 +34,7 @@ pub struct Snapshot {
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
     pub orphans: Vec<Arc<Lws>>,
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
-    pub budgets: Option<Budgets>,
+    pub budgets: Option<DisruptionBudgets>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -116,7 +116,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
-        budgets: Budgets::for_ds(&ds, cache),
+        budgets: DisruptionBudgets::for_ds(&ds, cache),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())

@@ -12,7 +12,7 @@ use crate::controllers::disruption;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::{ErrorKind, Outcome};
 use crate::plan::{Intent, OnError, Precondition, Purpose, Reason, Step};
-use crate::status::conditions::{Cause, REPLICA_FAILURE, find_true};
+use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
 use crate::status::patch::{ds_status_patch, scaler_status_patch};
 use crate::status::template_check;
 
@@ -31,7 +31,7 @@ pub fn plan_status(
     }
     let failure = failure(snapshot, plan, status_input, outcome);
     let mut steps: Vec<Step> = scaler_status_steps(snapshot, status_input, now).collect();
-    let rejection = template_check::Verdict::new(&plan.plan.steps, outcome)
+    let rejection = template_check::DryRunResult::new(&plan.plan.steps, outcome)
         .rejection(status_input.rejection.as_ref());
     let dry_run = template_check::Report::new(&snapshot.target.revision, rejection, None);
     let status = DisaggregatedSetStatus {
@@ -58,19 +58,19 @@ fn failure(
     plan: &DsPlan,
     status_input: &StatusInput,
     outcome: &Outcome,
-) -> Option<Cause> {
+) -> Option<ConditionDetail> {
     if let Some(conflict) = &status_input.name_conflict {
-        return Some(Cause::new("FailedCreate", conflict));
+        return Some(ConditionDetail::new("FailedCreate", conflict));
     }
     if let Some(cause) = failed_write(snapshot, plan, outcome) {
         return Some(cause);
     }
     let invalid = status_input.invalid_children.as_ref()?;
-    Some(Cause::new("InvalidChildren", invalid))
+    Some(ConditionDetail::new("InvalidChildren", invalid))
 }
 
 /// Explains why the write of a child or scaler failed.
-fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Cause> {
+fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<ConditionDetail> {
     let failure = outcome.failure.as_ref()?;
     let intent = &outcome.first_failed(&plan.plan.steps)?.intent;
     // The groups do not depend on the history, so this failure must not show in the conditions that
@@ -83,7 +83,7 @@ fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option
     // The message of a transient error can differ on each retry, and each status write would
     // trigger the next retry.
     if is_transient && let Some(stored) = stored {
-        return Some(Cause::new(&stored.reason, &stored.message));
+        return Some(ConditionDetail::new(&stored.reason, &stored.message));
     }
     let (reason, verb) = match intent {
         Intent::Create { .. } => ("FailedCreate", "create"),
@@ -97,7 +97,7 @@ fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option
         key.name,
         failure.message
     );
-    Some(Cause::new(reason, message))
+    Some(ConditionDetail::new(reason, message))
 }
 
 fn scaler_status_steps<'a>(

@@ -18,7 +18,7 @@ use crate::model::RoleScaler;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions;
 use crate::status::conditions::{
-    Cause, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
+    ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
 };
 use crate::status::progress::exceeded;
 
@@ -27,8 +27,8 @@ use crate::status::progress::exceeded;
 pub(super) fn ds_status(
     snapshot: &Snapshot,
     desired: &[DesiredRole],
-    failure: Option<Cause>,
-    stalled: Option<Cause>,
+    failure: Option<ConditionDetail>,
+    stalled: Option<ConditionDetail>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
@@ -62,7 +62,7 @@ pub(super) fn ds_status(
     )
     .zip(failure.as_ref().or(pending.as_ref()))
     .map(|(cause, detail)| {
-        Cause::new(
+        ConditionDetail::new(
             &cause.reason,
             format!("{}. {}", cause.message, detail.message),
         )
@@ -79,7 +79,7 @@ pub(super) fn ds_status(
         None => (
             "False",
             "True",
-            Cause::new(
+            ConditionDetail::new(
                 "AllRolesReady",
                 "All roles have reached their desired replica count, ready and updated to the current revision",
             ),
@@ -96,7 +96,7 @@ pub(super) fn ds_status(
         Some(cause) => Some(("False", cause)),
         None => progress("Progressing", progressing),
     };
-    let while_true = |cause: Option<Cause>| cause.map(|cause| ("True", cause));
+    let while_true = |cause: Option<ConditionDetail>| cause.map(|cause| ("True", cause));
     for (kind, state) in [
         ("Progressing", progressing),
         ("Available", progress("Available", available)),
@@ -129,14 +129,14 @@ fn summarize(role: &ReplicaStatus) -> String {
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.
-fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> {
+fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<ConditionDetail> {
     let unresolved = unresolved(desired);
     if !unresolved.is_empty() {
         let roles = unresolved.join(", ");
         let message = format!(
             "DisaggregatedSetRoleScaler could not be created or adopted for roles: {roles}"
         );
-        return Some(Cause::new("ReplicaTargetsUnresolved", message));
+        return Some(ConditionDetail::new("ReplicaTargetsUnresolved", message));
     }
     let roles = list(entries, |entry| {
         let desired = entry.desired_replicas?;
@@ -145,14 +145,14 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> 
         ([total, ready, updated] != [desired; 3])
             .then(|| format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
     })?;
-    Some(Cause::new(
+    Some(ConditionDetail::new(
         "RolloutInProgress",
         format!("Waiting for {roles}"),
     ))
 }
 
 /// Names the roles whose groups have not all been ready for `minReadySeconds`.
-fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<Cause> {
+fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<ConditionDetail> {
     let spec = &snapshot.ds.spec;
     let roles = list(entries, |entry| {
         let role = snapshot.role(&entry.name)?;
@@ -161,27 +161,36 @@ fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<
             .then(|| format!("{available} of {ready} available"))
     })?;
     let message = format!("Waiting for minReadySeconds of {roles}");
-    Some(Cause::new("RolloutInProgress", message))
+    Some(ConditionDetail::new("RolloutInProgress", message))
 }
 
 /// Returns the status and cause of the `MinimumReplicasAvailable` condition.
-fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
+fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
         (available < minimum).then(|| format!("{available} of {minimum}"))
     });
     if let Some(roles) = below {
         let message = format!("Below minimum availability: {roles}");
-        ("False", Cause::new("MinimumReplicasUnavailable", message))
+        (
+            "False",
+            ConditionDetail::new("MinimumReplicasUnavailable", message),
+        )
     } else if entries
         .iter()
         .any(|entry| entry.min_available_replicas.is_none())
     {
         let message = "The desired replica count of a role is unknown";
-        ("Unknown", Cause::new("ReplicaTargetsUnresolved", message))
+        (
+            "Unknown",
+            ConditionDetail::new("ReplicaTargetsUnresolved", message),
+        )
     } else {
         let message = "All roles have minimum availability";
-        ("True", Cause::new("MinimumReplicasAvailable", message))
+        (
+            "True",
+            ConditionDetail::new("MinimumReplicasAvailable", message),
+        )
     }
 }
 
@@ -200,23 +209,26 @@ fn list(
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because
 /// their failure must not be reported for the rollout that fixes it.
-fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
+fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<ConditionDetail> {
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     first_condition(current, kind)
 }
 
-fn first_condition<'a>(mut children: impl Iterator<Item = &'a Child>, kind: &str) -> Option<Cause> {
+fn first_condition<'a>(
+    mut children: impl Iterator<Item = &'a Child>,
+    kind: &str,
+) -> Option<ConditionDetail> {
     children.find_map(|child| {
         let found = find_true(&child.lws.status.conditions, kind)?;
         let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
-        Some(Cause::new(&found.reason, message))
+        Some(ConditionDetail::new(&found.reason, message))
     })
 }
 
 /// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
-fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
+fn assignment(snapshot: &Snapshot) -> Option<(&'static str, ConditionDetail)> {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
     }
@@ -224,10 +236,10 @@ fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
     Some(
         if children.all(|child| !snapshot.has_sub_roles(child) || is_assigned(snapshot, child)) {
             let message = "Every live LWS group has a valid sub-role assignment";
-            ("True", Cause::new("Assigned", message))
+            ("True", ConditionDetail::new("Assigned", message))
         } else {
             let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
-            ("False", Cause::new("AssignmentPending", message))
+            ("False", ConditionDetail::new("AssignmentPending", message))
         },
     )
 }
@@ -254,7 +266,7 @@ fn put(
     conditions: &mut Vec<Condition>,
     kind: &str,
     status: &str,
-    cause: Cause,
+    cause: ConditionDetail,
     generation: i64,
     now: Timestamp,
 ) {
@@ -278,7 +290,7 @@ pub(super) fn scaler_status(
 ) -> DisaggregatedSetRoleScalerStatus {
     let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
     let mut conditions = scaler.status.conditions.clone();
-    let cause = Cause::new("Bound", "Scaler bound to a live DisaggregatedSet role");
+    let cause = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
     let generation = scaler.meta.generation;
     put(&mut conditions, "Ready", "True", cause, generation, now);
     DisaggregatedSetRoleScalerStatus {

@@ -15,7 +15,7 @@ use super::children::Child;
 use super::readiness::Group;
 use super::snapshot::Snapshot;
 use crate::model::availability::until_next;
-use crate::status::progress::{Rollout, time_left};
+use crate::status::progress::{ObservedRollout, time_left};
 
 /// Checks whether a rollout must wait before it relies on a ready group of `child`.
 ///
@@ -66,7 +66,7 @@ pub(super) fn track(
             .map(|child| unsigned(count(child)).min(child.replicas()))
             .fold(0, u32::saturating_add)
     };
-    let rollout = Rollout {
+    let rollout = ObservedRollout {
         target: snapshot.target.revision.clone(),
         replicas: snapshot
             .target_children()

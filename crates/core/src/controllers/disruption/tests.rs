@@ -19,14 +19,14 @@ fn lws(policy: Value) -> Arc<Lws> {
     Arc::new(lws)
 }
 
-fn observe(policy: Value, pdbs: &[Value]) -> Option<Budgets> {
+fn observe(policy: Value, pdbs: &[Value]) -> Option<DisruptionBudgets> {
     let (lws, mut cache) = (lws(policy), Cache::default());
     for pdb in pdbs {
         let mut pdb: PodDisruptionBudget = serde_json::from_value(pdb.clone()).unwrap();
         pdb.metadata.namespace = Some(lws.key().namespace.to_string());
         cache.apply_pdbs(Change::Applied(pdb.into()));
     }
-    Budgets::for_lws(&lws, &cache)
+    DisruptionBudgets::for_lws(&lws, &cache)
 }
 
 /// Reconciles 10 groups, and returns the steps and the reason of the condition.
@@ -134,7 +134,7 @@ fn condition_is_true_only_while_a_pdb_selects_the_leaders() {
 
 #[test]
 fn warns_once_about_an_ignored_policy() {
-    let budgets = Budgets::for_lws(&lws(json!({"minAvailable": "x"})), &Cache::default());
+    let budgets = DisruptionBudgets::for_lws(&lws(json!({"minAvailable": "x"})), &Cache::default());
     let mut conditions = Vec::new();
     for expected in [Some("DisruptionPolicyIgnored"), None] {
         let event = update_condition(budgets.as_ref(), &mut conditions, Timestamp::UNIX_EPOCH);
@@ -196,7 +196,7 @@ fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
     let copy: PodDisruptionBudget = serde_json::from_value(copy).unwrap();
     let mut cache = Cache::default();
     cache.apply_pdbs(Change::Applied(copy.into()));
-    assert_eq!(Budgets::for_lws(&lws(Value::Null), &cache), None);
+    assert_eq!(DisruptionBudgets::for_lws(&lws(Value::Null), &cache), None);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn own_pdb_is_deleted_if_a_users_pdb_selects_one_existing_leader() {
         let labels =
             json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0"});
         cache.apply_pods(Change::Applied(leader("demo-0", labels, true)));
-        let budgets = Budgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
+        let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
         assert_eq!(
             reasons(&budgets.plan(|_| Some(10))),
             expected,
@@ -261,7 +261,7 @@ fn child_of_a_disaggregated_set_has_no_pdb_of_its_own() {
         let spec = json!({"disruptionPolicy": one_at_a_time()});
         let lws =
             demo_with(json!({"metadata": controlled_by(kind, "parent", "parent"), "spec": spec}));
-        let budgets = Budgets::for_lws(&Arc::new(lws), &Cache::default());
+        let budgets = DisruptionBudgets::for_lws(&Arc::new(lws), &Cache::default());
         assert_eq!(budgets.is_some(), expected, "{kind}");
     }
 }

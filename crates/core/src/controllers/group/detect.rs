@@ -15,7 +15,7 @@ use super::worker_uids::WorkerRecord;
 use crate::cache::{Tombstone, leader_name};
 use crate::model::{Lws, Phase, Pod, Restart, Uid};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Cause, CauseEvent, PlanError};
+use crate::plan::{CauseEvent, PlanError, PodFailureCause};
 
 /// A failed pod.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -245,7 +245,7 @@ fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
         || members.iter().any(|pod| pod.phase == Phase::Pending)
 }
 
-impl Cause {
+impl PodFailureCause {
     /// Describes a failure for events and logs.
     pub(super) fn from_failure(failed: &PodFailure<'_>) -> Self {
         let pod = failed.pod;

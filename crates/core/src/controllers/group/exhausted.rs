@@ -13,7 +13,7 @@ use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet};
 use crate::plan::events::Action;
-use crate::plan::{Cause, PlanError, Reason, Step};
+use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
 /// The next action on an exhausted group.
 ///
@@ -80,7 +80,7 @@ pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed.
-pub(super) fn stop(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
+pub(super) fn stop(group: &Group<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
     steps.extend(

@@ -16,7 +16,9 @@ use super::timers::Timers;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Cause, CauseEvent, Intent, OnError, Propagation, Reason, Requirement, Step};
+use crate::plan::{
+    CauseEvent, Intent, OnError, PodFailureCause, Propagation, Reason, Requirement, Step,
+};
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 
@@ -34,8 +36,8 @@ impl<'a> LostPod<'a> {
         Some(Self { pod, node })
     }
 
-    pub(super) fn cause(self) -> Cause {
-        Cause {
+    pub(super) fn cause(self) -> PodFailureCause {
+        PodFailureCause {
             pod: self.pod.key().name.clone(),
             node: self.pod.node.clone(),
             event: CauseEvent::Disrupted("NodeLost".into()),

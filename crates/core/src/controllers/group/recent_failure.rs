@@ -11,7 +11,7 @@ use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::Verdict;
 use crate::model::recent_failures::truncate;
-use crate::plan::{Cause, CauseEvent};
+use crate::plan::{CauseEvent, PodFailureCause};
 
 /// Returns the status entry for the failure that causes the group to be recreated or stopped, if
 /// there is one. A failure that several reconciles report has the same time in each.
@@ -32,7 +32,7 @@ pub(super) fn entry(
     if (leader.meta.is_terminating() || leader.is_terminal())
         && let Some(time) = leader.conditions.disrupted_at()
     {
-        let cause = Cause::from_failure(&PodFailure::new(leader, FailureKind::Deleted));
+        let cause = PodFailureCause::from_failure(&PodFailure::new(leader, FailureKind::Deleted));
         return Some(describe(&group, &cause, time));
     }
     // The reconcile that started the backoff has reported the failure.
@@ -53,7 +53,7 @@ pub(super) fn entry(
     Some(describe(&group, &cause, now))
 }
 
-fn describe(group: &Group<'_>, cause: &Cause, observed: Timestamp) -> RecentFailure {
+fn describe(group: &Group<'_>, cause: &PodFailureCause, observed: Timestamp) -> RecentFailure {
     let text = |text: &str| match truncate(text) {
         "" => None,
         text => Some(text.to_owned()),

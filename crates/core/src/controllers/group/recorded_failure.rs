@@ -12,7 +12,7 @@ use super::detect::{FailureKind, PodFailure};
 use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Cause, Intent, Reason, Step, Subresource};
+use crate::plan::{Intent, PodFailureCause, Reason, Step, Subresource};
 
 /// The content of the leader's `group-failure` annotation: a failure, and the action that
 /// `failurePolicy` selected for it.
@@ -25,7 +25,7 @@ pub(super) struct RecordedFailure {
     leader: String,
     pub time: Time,
     pub action: FailureAction,
-    pub cause: Cause,
+    pub cause: PodFailureCause,
 }
 
 impl RecordedFailure {
@@ -57,7 +57,7 @@ pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp) 
         leader: group.leader.meta.uid.as_str().to_owned(),
         time: Time(now),
         action: failed.action,
-        cause: Cause::from_failure(failed),
+        cause: PodFailureCause::from_failure(failed),
     });
     let body =
         MetadataPatch::annotation(annotation::GROUP_FAILURE, Some(record.to_string())).body();

@@ -10,7 +10,7 @@ use super::recorded_failure::RecordedFailure;
 use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Cause, CauseEvent, Intent, OnError, Propagation, Reason, Step};
+use crate::plan::{CauseEvent, Intent, OnError, PodFailureCause, Propagation, Reason, Step};
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
 pub(super) enum Recreation<'a> {
@@ -26,7 +26,7 @@ pub(super) enum Recreation<'a> {
 
 impl Recreation<'_> {
     /// Returns the pod failure behind the recreation, if there is one.
-    pub(super) fn cause(&self, group: &Group<'_>) -> Option<Cause> {
+    pub(super) fn cause(&self, group: &Group<'_>) -> Option<PodFailureCause> {
         match self {
             Self::LeaderTerminated => Some(terminal_cause(group)),
             Self::NodeLost(lost) => Some(lost.cause()),
@@ -59,12 +59,16 @@ impl Recreation<'_> {
     }
 }
 
-fn terminal_cause(group: &Group<'_>) -> Cause {
-    Cause::from_failure(&PodFailure::new(group.leader, FailureKind::Terminal))
+fn terminal_cause(group: &Group<'_>) -> PodFailureCause {
+    PodFailureCause::from_failure(&PodFailure::new(group.leader, FailureKind::Terminal))
 }
 
 /// Recreates a group in which a pod failed.
-pub(super) fn after_failure(group: &Group<'_>, cause: Cause, reason: Reason) -> Vec<Step> {
+pub(super) fn after_failure(
+    group: &Group<'_>,
+    cause: PodFailureCause,
+    reason: Reason,
+) -> Vec<Step> {
     // The note says "Worker pod" even for a failed leader, as in the upstream Go controller,
     // because users match on that text.
     let note = format!(
@@ -86,7 +90,7 @@ pub(super) fn delete_group(
     group: &Group<'_>,
     reason: Reason,
     event: Event,
-    cause: Option<Cause>,
+    cause: Option<PodFailureCause>,
 ) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut leader_grace_period = None;

@@ -16,19 +16,19 @@ use crate::model::Kind;
 use crate::model::restart_counts::RestartCounts;
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Cause, PlanError, Reason, Step};
+use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
 /// The response to a pod failure.
 pub(super) enum Response {
     /// The group is recreated now.
     Recreate {
-        cause: Cause,
+        cause: PodFailureCause,
         /// The restart counts including this restart, unless they stay as they are.
         counts: Option<RestartCounts>,
     },
     /// The group is too young, and is marked for recreation after `wait`.
     StartBackoff {
-        cause: Cause,
+        cause: PodFailureCause,
         /// How often the group has been recreated.
         restarts: i32,
         wait: Duration,
@@ -36,9 +36,9 @@ pub(super) enum Response {
     /// The group is already marked, and its backoff has not ended.
     ContinueBackoff,
     /// A `FailGroup` rule matched, so the group becomes exhausted.
-    StopByRule(Cause),
+    StopByRule(PodFailureCause),
     /// No restart is left, so the group becomes exhausted.
-    StopByBudget(Cause),
+    StopByBudget(PodFailureCause),
     /// The stored restart counts are malformed.
     InvalidCounts(PlanError),
 }
@@ -46,7 +46,7 @@ pub(super) enum Response {
 /// Applies the action of the failure policy, the restart budget and the backoff, in that order.
 pub(super) fn choose(
     group: &Group<'_>,
-    cause: Cause,
+    cause: PodFailureCause,
     action: FailureAction,
     timers: &mut Timers,
 ) -> Response {
@@ -114,7 +114,7 @@ pub(super) fn store_counts(group: &Group<'_>, counts: &RestartCounts) -> Step {
 /// replaced or the manager restarts during the backoff.
 pub(super) fn start_backoff(
     group: &Group<'_>,
-    cause: Cause,
+    cause: PodFailureCause,
     restarts: i32,
     wait: Duration,
     now: Timestamp,

@@ -17,7 +17,7 @@ use super::timers::Timers;
 use super::{deadlines, node_loss};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid};
-use crate::plan::{Cause, PlanError};
+use crate::plan::{PlanError, PodFailureCause};
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -203,7 +203,7 @@ fn assess_failure<'a>(
     if group.policy().is_some() && failure.kind != FailureKind::RecreatePending {
         return Verdict::Record(group, failure).handling(handled_tombstones);
     }
-    let cause = Cause::from_failure(&failure);
+    let cause = PodFailureCause::from_failure(&failure);
     let response = respond::choose(&group, cause, failure.action, timers);
     // After an error, the tombstone is the only evidence that the next attempt has.
     if !matches!(response, Response::InvalidCounts(_)) {

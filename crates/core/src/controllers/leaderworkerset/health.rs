@@ -15,7 +15,8 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::exceeds_quota;
 use crate::plan::{FailedWrite, Purpose};
 use crate::status::conditions::{
-    Cause, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
+    ConditionDetail, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
+    set_or_remove,
 };
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
@@ -103,7 +104,7 @@ pub(super) fn diagnose(
     let other_failure = snapshot.create_failure.as_ref();
     summary.failure = match failed_writes.first() {
         Some(write) => Some(stable_cause(&snapshot.lws, write)),
-        None => other_failure.map(|failure| Cause::new("FailedCreate", &failure.message)),
+        None => other_failure.map(|failure| ConditionDetail::new("FailedCreate", &failure.message)),
     };
     summary.exceeds_quota = failed_writes
         .iter()
@@ -128,7 +129,7 @@ pub(super) fn diagnose(
 /// Describes a failed write, keeping the stored message if it names that write already. A status
 /// write triggers a reconcile, so an error that differs on every attempt would otherwise bypass the
 /// backoff. The comparison chooses only the text: any other stored message is replaced once.
-fn stable_cause(lws: &Lws, write: &FailedWrite) -> Cause {
+fn stable_cause(lws: &Lws, write: &FailedWrite) -> ConditionDetail {
     let prefix = format!("{}: ", write.event.note);
     let message = match find_true(&lws.status.conditions, REPLICA_FAILURE) {
         Some(stored)
@@ -139,11 +140,11 @@ fn stable_cause(lws: &Lws, write: &FailedWrite) -> Cause {
         }
         _ => prefix + &write.error,
     };
-    Cause::new(write.event.reason, message)
+    ConditionDetail::new(write.event.reason, message)
 }
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
-fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Cause> {
+fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
     let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
     let serving = snapshot
         .leaders
@@ -162,7 +163,7 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Ca
         index.is_some_and(|index| index < desired && (is_updated || index < partition))
     })?;
     let name = &leader.key().name;
-    Some(Cause::new(
+    Some(ConditionDetail::new(
         EXHAUSTED,
         format!("The group of {name} has exhausted its restart budget"),
     ))
@@ -177,7 +178,7 @@ pub(super) fn set_conditions(
 ) {
     let quota = if summary.exceeds_quota {
         let message = "A ResourceQuota rejects a pod or another object of the set";
-        Some(Cause::new(QUOTA_EXCEEDED, message))
+        Some(ConditionDetail::new(QUOTA_EXCEEDED, message))
     } else {
         None
     };
@@ -192,7 +193,7 @@ pub(super) fn set_conditions(
 }
 
 /// Returns the cause of `Reconciling`, or `None` if the set is stalled or available.
-fn reconciling(summary: &StatusSummary) -> Option<Cause> {
+fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
         return None;
@@ -207,7 +208,7 @@ fn reconciling(summary: &StatusSummary) -> Option<Cause> {
     if summary.available < ready {
         counts.push_str(&format!(", {} available", summary.available));
     }
-    Some(Cause::new(activity.reason, counts))
+    Some(ConditionDetail::new(activity.reason, counts))
 }
 
 /// Repeats a new failure to create pods as an event of the LeaderWorkerSet.

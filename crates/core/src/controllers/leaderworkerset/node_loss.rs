@@ -13,7 +13,7 @@ use lws_api::names::label;
 use crate::cache::Cache;
 use crate::model::{Lws, Pod};
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{Cause, NODE_LOST, find_true, set_or_remove};
+use crate::status::conditions::{ConditionDetail, NODE_LOST, find_true, set_or_remove};
 
 /// The number of nodes that a message names.
 const MAX_NAMED_NODES: usize = 3;
@@ -72,7 +72,7 @@ impl NodeLoss {
         event
     }
 
-    fn cause(&self, lws: &Lws) -> Cause {
+    fn cause(&self, lws: &Lws) -> ConditionDetail {
         let named = self.nodes.iter().take(MAX_NAMED_NODES);
         let mut nodes = Vec::from_iter(named.map(|name| &**name)).join(", ");
         if self.nodes.len() > MAX_NAMED_NODES {
@@ -82,7 +82,7 @@ impl NodeLoss {
         if self.is_cluster_wide {
             let remedy = "Most nodes of the cluster are not ready, so no group is replaced. Check \
                           the network and the control plane";
-            return Cause::new("MostNodesLost", format!("{problem} {remedy}"));
+            return ConditionDetail::new("MostNodesLost", format!("{problem} {remedy}"));
         }
         let policy = lws
             .spec
@@ -100,7 +100,7 @@ impl NodeLoss {
         };
         let remedy = "Once a machine is powered off, delete its Node or taint it with \
                       node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
-        Cause::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
+        ConditionDetail::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
     }
 }
 

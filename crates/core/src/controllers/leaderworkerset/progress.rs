@@ -11,7 +11,7 @@ use super::ordinal::OrdinalStatusInput;
 use super::plan::{GroupStatusInput, StatusInput};
 use super::snapshot::Snapshot;
 use super::status_builder::StatusSummary;
-use crate::status::progress::Rollout;
+use crate::status::progress::ObservedRollout;
 
 /// Returns the next `status.rolloutProgress`.
 pub(super) fn track(
@@ -31,7 +31,7 @@ pub(super) fn track(
 
 /// Describes the rollout of the groups at or above the partition in the spec. Changing that
 /// partition counts as a new rollout.
-fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) -> Rollout {
+fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) -> ObservedRollout {
     let (partition, desired) = (input.limits.user_partition, input.limits.desired_replicas);
     let sts = snapshot.leader_sts.as_ref();
     let replicas = sts
@@ -42,7 +42,7 @@ fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) 
         count(groups.filter(|group| (partition..end).contains(&group.index) && matches(group)))
     };
     let is_done = |group: &Group| group.is_updated && group.is_available;
-    Rollout {
+    ObservedRollout {
         target: format!("{revision_key}/{partition}"),
         replicas,
         outdated: count_below(desired, |group| !group.has_updated_leader),
@@ -59,7 +59,7 @@ fn hash(
     summary: &StatusSummary,
     revision_key: &str,
     now: Timestamp,
-) -> Rollout {
+) -> ObservedRollout {
     let waiting = snapshot.availability.waiting(now);
     let (new, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
@@ -74,7 +74,7 @@ fn hash(
     let old = count(old.iter());
     let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);
     let superseded = reported_old.saturating_sub(old);
-    Rollout {
+    ObservedRollout {
         target: revision_key.to_owned(),
         replicas: summary.desired,
         outdated: old.max(reported_old),

@@ -14,7 +14,7 @@ pub(super) struct WriteResults<'a> {
     /// The resource version of the LeaderWorkerSet after the patch of its restart counts.
     pub lws_version: Option<&'a str>,
     pub workload: WorkloadResult<'a>,
-    pub dry_run: template_check::Verdict,
+    pub dry_run: template_check::DryRunResult,
     pub gang_prerequisites: Prerequisites,
     /// The blocked and failed writes that count as a `ReplicaFailure`: those with a failure event.
     /// Gang scheduling has a condition of its own.
@@ -72,7 +72,7 @@ impl<'a> WriteResults<'a> {
             succeeded: plan.errors.is_empty() && outcome.is_complete(),
             lws_version,
             workload,
-            dry_run: template_check::Verdict::new(&plan.steps, outcome),
+            dry_run: template_check::DryRunResult::new(&plan.steps, outcome),
             gang_prerequisites: Prerequisites::new(&plan.steps, outcome),
             failed_writes,
         }

@@ -15,7 +15,7 @@ use super::leader_workload::Applied;
 use super::node_loss::NodeLoss;
 use super::scheduling::GangSnapshot;
 use crate::cache::Cache;
-use crate::controllers::disruption::Budgets;
+use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{
     Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
 };
@@ -48,7 +48,7 @@ pub struct Snapshot {
     /// Candidates for adoption.
     pub orphans: Orphans,
     /// The state of `disruptionPolicy`, if the LWS has or needs a PodDisruptionBudget.
-    pub budgets: Option<Budgets>,
+    pub budgets: Option<DisruptionBudgets>,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
@@ -104,7 +104,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
-        budgets: Budgets::for_lws(&lws, cache),
+        budgets: DisruptionBudgets::for_lws(&lws, cache),
         orphans: Orphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         leaders,

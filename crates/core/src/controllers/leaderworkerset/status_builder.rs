@@ -16,7 +16,7 @@ use super::rollout::RolloutLimits;
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
 use crate::resources::int32;
-use crate::status::conditions::{Cause, put, set_or_remove};
+use crate::status::conditions::{ConditionDetail, put, set_or_remove};
 use crate::status::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
@@ -201,7 +201,7 @@ fn set_unschedulable(
 ) -> Option<Event> {
     let message = format!("The leader pods of {count} group(s) cannot be scheduled");
     let is_new = conditions.iter().all(|stored| stored.message != message);
-    let cause = Cause::new(UNSCHEDULABLE, &message);
+    let cause = ConditionDetail::new(UNSCHEDULABLE, &message);
     set_or_remove(
         conditions,
         PROGRESSING.kind,
@@ -256,20 +256,20 @@ pub(super) struct StatusSummary {
     /// Leaders that the scheduler cannot place, surge groups included.
     pub unschedulable: usize,
     /// The reason that a child cannot be created or updated.
-    pub failure: Option<Cause>,
+    pub failure: Option<ConditionDetail>,
     /// A ResourceQuota rejects a pod or another child.
     pub exceeds_quota: bool,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.
-    pub stalled: Option<Cause>,
+    pub stalled: Option<ConditionDetail>,
     /// The next `status.rolloutProgress`.
     pub progress: Option<RolloutProgress>,
 }
 
 impl StatusSummary {
     /// Returns the cause to report if the rollout has exceeded its progress deadline.
-    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<Cause> {
+    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
         exceeded(
             self.progress.as_ref(),
             lws.spec.progress_deadline_seconds,

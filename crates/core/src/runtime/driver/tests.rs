@@ -7,7 +7,7 @@ use crate::controllers::disaggregatedset::tests::fixture::nginx;
 use crate::controllers::leaderworkerset::tests::fixture::demo_with;
 use crate::model::Lws;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Written};
-use crate::runtime::{Action, Reconcile};
+use crate::runtime::{NextAction, Reconcile};
 
 const LWS: Controller = Controller::LeaderWorkerSet;
 
@@ -137,13 +137,13 @@ fn key_is_resynced_unless_it_requeues_earlier() {
 #[test]
 fn conflict_skips_the_status() {
     let mut reconcile = plan(&standby(), LWS, &key());
-    assert!(matches!(reconcile.next_action(), Action::Send(_)));
+    assert!(matches!(reconcile.next_action(), NextAction::Send(_)));
     reconcile.executor.handle_response(Err(Failure {
         kind: ErrorKind::Conflict,
         message: String::new(),
         retry_after: None,
     }));
-    assert_eq!(reconcile.next_action(), Action::Finish);
+    assert_eq!(reconcile.next_action(), NextAction::Finish);
 }
 
 /// The runtime remembers the last apply of the leader StatefulSet, to skip an identical one.

@@ -1,6 +1,6 @@
 //! The replica under test is `me`. A fraction such as `0.0` is the random number for jitter.
 
-use super::Decision::{Acquire, Lost, Read, Renew, Wait};
+use super::ElectionAction::{Acquire, Lost, Read, Renew, Wait};
 use super::*;
 
 const fn secs(seconds: u64) -> Duration {

@@ -8,8 +8,8 @@ use super::drift::compare_template;
 use super::templates::{Sizes, templates};
 use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
 use crate::scheduling::{
-    DesiredPodGroup, PodGroupScope, SchedulingError, Template, TemplateSource, pod_group_name,
-    worker_annotation,
+    DesiredPodGroup, DesiredTemplate, PodGroupScope, SchedulingError, TemplateSource,
+    pod_group_name, worker_annotation,
 };
 
 /// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
@@ -18,7 +18,7 @@ pub(crate) fn lws_pod_group<'a>(
     lws: &'a Lws,
     source: TemplateSource<'a>,
     level: Level,
-    templates: &[Template],
+    templates: &[DesiredTemplate],
 ) -> Option<DesiredPodGroup<'a>> {
     if level != Level::Set || lws.spec.replicas() <= 0 {
         return None;

@@ -1,7 +1,7 @@
 //! Compares existing and desired scheduling settings, of which only `minCount` is mutable.
 
-use crate::model::{Disruption, PodGroupSettings, Policy, Workload};
-use crate::scheduling::{SchedulingError, SchedulingReason, Template};
+use crate::model::{Disruption, PodGroupPolicy, PodGroupSettings, Workload};
+use crate::scheduling::{DesiredTemplate, SchedulingError, SchedulingReason};
 
 /// A difference that a patch can resolve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(super) fn compare(
     }
     match (stored.policy, desired.policy) {
         (stored, desired) if stored == desired => Ok(Difference::None),
-        (Policy::Gang { .. }, Policy::Gang { .. }) => Ok(Difference::MinCount),
+        (PodGroupPolicy::Gang { .. }, PodGroupPolicy::Gang { .. }) => Ok(Difference::MinCount),
         _ => Err(drift_error(object)),
     }
 }
@@ -51,7 +51,7 @@ pub(super) fn compare(
 /// Compares the Workload's template of the same name with `desired`. Fails if there is none.
 pub(super) fn compare_template(
     workload: &Workload,
-    desired: &Template,
+    desired: &DesiredTemplate,
 ) -> Result<Difference, SchedulingError> {
     let object = format!("Workload {}", workload.key().name);
     let stored = workload.template(desired.name);

@@ -11,7 +11,7 @@ use lws_api::scheduling::Scheduling;
 
 use super::desired::{group_pod_groups, lws_pod_group};
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
-use super::templates::{Template, sizes, templates};
+use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
 use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet};
@@ -125,7 +125,7 @@ fn ensure_lws_pod_group(
     input: &LwsInput<'_>,
     source: TemplateSource<'_>,
     level: Level,
-    templates: &[Template],
+    templates: &[DesiredTemplate],
     out: &mut LwsGangPlan,
 ) -> Result<(), SchedulingError> {
     if let Some(desired) = lws_pod_group(input.lws, source, level, templates) {

@@ -7,14 +7,15 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::model::{
-    Disruption, Kind, Lws, Meta, ObjectKey, PodGroupSettings, Policy, StoredTemplate, Workload,
+    Disruption, Kind, Lws, Meta, ObjectKey, PodGroupPolicy, PodGroupSettings, StoredTemplate,
+    Workload,
 };
 use crate::plan::ownership::controller_reference;
 use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
-use crate::scheduling::{DesiredPodGroup, Template};
+use crate::scheduling::{DesiredPodGroup, DesiredTemplate};
 
 /// Builds the Workload of a LeaderWorkerSet.
-pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
+pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[DesiredTemplate]) -> Value {
     let templates = templates
         .iter()
         .map(|template| pod_group_template(template.name, &template.settings));
@@ -41,7 +42,7 @@ pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
 /// repeats their other fields, because a merge patch replaces the whole list.
 pub(super) fn workload_policy_patch(
     stored: &Workload,
-    policy: impl Fn(&StoredTemplate) -> Policy,
+    policy: impl Fn(&StoredTemplate) -> PodGroupPolicy,
 ) -> api::WorkloadSpec {
     let templates = stored
         .templates
@@ -85,7 +86,7 @@ pub(crate) fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
 }
 
 /// Builds the `spec` of a merge patch that changes the policy of a PodGroup.
-pub(super) fn pod_group_policy_patch(policy: Policy) -> api::PodGroupSpec {
+pub(super) fn pod_group_policy_patch(policy: PodGroupPolicy) -> api::PodGroupSpec {
     api::PodGroupSpec {
         scheduling_policy: scheduling_policy(policy),
         ..Default::default()
@@ -141,13 +142,13 @@ fn pod_group_template(name: &str, settings: &PodGroupSettings) -> api::PodGroupT
     }
 }
 
-fn scheduling_policy(policy: Policy) -> api::PodGroupSchedulingPolicy {
+fn scheduling_policy(policy: PodGroupPolicy) -> api::PodGroupSchedulingPolicy {
     match policy {
-        Policy::Basic => api::PodGroupSchedulingPolicy {
+        PodGroupPolicy::Basic => api::PodGroupSchedulingPolicy {
             basic: Some(api::BasicSchedulingPolicy(json!({}))),
             gang: None,
         },
-        Policy::Gang { min_count } => api::PodGroupSchedulingPolicy {
+        PodGroupPolicy::Gang { min_count } => api::PodGroupSchedulingPolicy {
             basic: None,
             gang: Some(api::GangSchedulingPolicy {
                 min_count: int32(min_count),

@@ -7,13 +7,13 @@ use lws_api::scheduling::{
 };
 
 use super::min_count::lws_min_count;
-use crate::model::{Claim, Disruption, Level, PodGroupSettings, Policy};
+use crate::model::{Claim, Disruption, Level, PodGroupPolicy, PodGroupSettings};
 use crate::resources::group_size;
 use crate::scheduling::SchedulingError;
 
 /// A desired PodGroup template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template {
+pub struct DesiredTemplate {
     /// The name within the Workload: `lws`, `replica`, `leader` or `worker`.
     pub name: &'static str,
     /// The scheduling settings.
@@ -42,7 +42,7 @@ pub(crate) fn templates(
     spec: &LeaderWorkerSetSpec,
     scheduling: &Scheduling,
     sizes: Sizes,
-) -> Result<(Level, Vec<Template>), SchedulingError> {
+) -> Result<(Level, Vec<DesiredTemplate>), SchedulingError> {
     let level = Level::from_spec(scheduling).ok_or_else(SchedulingError::ambiguous_level)?;
     let replica = scheduling.replica.clone().unwrap_or_default();
     let class = spec
@@ -50,7 +50,7 @@ pub(crate) fn templates(
         .leader_template()
         .priority_class_name()
         .unwrap_or_default();
-    let template = |name, policy, constraints: &Option<_>, mode: &Option<_>| Template {
+    let template = |name, policy, constraints: &Option<_>, mode: &Option<_>| DesiredTemplate {
         name,
         settings: PodGroupSettings {
             policy,
@@ -106,13 +106,13 @@ pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usi
     }
 }
 
-fn gang(is_gang: bool, min_count: u32) -> Policy {
+fn gang(is_gang: bool, min_count: u32) -> PodGroupPolicy {
     if is_gang {
-        Policy::Gang {
+        PodGroupPolicy::Gang {
             min_count: min_count.max(1),
         }
     } else {
-        Policy::Basic
+        PodGroupPolicy::Basic
     }
 }
 
@@ -120,14 +120,14 @@ fn set_or_group_policy(
     policy: Option<&CompositePolicy>,
     is_gang_by_default: bool,
     count: u32,
-) -> Policy {
+) -> PodGroupPolicy {
     let is_gang = policy.map_or(is_gang_by_default, |policy| policy.gang.is_some());
     gang(is_gang, count)
 }
 
 /// Returns the policy of a role, which is the leader or the workers. An explicit `minCount` is
 /// ignored, because validation requires it to equal the role's pod count.
-fn role_policy(policy: Option<&LeafPolicy>, count: u32) -> Policy {
+fn role_policy(policy: Option<&LeafPolicy>, count: u32) -> PodGroupPolicy {
     gang(policy.is_some_and(|config| config.gang.is_some()), count)
 }
 

@@ -14,7 +14,7 @@ use super::min_count::lws_min_count;
 use super::templates::{Sizes, templates};
 use super::{pod_groups, workload};
 use crate::model::fixture::leader;
-use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupSettings, Policy, Workload};
+use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupPolicy, PodGroupSettings, Workload};
 use crate::plan::Intent;
 use crate::plan::ownership::Ownership;
 use crate::resources::tests::demo_with;
@@ -33,7 +33,7 @@ fn scheduling(value: Value) -> Scheduling {
 }
 
 /// Builds the templates for 2 groups of 3 pods.
-fn templates_for(value: Value) -> Vec<Template> {
+fn templates_for(value: Value) -> Vec<DesiredTemplate> {
     let sizes = Sizes { lws: 6, group: 3 };
     templates(&lws_with(json!({})).spec, &scheduling(value), sizes)
         .unwrap()
@@ -138,17 +138,17 @@ fn min_count_is_reachable_with_mixed_group_sizes() {
 
 #[test]
 fn each_level_has_its_templates_and_default_policy() {
-    let gang = |min_count| Policy::Gang { min_count };
+    let gang = |min_count| PodGroupPolicy::Gang { min_count };
     for (requested, expected) in [
         (json!({}), vec![("replica", gang(3))]),
         (json!({"replica": {}}), vec![("replica", gang(3))]),
         (
             json!({"replica": {"schedulingPolicy": {"basic": {}}}}),
-            vec![("replica", Policy::Basic)],
+            vec![("replica", PodGroupPolicy::Basic)],
         ),
         (
             json!({"schedulingConstraints": {"topology": [{"key": "rack"}]}}),
-            vec![("lws", Policy::Basic)],
+            vec![("lws", PodGroupPolicy::Basic)],
         ),
         (
             json!({"schedulingPolicy": {"gang": {}}}),
@@ -156,11 +156,11 @@ fn each_level_has_its_templates_and_default_policy() {
         ),
         (
             json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}}),
-            vec![("leader", Policy::Basic), ("worker", gang(2))],
+            vec![("leader", PodGroupPolicy::Basic), ("worker", gang(2))],
         ),
         (
             json!({"replica": {"leader": {"schedulingPolicy": {"gang": {"minCount": 1}}}}}),
-            vec![("leader", gang(1)), ("worker", Policy::Basic)],
+            vec![("leader", gang(1)), ("worker", PodGroupPolicy::Basic)],
         ),
     ] {
         let actual: Vec<_> = templates_for(requested.clone())

@@ -11,7 +11,7 @@ use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::string_map;
 use crate::scheduling::native::resources as build;
-use crate::scheduling::{SchedulingError, SchedulingReason, Template, workload_name};
+use crate::scheduling::{DesiredTemplate, SchedulingError, SchedulingReason, workload_name};
 
 /// The result of looking up the Workload.
 #[derive(Clone, Debug, PartialEq)]
@@ -75,7 +75,7 @@ fn display_name(key: &ObjectKey) -> String {
 pub(crate) fn ensure(
     lws: &Lws,
     found: &WorkloadLookup<'_>,
-    templates: &[Template],
+    templates: &[DesiredTemplate],
 ) -> Result<Option<Step>, SchedulingError> {
     match found {
         WorkloadLookup::Missing(key) => Ok(Some(create(lws, key, templates))),
@@ -83,7 +83,7 @@ pub(crate) fn ensure(
     }
 }
 
-fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
+fn create(lws: &Lws, key: &ObjectKey, templates: &[DesiredTemplate]) -> Step {
     let foreign = format!(
         "{} exists and is not controlled by LeaderWorkerSet {}",
         display_name(key),
@@ -102,7 +102,7 @@ fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
 fn update(
     lws: &Lws,
     stored: &Workload,
-    desired: &[Template],
+    desired: &[DesiredTemplate],
 ) -> Result<Option<Step>, SchedulingError> {
     let object = display_name(stored.key());
     if stored.meta.is_terminating() {

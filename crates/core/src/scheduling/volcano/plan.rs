@@ -6,7 +6,7 @@ use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
 use super::resources::volcano_group;
-use super::{DesiredPodGroup, Owner, check, check_existing, create, is_member, name, name_for};
+use super::{DesiredVolcanoGroup, Owner, check, check_existing, create, is_member, name, name_for};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::Purpose;
 use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
@@ -82,7 +82,7 @@ fn ensure_pod_groups(
             }
             None => match (ordinals.spec_at)(expected.revision) {
                 Ok(spec) => {
-                    let pod_group = DesiredPodGroup {
+                    let pod_group = DesiredVolcanoGroup {
                         lws,
                         spec: spec.as_ref().unwrap_or(&lws.spec),
                         name: &name,
@@ -171,7 +171,7 @@ pub(crate) fn plan_group(
             out.blocked = Some(SchedulingError::pod_group_missing(name))
         }
         None => {
-            let pod_group = DesiredPodGroup {
+            let pod_group = DesiredVolcanoGroup {
                 lws,
                 spec,
                 name,

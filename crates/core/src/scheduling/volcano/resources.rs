@@ -5,7 +5,7 @@ use lws_api::names::{annotation, label};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{DesiredPodGroup, Owner, is_member};
+use super::{DesiredVolcanoGroup, Owner, is_member};
 use crate::model::Kind;
 use crate::resources::requests::Requests;
 use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
@@ -21,7 +21,7 @@ struct PodGroupSpec<'a> {
 }
 
 /// Builds the PodGroup. It inherits the queue and the Volcano annotations of the LeaderWorkerSet.
-pub(super) fn volcano_group(input: &DesiredPodGroup<'_>) -> Value {
+pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
     let lws = input.lws;
     let (owner_kind, owner, is_gang) = match input.owner {
         // A leader created before Volcano was enabled does not reference the PodGroup, so a full
@@ -93,7 +93,7 @@ mod tests {
         leader.meta.key = lws.key().sibling("lws-1");
         leader.meta.uid = "leader".into();
         leader.meta.annotations = CompactMap::all(Some(&annotations));
-        volcano_group(&DesiredPodGroup {
+        volcano_group(&DesiredVolcanoGroup {
             lws,
             spec: &lws.spec,
             name: "lws-1-dd6699c7c",

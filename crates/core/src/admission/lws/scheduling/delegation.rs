@@ -4,12 +4,12 @@
 use lws_api::names::annotation::{GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP};
 
 use crate::admission::lws::view::{LwsView, annotation_path};
-use crate::admission::object::Metadata;
+use crate::admission::object::SubmittedMetadata;
 use crate::model::{ErrorList, Level};
 
 const KEYS: [&str; 2] = [GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP];
 
-pub(super) fn check(metadata: &Metadata, level: Option<Level>, errors: &mut ErrorList) {
+pub(super) fn check(metadata: &SubmittedMetadata, level: Option<Level>, errors: &mut ErrorList) {
     let [template, parent] = KEYS.map(|key| metadata.annotation(key));
     let [template_path, parent_path] = &KEYS.map(annotation_path);
     if parent.is_some() && template.is_none() {
@@ -31,7 +31,11 @@ pub(super) fn check(metadata: &Metadata, level: Option<Level>, errors: &mut Erro
     }
 }
 
-pub(super) fn check_update(new: &Metadata, old: &Metadata, errors: &mut ErrorList) {
+pub(super) fn check_update(
+    new: &SubmittedMetadata,
+    old: &SubmittedMetadata,
+    errors: &mut ErrorList,
+) {
     for key in KEYS {
         if new.annotation(key) != old.annotation(key) {
             errors.forbidden(
@@ -44,7 +48,11 @@ pub(super) fn check_update(new: &Metadata, old: &Metadata, errors: &mut ErrorLis
 
 /// Denies replacing the controller whose Workload is used. Removing the reference stays allowed,
 /// because the garbage collector must do so to finish an orphaning deletion.
-pub(in crate::admission) fn check_owner(new: &Metadata, old: &LwsView<'_>, errors: &mut ErrorList) {
+pub(in crate::admission) fn check_owner(
+    new: &SubmittedMetadata,
+    old: &LwsView<'_>,
+    errors: &mut ErrorList,
+) {
     let is_delegated =
         old.spec.scheduling.is_some() && old.metadata.annotation(GROUP_TEMPLATE_NAME).is_some();
     let owners = new.controllers().zip(old.metadata.controllers()).next();

@@ -13,7 +13,7 @@ use crate::model::{ErrorList, Level};
 
 /// The pods that one PodGroup covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(super) enum CoveredPods {
     Lws,
     Group,
     Leader,
@@ -23,14 +23,14 @@ pub(super) enum Scope {
 /// A `schedulingPolicy` of any level.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Policy {
+enum ConfiguredPolicy {
     /// The policy of the whole LeaderWorkerSet or of each group.
     SetOrGroup(CompositePolicy),
     /// The policy of the leader or of the workers.
     LeaderOrWorkers(LeafPolicy),
 }
 
-impl Policy {
+impl ConfiguredPolicy {
     /// Returns whether `basic` and `gang` are set.
     fn variants(&self) -> [bool; 2] {
         match self {
@@ -43,8 +43,8 @@ impl Policy {
 /// The part of `spec.scheduling` that configures one PodGroup template.
 #[derive(Debug)]
 pub(super) struct PodGroupConfig {
-    pub scope: Scope,
-    policy: Option<Policy>,
+    pub scope: CoveredPods,
+    policy: Option<ConfiguredPolicy>,
     constraints: Option<SchedulingConstraints>,
     disruption_mode: Option<DisruptionMode>,
     claims: Vec<SharedResourceClaim>,
@@ -58,44 +58,55 @@ impl PodGroupConfig {
         let replica = scheduling.replica.unwrap_or_default();
         let role = |scope, role: RoleScheduling| Self {
             scope,
-            policy: role.scheduling_policy.map(Policy::LeaderOrWorkers),
+            policy: role
+                .scheduling_policy
+                .map(ConfiguredPolicy::LeaderOrWorkers),
             constraints: role.scheduling_constraints,
             disruption_mode: role.disruption_mode,
             claims: role.resource_claims.unwrap_or_default(),
         };
         match level {
             Level::Set => vec![Self {
-                scope: Scope::Lws,
-                policy: scheduling.scheduling_policy.map(Policy::SetOrGroup),
+                scope: CoveredPods::Lws,
+                policy: scheduling
+                    .scheduling_policy
+                    .map(ConfiguredPolicy::SetOrGroup),
                 constraints: scheduling.scheduling_constraints,
                 disruption_mode: scheduling.disruption_mode,
                 claims: Vec::new(),
             }],
             Level::Replica => vec![Self {
-                scope: Scope::Group,
-                policy: replica.scheduling_policy.map(Policy::SetOrGroup),
+                scope: CoveredPods::Group,
+                policy: replica.scheduling_policy.map(ConfiguredPolicy::SetOrGroup),
                 constraints: replica.scheduling_constraints,
                 disruption_mode: replica.disruption_mode,
                 claims: Vec::new(),
             }],
             Level::Role => vec![
-                role(Scope::Leader, replica.leader.unwrap_or_default()),
-                role(Scope::Workers, replica.worker.unwrap_or_default()),
+                role(CoveredPods::Leader, replica.leader.unwrap_or_default()),
+                role(CoveredPods::Workers, replica.worker.unwrap_or_default()),
             ],
         }
     }
 
     /// Returns whether the effective policy is `gang`, which is the default only for groups.
     pub fn is_gang(&self) -> bool {
-        let [basic, gang] = self.policy.as_ref().map_or([false; 2], Policy::variants);
-        gang || (!basic && self.scope == Scope::Group)
+        let [basic, gang] = self
+            .policy
+            .as_ref()
+            .map_or([false; 2], ConfiguredPolicy::variants);
+        gang || (!basic && self.scope == CoveredPods::Group)
     }
 
     /// Returns the path and value of `minCount` or `minGroupCount`, if it is set.
     pub fn min_count(&self) -> Option<(String, i32)> {
         let (field, count) = match self.policy.as_ref()? {
-            Policy::SetOrGroup(policy) => ("minGroupCount", policy.gang.as_ref()?.min_group_count?),
-            Policy::LeaderOrWorkers(policy) => ("minCount", policy.gang.as_ref()?.min_count?),
+            ConfiguredPolicy::SetOrGroup(policy) => {
+                ("minGroupCount", policy.gang.as_ref()?.min_group_count?)
+            }
+            ConfiguredPolicy::LeaderOrWorkers(policy) => {
+                ("minCount", policy.gang.as_ref()?.min_count?)
+            }
         };
         Some((self.path(&format!("schedulingPolicy.gang.{field}")), count))
     }
@@ -115,10 +126,10 @@ impl PodGroupConfig {
 
     fn path(&self, field: &str) -> String {
         let config = match self.scope {
-            Scope::Lws => "",
-            Scope::Group => ".replica",
-            Scope::Leader => ".replica.leader",
-            Scope::Workers => ".replica.worker",
+            CoveredPods::Lws => "",
+            CoveredPods::Group => ".replica",
+            CoveredPods::Leader => ".replica.leader",
+            CoveredPods::Workers => ".replica.worker",
         };
         format!("{PATH}{config}.{field}")
     }

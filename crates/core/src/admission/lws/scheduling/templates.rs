@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::PATH;
-use super::policy::{PodGroupConfig, Scope};
+use super::policy::{CoveredPods, PodGroupConfig};
 use crate::admission::lws::view::LwsView;
 use crate::model::ErrorList;
 
@@ -25,9 +25,9 @@ pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut 
     // The PodGroup reserves claims for its pods, so the pods must reference the same claims.
     for config in configs {
         let template = match config.scope {
-            Scope::Leader => leader,
-            Scope::Workers => worker,
-            Scope::Lws | Scope::Group => continue,
+            CoveredPods::Leader => leader,
+            CoveredPods::Workers => worker,
+            CoveredPods::Lws | CoveredPods::Group => continue,
         };
         let pod_claims: HashSet<_> = template
             .resource_claims()

@@ -91,7 +91,7 @@ fn first_duplicate_variable_is_kept() {
 #[test]
 fn mutation_is_idempotent() {
     let once = Pod::worker("demo-0-2", 4).admit();
-    let request = super::Request {
+    let request = super::PodRequest {
         pod: &once.value,
         namespace: "default",
         random: 1,

@@ -5,7 +5,7 @@ use lws_api::names::annotation::POD_DELETION_COST;
 use serde_json::json;
 
 use super::{Pod, mutate};
-use crate::admission::pod::{Denial, Request};
+use crate::admission::pod::{Denial, PodRequest};
 use crate::model::Capabilities;
 use crate::model::identity::{group_key, subgroup_key};
 
@@ -27,7 +27,7 @@ fn leader_restored_from_a_backup_keeps_its_group_key() {
 #[test]
 fn unrelated_pod_is_unchanged() {
     let pod = json!({"metadata": {"name": "x"}, "spec": {"containers": [{"name": "c"}]}});
-    let request = Request {
+    let request = PodRequest {
         pod: &pod,
         namespace: "default",
         random: 0,

@@ -4,7 +4,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
-use super::{PREFIX, Request, mutate};
+use super::{PREFIX, PodRequest, mutate};
 use crate::model::{Capabilities, SchedulerProvider};
 
 fn any_json() -> impl Strategy<Value = Value> {
@@ -109,7 +109,7 @@ proptest! {
 
     #[test]
     fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
-        let request = Request { pod: &pod, namespace: "default", random };
+        let request = PodRequest { pod: &pod, namespace: "default", random };
         prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
     }
 
@@ -119,7 +119,7 @@ proptest! {
         capabilities in any_capabilities(),
         random in any::<u128>(),
     ) {
-        let request = Request { pod: &pod, namespace: "default", random };
+        let request = PodRequest { pod: &pod, namespace: "default", random };
         if let Ok(Some(patch)) = mutate(&request, &capabilities) {
             let mut patched = pod.clone();
             json_patch::patch(&mut patched, &patch).unwrap();

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::fixture::{restarted, running_group, time};
 use crate::model::Kind;
-use crate::plan::{Cause, CauseEvent};
+use crate::plan::{CauseEvent, PodFailureCause};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
-fn cause(status: Value, deleted: bool) -> (String, Cause) {
+fn cause(status: Value, deleted: bool) -> (String, PodFailureCause) {
     let mut fixture = running_group();
     fixture.edit_pod("x-0-1", json!({"status": status}));
     if deleted {

@@ -41,7 +41,7 @@ fn new_lws(scheduling: &str) -> Snapshot {
     snapshot
 }
 
-fn templates(lws: &Lws) -> Vec<scheduling::Template> {
+fn templates(lws: &Lws) -> Vec<scheduling::DesiredTemplate> {
     let scheduling = lws.spec.scheduling.as_ref().unwrap();
     templates::templates(&lws.spec, scheduling, templates::sizes(&lws.spec, &[], 0))
         .unwrap()

@@ -11,7 +11,7 @@ use super::fixture::{
 };
 use super::rollouts::applied;
 use crate::cache::{Cache, Change};
-use crate::controllers::disruption::Budgets;
+use crate::controllers::disruption::DisruptionBudgets;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Kind;
 use crate::plan::Reason;
@@ -56,11 +56,13 @@ fn added_disruption_budget_is_not_deleted() {
     let spec = json!({"disruptionPolicy": {"maxUnavailable": 1}});
     let newer = Arc::new(demo_with(json!({"spec": spec})));
     let mut cache = Cache::default();
-    let creation = Budgets::for_lws(&newer, &cache).unwrap().plan(|_| Some(2));
+    let creation = DisruptionBudgets::for_lws(&newer, &cache)
+        .unwrap()
+        .plan(|_| Some(2));
     let pdb: PodDisruptionBudget = serde_json::from_value(body(&creation[0].intent)).unwrap();
     cache.apply_pdbs(Change::Applied(pdb.into()));
     let mut snapshot = steady_state();
-    snapshot.budgets = Budgets::for_lws(&snapshot.lws, &cache);
+    snapshot.budgets = DisruptionBudgets::for_lws(&snapshot.lws, &cache);
     assert_requires_current_spec(&snapshot, Reason::PdbObsolete);
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::cache::Change;
 use crate::model::fixture::leader;
-use crate::model::{Ds, Level, Policy};
+use crate::model::{Ds, Level, PodGroupPolicy};
 use crate::resources::tests::demo_with;
 use crate::scheduling::native::desired::{group_pod_groups, lws_pod_group};
 
@@ -125,7 +125,7 @@ fn pod_groups_copy_the_parent_template() {
     let whole = lws_pod_group(&lws, source, Level::Set, &[]).unwrap();
     assert_eq!(whole.name, format!("{own}-lws"));
     assert_eq!(whole.workload_ref, ("w".to_owned(), "decode".to_owned()));
-    assert_eq!(whole.settings.policy, Policy::Gang { min_count: 7 });
+    assert_eq!(whole.settings.policy, PodGroupPolicy::Gang { min_count: 7 });
     assert_eq!(whole.workload, None);
 
     let labels = json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "r"});
@@ -137,7 +137,7 @@ fn pod_groups_copy_the_parent_template() {
         panic!("expected one PodGroup")
     };
     assert_eq!(one.name, &*pod.scheduling_group);
-    assert_eq!(one.settings.policy, Policy::Gang { min_count: 7 });
+    assert_eq!(one.settings.policy, PodGroupPolicy::Gang { min_count: 7 });
     assert_eq!(one.settings.priority_class, "high");
     assert_eq!(one.workload, None);
     assert!(one.labels.contains(&(label::GROUP_INDEX, "0".to_owned())));
