@@ -30,23 +30,25 @@ pub fn promote(revisions: &[Arc<Revision>], current: &Revision, owner: &Meta) ->
     })
 }
 
-/// Deletes the unused revisions that `owner` controls, except for the `limit` newest.
-pub fn prune(
-    revisions: &[Arc<Revision>],
+/// Returns the unused revisions that `owner` controls, except for the `limit` newest, oldest first.
+pub fn obsolete<'a>(
+    revisions: &'a [Arc<Revision>],
     owner: &Uid,
     limit: Option<i32>,
     in_use: impl Fn(&Revision) -> bool,
-) -> Vec<Step> {
+) -> Vec<&'a Revision> {
     let mut unused: Vec<_> = controlled_by(revisions, owner)
         .filter(|revision| !in_use(revision))
         .collect();
     unused.sort_by_key(|revision| Reverse(revision.number));
     let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
-    let delete = |revision: &Revision| {
-        let intent = Intent::delete_unchanged(Kind::ControllerRevision, &revision.meta);
-        Step::new(Reason::RevisionObsolete, intent)
-    };
-    unused.into_iter().skip(kept).rev().map(delete).collect()
+    unused.into_iter().skip(kept).rev().collect()
+}
+
+/// Builds the deletion of an [`obsolete`] revision, unless it changed since it was read.
+pub fn delete(revision: &Revision) -> Step {
+    let intent = Intent::delete_unchanged(Kind::ControllerRevision, &revision.meta);
+    Step::new(Reason::RevisionObsolete, intent)
 }
 
 fn controlled_by<'a>(

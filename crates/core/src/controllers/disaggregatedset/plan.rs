@@ -360,7 +360,8 @@ impl<'a> PlanBuilder<'a> {
                 }
                 MissingScaler::AwaitsDeletion => {}
                 MissingScaler::NameTaken(name) => {
-                    self.report_name_conflict(events::scaler_conflict(self.ds(), name));
+                    let message = events::foreign_scaler(self.ds(), name);
+                    self.report_name_conflict(events::scaler_conflict(self.ds(), name), message);
                 }
             }
         }
@@ -395,16 +396,16 @@ impl<'a> PlanBuilder<'a> {
         } else {
             events::foreign_child(ds, &other.key().name)
         };
-        self.report_name_conflict(events::child_conflict(ds, message.clone()));
+        self.report_name_conflict(events::child_conflict(ds, message.clone()), message.clone());
         self.plan
             .errors
             .push(PlanError::with_retry_after(message, CONFLICT_RETRY));
     }
 
-    /// Emits `event`. The status repeats the message of the first conflict.
-    fn report_name_conflict(&mut self, event: Event) {
+    /// Emits `event`. The status repeats the `message` of the first conflict.
+    fn report_name_conflict(&mut self, event: Event, message: String) {
         if self.name_conflict.is_none() {
-            self.name_conflict = Some(event.note.clone());
+            self.name_conflict = Some(message);
         }
         self.plan.events.push(event);
     }

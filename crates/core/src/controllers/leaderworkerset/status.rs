@@ -109,13 +109,13 @@ pub fn plan_status(
         steps.extend(promote_revision(snapshot, key));
     }
     if is_update_done && can_delete_old_revisions(snapshot, status_input, response) {
-        let deletions = prune_revisions(snapshot, status_input);
+        let obsolete = obsolete_revisions(snapshot, status_input);
         // Either patch fails if the cached LWS is stale, and so replaces the check.
         let is_spec_checked = status_input.patches_counts || writes_status;
-        if !deletions.is_empty() && !is_spec_checked {
+        if !obsolete.is_empty() && !is_spec_checked {
             steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
-        steps.extend(deletions);
+        steps.extend(obsolete.into_iter().map(history::delete));
     }
     // A status write changes the resource version, so this patch would conflict. The reconcile that
     // the status write triggers prunes the counts instead.
@@ -192,8 +192,8 @@ fn is_patchable(revision: &Revision) -> bool {
         || canonical(&revision.data).len() == revision.data.to_string().len()
 }
 
-/// Deletes the unused revisions beyond `revisionHistoryLimit`.
-fn prune_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step> {
+/// Returns the unused revisions beyond `revisionHistoryLimit`.
+fn obsolete_revisions<'a>(snapshot: &'a Snapshot, status_input: &StatusInput) -> Vec<&'a Revision> {
     let lws = &snapshot.lws;
     let in_use: BTreeSet<&str> = snapshot
         .leaders
@@ -203,7 +203,7 @@ fn prune_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step>
         .chain([status_input.revision_key.as_str()])
         .collect();
     let limit = lws.spec.revision_history_limit;
-    history::prune(&snapshot.revisions, &lws.meta.uid, limit, |revision| {
+    history::obsolete(&snapshot.revisions, &lws.meta.uid, limit, |revision| {
         in_use.contains(revision.key())
     })
 }

@@ -14,7 +14,7 @@ use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 use crate::status::conditions::find_true;
-use crate::status::history::{promote, prune};
+use crate::status::history::{delete, obsolete, promote};
 
 impl<'a> PlanBuilder<'a> {
     /// Adds the writes that bring the history up to date. If one fails, the others continue.
@@ -55,12 +55,13 @@ impl<'a> PlanBuilder<'a> {
             let is_complete = find_true(&ds.status.conditions, "Available")
                 .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
             if is_complete {
-                changes.extend(prune(
+                let revisions = obsolete(
                     &snapshot.revisions,
                     &ds.meta.uid,
                     ds.spec.effective_history_limit(),
                     |revision| in_use.contains(&revision.meta.key),
-                ));
+                );
+                changes.extend(revisions.into_iter().map(delete));
             }
         }
         for step in creations {
