@@ -21,7 +21,7 @@ mod scheduling;
 mod triggers;
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -29,3 +29,5 @@ mod revision;
 pub mod runtime;
 pub mod scheduling;
 pub mod status;
+#[cfg(test)]
+mod testing;

@@ -7,8 +7,6 @@ mod deployment;
 mod disaggregatedset;
 mod disruption_budget;
 mod field_error;
-#[cfg(test)]
-pub(crate) mod fixture;
 mod gang;
 mod gang_level;
 pub mod identity;

@@ -7,8 +7,6 @@ pub(crate) mod batch;
 mod cause;
 pub mod events;
 pub mod executor;
-#[cfg(test)]
-pub(crate) mod fixture;
 mod intent;
 pub(crate) mod metadata_patch;
 pub mod outcome;

@@ -136,4 +136,4 @@ pub(crate) fn int32(count: u32) -> i32 {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use crate::controllers::disaggregatedset;
 use crate::controllers::disaggregatedset::tests::fixture as ds;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    converged, default_lws, demo_with, reconcile, two_ready_groups, without_children,
+    converged, reconcile, two_ready_groups, without_children,
 };
 use crate::model::unsupported::Unsupported;
+use crate::testing::{default_lws, demo_with};
 
 /// The revision hash of the DisaggregatedSet that [`ds::nginx`] builds.
 const DS_REVISION: &str = "907fa611";

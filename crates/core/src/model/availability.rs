@@ -40,17 +40,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::wire;
 
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).unwrap()
-    }
+    use crate::testing::{self, at};
 
     fn pod(status: &str, since: Option<i64>) -> Pod {
         let since = since.map(|second| at(second).to_string());
-        let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": since});
-        let pod = json!({"status": {"phase": "Running", "conditions": [ready]}});
-        serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+        testing::pod("x-0")
+            .phase("Running")
+            .condition(json!({"type": "Ready", "status": status, "lastTransitionTime": since}))
+            .build()
     }
 
     #[test]

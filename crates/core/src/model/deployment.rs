@@ -109,13 +109,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::testing::{self};
 
-    fn deployment(value: serde_json::Value) -> Deployment {
-        let mut object = json!({"spec": {"selector": {}, "template": {}}});
-        json_patch::merge(&mut object, &value);
-        serde_json::from_value::<wire::Deployment>(object)
-            .unwrap()
-            .into()
+    fn deployment(patch: serde_json::Value) -> Deployment {
+        testing::deployment("x").patch(patch).build()
     }
 
     #[test]

@@ -333,11 +333,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::testing::{self, decode};
 
     fn pod(status: Value) -> Pod {
-        let object =
-            json!({"metadata": {"name": "x-0"}, "spec": {"containers": []}, "status": status});
-        serde_json::from_value::<wire::Pod>(object).unwrap().into()
+        testing::pod("x-0").status(status).build()
     }
 
     #[test]
@@ -444,8 +443,8 @@ mod tests {
                 false,
             ),
         ] {
-            let pod = serde_json::from_value::<wire::Pod>(json!({"spec": spec}));
-            assert_eq!(Pod::from(pod.unwrap()).requests_tpus, has_tpus, "{spec}");
+            let pod: Pod = decode(json!({"spec": spec}));
+            assert_eq!(pod.requests_tpus, has_tpus, "{spec}");
         }
     }
 }

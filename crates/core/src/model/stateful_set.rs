@@ -146,17 +146,12 @@ impl From<wire::StatefulSet> for StatefulSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn sts(value: serde_json::Value) -> StatefulSet {
-        serde_json::from_value::<wire::StatefulSet>(value)
-            .unwrap()
-            .into()
-    }
+    use crate::testing::decode;
 
     #[test]
     fn ready_requires_all_replicas_available_at_one_revision() {
         let ready = |replicas: i32, available: i32, current: &str| {
-            sts(serde_json::json!({"spec": {"replicas": replicas},
+            decode::<StatefulSet>(serde_json::json!({"spec": {"replicas": replicas},
                 "status": {"availableReplicas": available, "currentRevision": current, "updateRevision": "b"}}))
             .is_ready()
         };
@@ -168,7 +163,10 @@ mod tests {
     #[test]
     fn partition_defaults_to_zero() {
         assert_eq!(
-            sts(serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})).partition,
+            decode::<StatefulSet>(
+                serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})
+            )
+            .partition,
             0
         );
     }

@@ -199,18 +199,15 @@ mod tests {
 
     use super::Ownership::{Foreign, Leftover, Owned};
     use super::*;
-    use crate::model::{StatefulSet, wire};
+    use crate::model::StatefulSet;
+    use crate::testing::{controlled_by, stateful_set};
 
-    fn sts(mut metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
-        metadata["labels"] = json!({label::NAME: "demo"});
-        let object = json!({"metadata": metadata, "spec": {"selector": {"matchLabels": selector}}});
-        serde_json::from_value::<wire::StatefulSet>(object)
-            .unwrap()
-            .into()
-    }
-
-    fn owned(kind: &str, name: &str, uid: &str) -> serde_json::Value {
-        json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]})
+    fn sts(metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
+        stateful_set("demo")
+            .of_lws("demo")
+            .metadata(metadata)
+            .selector(selector)
+            .build()
     }
 
     #[test]
@@ -222,10 +219,10 @@ mod tests {
         };
         let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
         for (metadata, ownership) in [
-            (owned("Pod", "demo-0", "new"), Owned),
-            (owned("Pod", "demo-0", "old"), Leftover),
-            (owned("Pod", "demo-1", "old"), Foreign),
-            (owned("LeaderWorkerSet", "demo-0", "old"), Foreign),
+            (controlled_by("Pod", "demo-0", "new"), Owned),
+            (controlled_by("Pod", "demo-0", "old"), Leftover),
+            (controlled_by("Pod", "demo-1", "old"), Foreign),
+            (controlled_by("LeaderWorkerSet", "demo-0", "old"), Foreign),
             (json!({}), Foreign),
             (terminating, Leftover),
         ] {
@@ -238,7 +235,7 @@ mod tests {
     fn orphan_needs_label_selector_and_no_controller() {
         let key = ObjectKey::new("ns", "demo");
         let selector = json!(leader_selector(&key));
-        let controlled = owned("LeaderWorkerSet", "demo", "old");
+        let controlled = controlled_by("LeaderWorkerSet", "demo", "old");
         let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
         for (sts, lws, expected) in [
             (sts(json!({}), selector.clone()), "demo", true),

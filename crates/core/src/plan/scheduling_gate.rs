@@ -56,17 +56,14 @@ fn without_gate(leader: &Pod) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::wire;
 
-    fn leader(annotations: Value, gates: &[&str]) -> Pod {
-        let gates: Vec<_> = gates.iter().map(|gate| json!({"name": gate})).collect();
-        let object = json!({"metadata": {"annotations": annotations}, "spec": {"containers": [], "schedulingGates": gates}});
-        serde_json::from_value::<wire::Pod>(object).unwrap().into()
-    }
+    use crate::testing::pod;
 
     #[test]
     fn other_gates_are_preserved() {
-        let gated = leader(json!({}), &["custom", REPLACEMENT_GATE, "another"]);
+        let gated = pod("x-0")
+            .scheduling_gates(&["custom", REPLACEMENT_GATE, "another"])
+            .build();
         assert_eq!(
             without_gate(&gated),
             json!({"spec": {"schedulingGates": [{"name": "custom"}, {"name": "another"}]}})
@@ -76,10 +73,10 @@ mod tests {
     #[test]
     fn deletion_cost_is_removed_unless_the_user_set_it() {
         let cost = |value: &str| {
-            let gated = leader(
-                json!({annotation::POD_DELETION_COST: value}),
-                &[REPLACEMENT_GATE],
-            );
+            let gated = pod("x-0")
+                .annotations(json!({annotation::POD_DELETION_COST: value}))
+                .scheduling_gates(&[REPLACEMENT_GATE])
+                .build();
             without_gate(&gated).get("metadata").cloned()
         };
         let removed = json!({"annotations": {annotation::POD_DELETION_COST: null}});

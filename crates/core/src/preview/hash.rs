@@ -130,22 +130,15 @@ impl Groups {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::{
-        demo_with, key_of, leader, without_children,
-    };
+    use crate::controllers::leaderworkerset::tests::fixture::{key_of, without_children};
     use crate::model::Lws;
+    use crate::testing::{Builder, demo, pod};
 
-    fn lws(replicas: i32, size: i32, (surge, unavailable): (Value, Value)) -> Lws {
-        let config = json!({"maxSurge": surge, "maxUnavailable": unavailable});
-        demo_with(json!({"spec": {
-            "replicas": replicas,
-            "groupIdentity": "Hash",
-            "leaderWorkerTemplate": {"size": size},
-            "rolloutStrategy": {"rollingUpdateConfiguration": config},
-        }}))
+    fn hash_lws() -> Builder<Lws> {
+        demo().hash_identity().size(2)
     }
 
     /// Returns `[replaced, created, removed, min_ready, max_groups]`.
@@ -161,41 +154,58 @@ mod tests {
 
     #[test]
     fn previews_changes_from_steady_state() {
-        // `config` is `(maxSurge, maxUnavailable)`, and `expected` is the result of `counts`.
-        for (before, after, template_changed, config, expected) in [
-            (4, 4, true, (json!(0), json!(1)), [4, 0, 0, 3, 4]),
-            (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
-            (4, 4, true, (json!("50%"), json!("50%")), [4, 0, 0, 2, 6]),
-            (4, 4, true, (json!(0), json!(0)), [4, 0, 0, 3, 4]),
-            (4, 6, true, (json!(0), json!(3)), [4, 2, 0, 1, 6]),
-            (4, 6, true, (json!(0), json!(1)), [4, 2, 0, 3, 6]),
-            (6, 4, true, (json!(0), json!(1)), [4, 0, 2, 3, 6]),
-            (4, 4, false, (json!(0), json!(1)), [0, 0, 0, 4, 4]),
-            (4, 6, false, (json!(0), json!(1)), [0, 2, 0, 4, 6]),
-            (6, 4, false, (json!(0), json!(1)), [0, 0, 2, 4, 6]),
+        // `expected` is the result of `counts`.
+        for (before, after, template_changed, surge, unavailable, expected) in [
+            (4, 4, true, json!(0), json!(1), [4, 0, 0, 3, 4]),
+            (4, 4, true, json!(1), json!(0), [4, 0, 0, 4, 5]),
+            (4, 4, true, json!("50%"), json!("50%"), [4, 0, 0, 2, 6]),
+            (4, 4, true, json!(0), json!(0), [4, 0, 0, 3, 4]),
+            (4, 6, true, json!(0), json!(3), [4, 2, 0, 1, 6]),
+            (4, 6, true, json!(0), json!(1), [4, 2, 0, 3, 6]),
+            (6, 4, true, json!(0), json!(1), [4, 0, 2, 3, 6]),
+            (4, 4, false, json!(0), json!(1), [0, 0, 0, 4, 4]),
+            (4, 6, false, json!(0), json!(1), [0, 2, 0, 4, 6]),
+            (6, 4, false, json!(0), json!(1), [0, 0, 2, 4, 6]),
         ] {
-            let old = lws(before, 2, config.clone());
-            let new = lws(after, if template_changed { 3 } else { 2 }, config.clone());
+            let case = format!("{before} to {after}, surge {surge}, unavailable {unavailable}");
+            let lws = hash_lws().max_surge(surge).max_unavailable(unavailable);
+            let old = lws.clone().replicas(before).build();
+            let new = lws
+                .replicas(after)
+                .size(if template_changed { 3 } else { 2 })
+                .build();
             let limits = RolloutLimits::from_spec(&new.spec).unwrap();
             let preview = HashPreview::from_steady_state(limits, &old.spec, &new.spec);
             assert_eq!(preview.template_changed, template_changed);
-            assert_eq!(counts(preview), expected, "{before} to {after}, {config:?}");
+            assert_eq!(counts(preview), expected, "{case}");
         }
     }
 
     #[test]
     fn new_lws_only_creates_groups() {
-        let lws = lws(3, 2, (json!(1), json!(0)));
+        let lws = hash_lws()
+            .replicas(3)
+            .max_surge(1)
+            .max_unavailable(0)
+            .build();
         let preview = HashPreview::from_snapshot(&without_children(lws)).unwrap();
         assert_eq!(counts(preview), [0, 3, 0, 0, 3]);
     }
 
     #[test]
     fn terminating_leaders_are_not_counted() {
-        let lws = lws(3, 2, (json!(0), json!(1)));
+        let lws = hash_lws()
+            .replicas(3)
+            .max_surge(0)
+            .max_unavailable(1)
+            .build();
         let key = key_of(&lws);
         let pod = |revision: &str, is_ready: bool| {
-            leader("a", json!({label::REVISION: revision}), is_ready)
+            pod("a")
+                .labels(json!({label::REVISION: revision}))
+                .size(3)
+                .ready_if(is_ready)
+                .build()
         };
         let mut terminating = pod("old", true);
         terminating.meta.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH);

@@ -342,18 +342,13 @@ mod tests {
 
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::{
-        demo_with, running, without_children,
+        Replicas, running, without_children,
     };
+    use crate::model::Lws;
+    use crate::testing::{Builder, demo_with, lws};
 
-    fn spec(
-        replicas: i32,
-        (surge, unavailable): (i32, i32),
-        partition: i32,
-    ) -> LeaderWorkerSetSpec {
-        let limits =
-            json!({"partition": partition, "maxUnavailable": unavailable, "maxSurge": surge});
-        let strategy = json!({"rollingUpdateConfiguration": limits});
-        serde_json::from_value(json!({"replicas": replicas, "rolloutStrategy": strategy})).unwrap()
+    fn spec(lws: Builder<Lws>) -> LeaderWorkerSetSpec {
+        lws.build().spec
     }
 
     /// Returns the StatefulSet's `(replicas, partition)` at each step.
@@ -394,43 +389,57 @@ mod tests {
             ),
             (2, 0, 1, vec![(2, 2), (2, 1), (2, 0)], 1),
         ] {
-            let preview = update(&spec(replicas, (surge, unavailable), 0));
+            let preview = update(&spec(
+                lws("x")
+                    .replicas(replicas)
+                    .max_surge(surge)
+                    .max_unavailable(unavailable),
+            ));
             let case = format!("replicas {replicas}, surge {surge}, unavailable {unavailable}");
             assert_eq!(writes(&preview), sequence, "{case}");
             assert_eq!(preview.min_ready, min_ready, "{case}");
-            assert_eq!(
-                preview.replaced_groups(),
-                (0..replicas.unsigned_abs()).collect()
-            );
+            assert_eq!(preview.replaced_groups(), (0..replicas).collect());
         }
     }
 
     #[test]
     fn rollout_stops_at_the_partition_of_the_spec() {
-        let preview = update(&spec(4, (0, 1), 2));
+        let preview = update(&spec(
+            lws("x")
+                .replicas(4)
+                .max_surge(0)
+                .max_unavailable(1)
+                .partition(2),
+        ));
         assert_eq!(writes(&preview), [(4, 4), (4, 3), (4, 2)]);
         assert_eq!(preview.replaced_groups(), [2, 3].into());
     }
 
     #[test]
     fn unready_groups_do_not_block_the_rollout() {
-        for (limits, sequence) in [
-            ((1, 0), vec![(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]),
-            ((0, 1), vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]),
+        for (surge, unavailable, sequence) in [
+            (1, 0, vec![(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]),
+            (0, 1, vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]),
         ] {
-            let spec = spec(4, limits, 0);
+            let spec = spec(
+                lws("x")
+                    .replicas(4)
+                    .max_surge(surge)
+                    .max_unavailable(unavailable),
+            );
             let mut start = InitialState::new_template(&spec).unwrap();
             for group in start.groups.values_mut() {
                 group.is_ready = false;
             }
             let preview = simulate(RolloutLimits::from_spec(&spec).unwrap(), start).unwrap();
-            assert_eq!(writes(&preview), sequence, "{limits:?}");
+            assert_eq!(writes(&preview), sequence, "surge {surge}");
         }
     }
 
     #[test]
     fn previews_scaling_with_and_without_a_new_template() {
-        let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
+        let [two, three] = [2, 3]
+            .map(|replicas| spec(lws("x").replicas(replicas).max_surge(1).max_unavailable(0)));
         let limits = RolloutLimits::from_spec(&three).unwrap();
         let grown = change(&two, &three);
         assert_eq!(writes(&grown), [(3, 0)]);
@@ -473,7 +482,7 @@ mod tests {
             Ok(InitialState::for_new_lws())
         );
         // Two updated groups at partition 0, of which only the first is ready.
-        let mut snapshot = running(object, (2, 0), "Nn");
+        let mut snapshot = running(object, Replicas(2).partition(0), "Nn");
         let same = InitialState::from_snapshot(&snapshot).unwrap();
         assert!(!same.template_changed && same.groups[&0].is_updated);
         assert!(same.groups[&0].is_ready && !same.groups[&1].is_ready);
@@ -486,9 +495,9 @@ mod tests {
     proptest! {
         #[test]
         fn rollouts_complete_within_their_limits(replicas in 0..12i32, surge in 0..5i32, unavailable in 0..5i32, before in 0..12i32) {
-            let new = spec(replicas, (surge, unavailable), 0);
+            let new = spec(lws("x").replicas(replicas).max_surge(surge).max_unavailable(unavailable));
             let limits = RolloutLimits::from_spec(&new).unwrap();
-            let old = spec(before, (0, 1), 0);
+            let old = spec(lws("x").replicas(before).max_surge(0).max_unavailable(1));
             let preview = simulate(limits, InitialState::new_template(&old).unwrap()).unwrap();
             let floor = limits.desired_replicas.min(before.unsigned_abs()).saturating_sub(limits.max_unavailable);
             prop_assert!(preview.min_ready >= floor, "{preview:?}");

@@ -188,18 +188,14 @@ pub fn is_injected(variable: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::fixture::ds_with;
+    use crate::testing::disaggregated_set;
 
     fn built(patch: Value) -> Value {
         let mut role = json!({"name": "prefill", "spec": {"replicas": 4, "leaderWorkerTemplate": {
             "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "i"}]}},
         }}});
         json_patch::merge(&mut role, &patch);
-        let object = ds_with(
-            "pd",
-            json!({"roles": [role], "placementPolicy": {"type": "ExclusiveSlice", "topology": "rack"}}),
-            json!({"metadata": {"labels": {"team": "not-inherited"}}}),
-        );
+        let object = disaggregated_set("pd").spec(json!({"roles": [role], "placementPolicy": {"type": "ExclusiveSlice", "topology": "rack"}})).patch(json!({"metadata": {"labels": {"team": "not-inherited"}}})).build();
         let child = ChildLws {
             ds: &object,
             role: &object.spec.roles[0],

@@ -70,7 +70,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::resources::tests::demo_with;
+    use crate::testing::demo_with;
 
     fn built(mut patch: Value) -> Value {
         patch["spec"]["groupIdentity"] = json!("Hash");

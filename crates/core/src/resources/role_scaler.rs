@@ -35,11 +35,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::fixture::ds;
+    use crate::testing::disaggregated_set;
 
     #[test]
     fn builds_role_scaler() {
-        let object = ds("demo", json!({"roles": []}));
+        let object = disaggregated_set("demo").build();
         let scaler = role_scaler(&object, "decode", Some("long"), 3);
         assert_eq!(
             scaler,

@@ -2,8 +2,6 @@
 //!
 //! Kueue follows the controller references in the golden objects from a pod to its LeaderWorkerSet.
 
-use k8s_openapi::api::core::v1 as core;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
@@ -12,29 +10,8 @@ use super::leader_template::LeaderTemplate;
 use super::revision::{canonical, revision, revision_data, revision_hash};
 use super::service::{repair, replica_selector, replica_service, shared_selector, shared_service};
 use super::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
-use crate::model::{Lws, Pod, Service, wire};
-
-/// Returns a LeaderWorkerSet with 2 groups of 3 pods and a separate leader template.
-pub(crate) fn demo() -> Value {
-    json!({
-        "metadata": {
-            "name": "demo", "namespace": "ns", "uid": "demo-uid", "resourceVersion": "7", "generation": 1,
-            "labels": {"team": "x"},
-            "annotations": {"note": "a", "kubectl.kubernetes.io/last-applied-configuration": "{}"},
-        },
-        "spec": {"replicas": 2, "leaderWorkerTemplate": {
-            "size": 3,
-            "leaderTemplate": {"spec": {"containers": [{"name": "leader", "image": "nginx:1.27"}]}},
-            "workerTemplate": {"metadata": {"labels": {"app": "w"}}, "spec": {"containers": [{"name": "worker", "image": "nginx:1.27"}]}},
-        }},
-    })
-}
-
-pub(crate) fn lws(value: Value) -> Lws {
-    serde_json::from_value::<LeaderWorkerSet>(value)
-        .unwrap()
-        .into()
-}
+use crate::model::{Lws, Pod, Service};
+use crate::testing::{default_lws, demo_with, pod, service};
 
 /// Sorts all keys for a stable snapshot.
 fn sorted(mut object: Value) -> Value {
@@ -43,16 +20,15 @@ fn sorted(mut object: Value) -> Value {
 }
 
 fn leader() -> Pod {
-    let pod = json!({
-        "metadata": {"name": "demo-1", "namespace": "ns", "uid": "leader-uid", "labels": {
-            "leaderworkerset.sigs.k8s.io/name": "demo",
-            "leaderworkerset.sigs.k8s.io/group-index": "1",
-            "leaderworkerset.sigs.k8s.io/group-key": "0123",
-            "leaderworkerset.sigs.k8s.io/template-revision-hash": "old",
-        }},
-        "spec": {"containers": [], "hostname": "demo-1", "subdomain": "demo"},
-    });
-    serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+    pod("demo-1")
+        .uid("leader-uid")
+        .of_lws("demo")
+        .in_group(1)
+        .label(label::GROUP_KEY, "0123")
+        .revision("old")
+        .hostname("demo-1")
+        .subdomain("demo")
+        .build()
 }
 
 fn build_leader_sts(lws: &Lws, parallel_termination: bool) -> Value {
@@ -88,17 +64,17 @@ fn build_both(lws: &Lws) -> [Value; 2] {
 
 #[test]
 fn builds_leader_sts() {
-    insta::assert_yaml_snapshot!(sorted(build_leader_sts(&lws(demo()), false)));
+    insta::assert_yaml_snapshot!(sorted(build_leader_sts(&default_lws(), false)));
 }
 
 #[test]
 fn builds_worker_sts() {
-    insta::assert_yaml_snapshot!(sorted(build_worker_sts(&lws(demo()), &leader(), None)));
+    insta::assert_yaml_snapshot!(sorted(build_worker_sts(&default_lws(), &leader(), None)));
 }
 
 #[test]
 fn builds_shared_service() {
-    insta::assert_yaml_snapshot!(sorted(shared_service(&lws(demo()))));
+    insta::assert_yaml_snapshot!(sorted(shared_service(&default_lws())));
 }
 
 #[test]
@@ -107,12 +83,12 @@ fn builds_replica_service() {
         subdomain: "demo-1".into(),
         ..leader()
     };
-    insta::assert_yaml_snapshot!(sorted(replica_service(&lws(demo()), &leader)));
+    insta::assert_yaml_snapshot!(sorted(replica_service(&default_lws(), &leader)));
 }
 
 #[test]
 fn builds_controller_revision() {
-    let object = lws(demo());
+    let object = default_lws();
     let data = revision_data(&object.spec);
     let key = revision_hash(&canonical(&data));
     insta::assert_yaml_snapshot!(sorted(revision(
@@ -173,7 +149,7 @@ fn removes_the_worker_index_from_the_template() {
     let template = json!({"metadata": {"labels": labels}});
     let object = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
     let built = build_worker_sts(&object, &leader(), None);
-    assert_eq!(built, build_worker_sts(&lws(demo()), &leader(), None));
+    assert_eq!(built, build_worker_sts(&default_lws(), &leader(), None));
 }
 
 #[test]
@@ -209,7 +185,7 @@ fn overrides_reserved_labels() {
 
 #[test]
 fn workers_use_the_revision_of_their_leader() {
-    let live = lws(demo());
+    let live = default_lws();
     let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 5}}}));
     let built = worker_sts(&WorkerSts {
         lws: &live,
@@ -249,13 +225,12 @@ fn adds_claim_templates_to_both_statefulsets() {
 
 #[test]
 fn service_repair_patches_only_selector_and_publish_not_ready_addresses() {
-    let object = lws(demo());
+    let object = default_lws();
     let expected = shared_selector(&object);
     let service = |selector: Value, publishes: bool| -> Service {
-        let object = json!({"spec": {"selector": selector, "publishNotReadyAddresses": publishes}});
-        serde_json::from_value::<core::Service>(object)
-            .unwrap()
-            .into()
+        service("demo")
+            .spec(json!({"selector": selector, "publishNotReadyAddresses": publishes}))
+            .build()
     };
     let patch =
         |selector: Value| json!({"spec": {"selector": selector, "publishNotReadyAddresses": true}});
@@ -302,7 +277,7 @@ fn malformed_templates_do_not_panic() {
 
 #[test]
 fn removes_nulls_from_templates() {
-    let mut object = lws(demo());
+    let mut object = default_lws();
     let spec = &mut object.spec;
     let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"volumes": [{"name": "v", "emptyDir": {}, "secret": null}]}});
     spec.leader_worker_template.leader_template = serde_json::from_value(template).unwrap();
@@ -329,7 +304,7 @@ fn preserves_third_party_template_fields() {
         "unknownField": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
-    let mut object = lws(demo());
+    let mut object = default_lws();
     let spec = &mut object.spec;
     spec.leader_worker_template.leader_template = serde_json::from_value(template.clone()).unwrap();
     spec.leader_worker_template.worker_template = serde_json::from_value(template).unwrap();
@@ -350,7 +325,7 @@ fn subgroups_change_only_annotations() {
     let with = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}}),
     );
-    let without = lws(demo());
+    let without = default_lws();
     for (mut one, mut other) in build_both(&with).into_iter().zip(build_both(&without)) {
         assert_ne!(one, other);
         for built in [&mut one, &mut other] {
@@ -363,7 +338,7 @@ fn subgroups_change_only_annotations() {
 /// The pods of a group resolve each other during startup.
 #[test]
 fn addresses_resolve_before_pods_are_ready() {
-    let object = lws(demo());
+    let object = default_lws();
     let unique = Pod {
         subdomain: "demo-1".into(),
         ..leader()
@@ -389,11 +364,4 @@ fn addresses_resolve_before_pods_are_ready() {
             );
         }
     }
-}
-
-/// Builds [`demo`] and applies a merge patch.
-pub(crate) fn demo_with(patch: Value) -> Lws {
-    let mut object = demo();
-    json_patch::merge(&mut object, &patch);
-    lws(object)
 }

@@ -244,13 +244,13 @@ impl<K: Ord + Clone> Expectations<K> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::ExpectationState::{Expired, Pending, Satisfied};
     use super::*;
     use crate::cache::Change;
     use crate::model::ObjectKey;
-    use crate::model::wire::Pod;
+
+    use crate::testing::{CacheExt, pod};
 
     const fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)
@@ -296,9 +296,7 @@ mod tests {
 
         /// Delivers the watch event of a pod and returns the unblocked keys.
         fn observe(&mut self, name: &str, version: &str) -> Vec<&'static str> {
-            let object = json!({"metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": version}});
-            let pod = serde_json::from_value::<Pod>(object).unwrap();
-            self.cache.apply_pods(Change::Applied(pod.into()));
+            self.cache.put(pod(name).uid(name).version(version));
             self.expectations.observe_event(&target(name), &self.cache)
         }
 
@@ -358,7 +356,7 @@ mod tests {
         state.record("x", vec![version("a", "5")], ms(0));
         state.observe("a", "5");
 
-        state.cache.apply_pods(Change::relisted(vec![]));
+        state.cache.apply_pods(Change::relisted(Vec::new()));
         assert_eq!(state.start("x", ms(1)), Satisfied);
     }
 

@@ -128,10 +128,7 @@ pub fn set_not_progressing(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).unwrap()
-    }
+    use crate::testing::at;
 
     /// Builds a rollout from the state of each group: `old`, `missing`, or, for an updated group,
     /// `unready`, `ready` or `available`.

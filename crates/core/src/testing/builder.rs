@@ -9,7 +9,7 @@ use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::{Cached, NOW, merged};
-use crate::model::{CompactMap, Deployment, Kind, Node, Pod, ReplicaSet, StatefulSet};
+use crate::model::{CompactMap, Deployment, Kind, Lws, Node, Pod, ReplicaSet, StatefulSet};
 
 /// An object as the API server stores it, which [`build`](Self::build) decodes into the cached
 /// type `T` in the same way as a watch does.
@@ -155,6 +155,35 @@ impl<T: Cached> Builder<T> {
 
     pub fn terminating_at(self, time: Timestamp) -> Self {
         self.metadata(json!({"deletionTimestamp": time.to_string()}))
+    }
+}
+
+impl Builder<Lws> {
+    /// Sets the number of pods per group.
+    pub fn size(self, size: i32) -> Self {
+        self.spec(json!({"leaderWorkerTemplate": {"size": size}}))
+    }
+
+    pub fn hash_identity(self) -> Self {
+        self.spec(json!({"groupIdentity": "Hash"}))
+    }
+
+    /// Sets `maxSurge` to a number of groups or a percentage.
+    pub fn max_surge(self, groups: impl Into<Value>) -> Self {
+        self.rolling_update(json!({"maxSurge": groups.into()}))
+    }
+
+    /// Sets `maxUnavailable` to a number of groups or a percentage.
+    pub fn max_unavailable(self, groups: impl Into<Value>) -> Self {
+        self.rolling_update(json!({"maxUnavailable": groups.into()}))
+    }
+
+    pub fn partition(self, partition: u32) -> Self {
+        self.rolling_update(json!({"partition": partition}))
+    }
+
+    fn rolling_update(self, patch: Value) -> Self {
+        self.spec(json!({"rolloutStrategy": {"rollingUpdateConfiguration": patch}}))
     }
 }
 

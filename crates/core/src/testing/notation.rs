@@ -31,7 +31,13 @@ pub(crate) fn parse_groups(letters: &str) -> impl Iterator<Item = (u32, GroupLet
             _ => panic!("unknown group {letter}"),
         };
         let is_ready = letter.is_uppercase();
-        Some((index, GroupLetter { is_updated, is_ready }))
+        Some((
+            index,
+            GroupLetter {
+                is_updated,
+                is_ready,
+            },
+        ))
     })
 }
 

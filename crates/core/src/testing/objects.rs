@@ -143,7 +143,9 @@ pub(crate) fn claim(name: &str) -> Builder<VolumeClaim> {
 
 /// Starts the claim of the template `data` for leader 0 of `lws`.
 pub(crate) fn leader_claim(lws: &str) -> Builder<VolumeClaim> {
-    claim(&format!("data-{lws}-0")).of_lws(lws).label(label::WORKER_INDEX, 0)
+    claim(&format!("data-{lws}-0"))
+        .of_lws(lws)
+        .label(label::WORKER_INDEX, 0)
 }
 
 /// Starts a Workload without PodGroup templates.
@@ -158,6 +160,12 @@ pub(crate) fn pod_group(name: &str) -> Builder<PodGroup> {
 
 pub(crate) fn volcano_group(name: &str) -> Builder<VolcanoGroup> {
     object(name)
+}
+
+/// Returns the manifest `t1/demo` as a user submits it, without the fields that the server sets.
+pub(crate) fn manifest(kind: Kind, spec: Value) -> Value {
+    json!({"apiVersion": kind.api_version(), "kind": kind.name(),
+        "metadata": {"name": "demo", "namespace": "t1"}, "spec": spec})
 }
 
 fn custom_resource<T: Cached>(kind: Kind, name: &str) -> Builder<T> {

@@ -7,18 +7,16 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::admission::fixture::summaries;
-use crate::model::fixture::{merged, native};
+use crate::model::Kind;
+use crate::testing::{manifest, merged, native};
 
 /// Builds a DisaggregatedSet with the role `decode` and applies the merge patches `patch` to the
 /// object and `role` to the role.
 fn ds_with(patch: Value, role: Value) -> Value {
-    let mut object = json!({
-        "apiVersion": "disaggregatedset.x-k8s.io/v1",
-        "kind": "DisaggregatedSet",
-        "metadata": {"name": "demo", "namespace": "t1"},
-        "spec": {"slices": 1},
-    });
-    json_patch::merge(&mut object, &patch);
+    let mut object = merged(
+        manifest(Kind::DisaggregatedSet, json!({"slices": 1})),
+        patch,
+    );
     if object["spec"].get("roles").is_none() {
         object["spec"]["roles"] = json!([role_with("decode", role)]);
     }

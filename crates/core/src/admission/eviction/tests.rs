@@ -2,40 +2,45 @@
 //! `x-0` and the worker `x-0-1`, and is *protected* if its LeaderWorkerSet has a
 //! `disruptionPolicy`.
 
-use jiff::{SignedDuration, Timestamp};
-use lws_api::names::{annotation, ds_label, label};
-use serde_json::json;
+use lws_api::names::ds_label;
+use serde_json::{Value, json};
 
 use super::{EvictionDecision, EvictionRequest, decide, is_draining};
-use crate::cache::tests::{
-    Edit, annotated, key, labeled, leader, lws, owner, pod, terminating, worker, worker_sts,
+use crate::cache::Cache;
+use crate::model::{Lws, Pod};
+use crate::testing::{
+    Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
 };
-use crate::cache::{Cache, Change};
-use crate::model::fixture::ds;
-use crate::model::wire;
 
-const START: &str = "2026-01-01T00:00:00Z";
-
-fn at(seconds: i64) -> Timestamp {
-    START.parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds)
+fn policy() -> Value {
+    json!({"disruptionPolicy": {"maxUnavailable": 1}})
 }
 
-fn policy() -> Edit<'static> {
-    ("/spec/disruptionPolicy", json!({"maxUnavailable": 1}))
+fn protected() -> Builder<Lws> {
+    lws("x").spec(policy())
+}
+
+/// Starts a pod of any name that has the labels of a worker of group 0, but no owner.
+fn member(name: &str) -> Builder<Pod> {
+    pod(name).of_lws("x").in_group(0).worker_index(1)
 }
 
 /// Creates or replaces the group. `uid` is that of its leader.
 fn add_group(cache: &mut Cache, uid: &str) {
-    let created = [("/metadata/creationTimestamp", json!(START))];
     let (sts, worker_uid) = (format!("{uid}-sts"), format!("{uid}-worker"));
-    cache.apply_pods(Change::Applied(leader("0", uid, &created)));
-    cache.apply_stateful_sets(Change::Applied(worker_sts("0", &sts, uid)));
-    cache.apply_pods(Change::Applied(worker("0", &worker_uid, &sts, &created)));
+    cache.put(leader("x", 0).uid(uid).created_at(at(0)));
+    cache.put(worker_sts("x", 0).uid(&sts).controller_uid(uid));
+    cache.put(
+        worker("x", 0, 1)
+            .uid(&worker_uid)
+            .controller_uid(&sts)
+            .created_at(at(0)),
+    );
 }
 
-fn running(edits: &[Edit<'_>]) -> Cache {
+fn running(lws: Builder<Lws>) -> Cache {
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Change::Applied(lws(edits)));
+    cache.put(lws);
     add_group(&mut cache, "a");
     cache
 }
@@ -58,8 +63,8 @@ fn evict_leader(uid: &str) -> EvictionDecision {
 
 #[test]
 fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
-    let mut cache = running(&[policy()]);
-    cache.apply_pods(Change::Applied(pod("unrelated-1", "i", "1", "0", &[])));
+    let mut cache = running(protected());
+    cache.put(member("unrelated-1"));
     for (name, expected) in [
         ("x-0-1", evict_leader("a")),
         ("x-0", EvictionDecision::Allow),
@@ -70,8 +75,8 @@ fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
     ] {
         assert_eq!(evict(&cache, name, None, 0), expected, "{name}");
     }
-    let independent = ("/spec/leaderWorkerTemplate/restartPolicy", json!("None"));
-    for cache in [running(&[]), running(&[policy(), independent])] {
+    let independent = json!({"leaderWorkerTemplate": {"restartPolicy": "None"}});
+    for cache in [running(lws("x")), running(protected().spec(independent))] {
         assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
     }
 }
@@ -82,31 +87,22 @@ fn leader_of_an_unrelated_workload_is_not_evicted() {
         ("LeaderWorkerSet", "x", evict_leader("a")),
         ("Database", "db", EvictionDecision::Allow),
     ] {
-        let mut cache = running(&[policy()]);
-        let uid = if name == "x" {
-            lws(&[]).meta.uid
-        } else {
-            name.into()
-        };
-        let owner = json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": uid.as_str(), "controller": true});
-        let sts = json!({"metadata": {"namespace": &*key("x").namespace, "name": "x", "ownerReferences": [owner]}, "spec": {}});
-        let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
-        cache.apply_stateful_sets(Change::Applied(sts.into()));
+        let mut cache = running(protected());
+        cache.put(leader_sts("x").controlled_by(kind, name, &format!("{name}-uid")));
         assert_eq!(evict(&cache, "x-0-1", None, 0), expected, "{kind}");
     }
 }
 
 #[test]
 fn retried_eviction_never_evicts_the_replacement_pod() {
-    let mut cache = running(&[policy()]);
+    let mut cache = running(protected());
     let condition =
         json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
-    let evicted = leader(
-        "0",
-        "a",
-        &[terminating(), ("/status/conditions", condition)],
-    );
-    cache.apply_pods(Change::Applied(evicted.clone()));
+    let evicted = leader("x", 0)
+        .uid("a")
+        .terminating()
+        .status(json!({"conditions": condition}));
+    cache.put(evicted.clone());
     for name in ["x-0", "x-0-1"] {
         assert_eq!(evict(&cache, name, None, 0), EvictionDecision::Wait);
         assert_eq!(
@@ -115,9 +111,9 @@ fn retried_eviction_never_evicts_the_replacement_pod() {
             "the leader is stuck"
         );
     }
-    cache.apply_pods(Change::Deleted(evicted));
+    cache.delete(evicted);
     assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Wait);
-    cache.apply_pods(Change::Applied(leader("0", "b", &[])));
+    cache.put(leader("x", 0).uid("b"));
     assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Wait);
 
     add_group(&mut cache, "b");
@@ -163,26 +159,17 @@ fn node_drain_applies_only_to_pods_that_are_older_than_its_taint() {
 #[test]
 fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
     for (case, pod) in [
-        (
-            "not a member",
-            pod("copy-1", "i", "1", "0", &[terminating()]),
-        ),
+        ("not a member", member("copy-1").terminating()),
         (
             "beyond the size",
-            pod(
-                "x-0-2",
-                "i",
-                "2",
-                "0",
-                &[(
-                    "/metadata/ownerReferences",
-                    owner("StatefulSet", "x-0", "a-sts"),
-                )],
-            ),
+            member("x-0-2")
+                .worker_index(2)
+                .controlled_by("StatefulSet", "x-0", "a-sts"),
         ),
     ] {
-        let mut cache = running(&[policy()]);
-        cache.apply_pods(Change::Applied(pod.clone()));
+        let mut cache = running(protected());
+        let pod = pod.build();
+        cache.put(pod.clone());
         assert_eq!(
             evict(&cache, &pod.key().name, None, 0),
             EvictionDecision::Allow,
@@ -190,44 +177,43 @@ fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
         );
     }
 
-    let mut cache = running(&[policy()]);
-    let not_a_leader = leader("0", "a", &[labeled(label::WORKER_INDEX, "1")]);
-    cache.apply_pods(Change::Applied(not_a_leader));
+    let mut cache = running(protected());
+    let not_a_leader = leader("x", 0).uid("a").worker_index(1);
+    cache.put(not_a_leader);
     assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
 
-    let cache = running(&[policy(), terminating()]);
+    let cache = running(protected().terminating());
     assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
 
     // A Hash group is never replaced by pods of the same names.
-    let cache = running(&[policy(), ("/spec/groupIdentity", json!("Hash"))]);
+    let cache = running(protected().spec(json!({"groupIdentity": "Hash"})));
     assert_eq!(evict(&cache, "x-1", None, 0), EvictionDecision::Allow);
 }
 
 #[test]
 fn worker_that_its_leader_controls_directly_evicts_the_leader() {
-    let mut cache = running(&[policy()]);
-    let owner = ("/metadata/ownerReferences", owner("Pod", "x-0", "a"));
-    cache.apply_pods(Change::Applied(pod("x-0-1", "i", "1", "0", &[owner])));
+    let mut cache = running(protected());
+    cache.put(member("x-0-1").controlled_by("Pod", "x-0", "a"));
     assert_eq!(evict(&cache, "x-0-1", None, 0), evict_leader("a"));
 }
 
 #[test]
 fn disruption_policy_of_a_role_protects_its_child() {
-    let child = [
-        labeled(ds_label::NAME, "pd"),
-        labeled(ds_label::ROLE, "a"),
-        (
-            "/metadata/ownerReferences",
-            owner("DisaggregatedSet", "pd", "pd-uid"),
-        ),
-    ];
-    for (policy, expected) in [
-        (policy().1, evict_leader("a")),
-        (json!(null), EvictionDecision::Allow),
+    let child = lws("x")
+        .label(ds_label::NAME, "pd")
+        .label(ds_label::ROLE, "a")
+        .controlled_by("DisaggregatedSet", "pd", "pd-uid");
+    for (spec, expected) in [
+        (policy(), evict_leader("a")),
+        (json!({}), EvictionDecision::Allow),
     ] {
-        let mut cache = running(&child);
-        let roles = json!([{"name": "a", "spec": {"disruptionPolicy": policy}}]);
-        cache.apply_disaggregated_sets(Change::Applied(ds("pd", json!({"roles": roles}))));
+        let mut cache = running(child.clone());
+        let roles = json!([{"name": "a", "spec": spec}]);
+        cache.put(
+            disaggregated_set("pd")
+                .spec(json!({"roles": roles}))
+                .build(),
+        );
         assert_eq!(evict(&cache, "x-0-1", None, 0), expected);
     }
 }
@@ -240,19 +226,19 @@ fn leader_is_evicted_only_if_the_resource_version_of_the_worker_matches() {
             preconditions: serde_json::from_value(json!({"resourceVersion": version})).unwrap(),
             is_node_draining: false,
         };
-        assert_eq!(decide(&request, &running(&[policy()]), at(0)), expected);
+        assert_eq!(decide(&request, &running(protected()), at(0)), expected);
     }
 }
 
 #[test]
 fn terminating_worker_does_not_evict_its_leader() {
-    let mut cache = running(&[policy()]);
-    cache.apply_pods(Change::Applied(worker(
-        "0",
-        "a-worker",
-        "a-sts",
-        &[terminating()],
-    )));
+    let mut cache = running(protected());
+    cache.put(
+        worker("x", 0, 1)
+            .uid("a-worker")
+            .controller_uid("a-sts")
+            .terminating(),
+    );
     for (uid, seconds, expected) in [
         (Some("a-worker"), 0, EvictionDecision::Allow),
         (None, 30, EvictionDecision::Wait),
@@ -266,14 +252,14 @@ fn terminating_worker_does_not_evict_its_leader() {
     }
 }
 
-fn by_eviction() -> Edit<'static> {
-    ("/status/reason", json!("EvictionByEvictionAPI"))
+fn by_eviction() -> Value {
+    json!({"reason": "EvictionByEvictionAPI"})
 }
 
 #[test]
 fn replacement_on_a_draining_node_is_evicted_again() {
-    let mut cache = running(&[policy()]);
-    cache.apply_pods(Change::Applied(leader("0", "a", &[by_eviction()])));
+    let mut cache = running(protected());
+    cache.put(leader("x", 0).uid("a").status(by_eviction()));
     add_group(&mut cache, "b");
     assert!(matches!(
         evict(&cache, "x-0-1", None, 0),
@@ -289,30 +275,26 @@ fn replacement_on_a_draining_node_is_evicted_again() {
 
 #[test]
 fn only_evictions_of_protected_ordinal_leaders_are_remembered() {
-    let evicted = [by_eviction()];
-    let hash = [by_eviction(), annotated(annotation::GROUP_IDENTITY, "Hash")];
-    for (case, edits, pod, expected) in [
-        ("leader", vec![policy()], leader("0", "a", &evicted), true),
-        ("no policy", vec![], leader("0", "a", &evicted), false),
-        ("Hash", vec![policy()], leader("0", "a", &hash), false),
-        (
-            "worker",
-            vec![policy()],
-            worker("0", "a-worker", "a-sts", &evicted),
-            false,
-        ),
+    let evicted_leader = || leader("x", 0).uid("a");
+    let evicted_worker = worker("x", 0, 1).uid("a-worker").controller_uid("a-sts");
+    for (case, lws, pod, expected) in [
+        ("leader", protected(), evicted_leader(), true),
+        ("no policy", lws("x"), evicted_leader(), false),
+        ("Hash", protected(), evicted_leader().hash_identity(), false),
+        ("worker", protected(), evicted_worker, false),
         (
             "not a member",
-            vec![policy()],
-            pod("copy", "i", "0", "0", &evicted),
+            protected(),
+            member("copy").worker_index(0),
             false,
         ),
     ] {
-        let mut cache = running(&edits);
-        cache.apply_pods(Change::Applied(pod.clone()));
-        cache.apply_pods(Change::Deleted(pod.clone()));
+        let pod = pod.status(by_eviction()).build();
+        let mut cache = running(lws.clone());
+        cache.put(pod.clone());
+        cache.delete(pod.clone());
         assert_eq!(
-            cache.replaces_evicted_leader(&lws(&edits), &pod),
+            cache.replaces_evicted_leader(&lws.build(), &pod),
             expected,
             "{case}"
         );

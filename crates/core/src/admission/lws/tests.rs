@@ -14,18 +14,14 @@ use serde_json::{Value, json};
 
 use super::{default, validate};
 use crate::admission::fixture::summaries;
-use crate::model::Capabilities;
-use crate::model::fixture::{merged, native};
+use crate::model::{Capabilities, Kind};
+use crate::testing::{manifest, merged};
 
 /// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
 fn lws(patch: Value) -> Value {
-    let mut object = json!({
-        "apiVersion": "leaderworkerset.x-k8s.io/v1",
-        "kind": "LeaderWorkerSet",
-        "metadata": {"name": "demo", "namespace": "t1"},
-        "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}}}},
-    });
-    json_patch::merge(&mut object, &patch);
+    let pod = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+    let spec = json!({"leaderWorkerTemplate": {"workerTemplate": pod}});
+    let mut object = merged(manifest(Kind::LeaderWorkerSet, spec), patch);
     default(&mut object);
     object
 }

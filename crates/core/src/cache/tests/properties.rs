@@ -7,7 +7,6 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::cache::Triggers;
-use crate::model::{CompactMap, wire};
 
 /// The parameters of a pod, with enough variety to move it between all indexes.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,47 +36,28 @@ const NAMES: [&str; 6] = ["x-0", "x-0-1", "x-0-2", "x-1", "x-1-1", "stray"];
 impl PodParams {
     fn pod(&self) -> Pod {
         let name = NAMES[self.name];
-        let labels = [
-            (label::NAME, if self.in_main_lws { "x" } else { "y" }),
-            (label::WORKER_INDEX, if self.is_leader { "0" } else { "1" }),
-            (label::GROUP_INDEX, "0"),
-        ];
-        let pending = self
-            .is_in_backoff
-            .then_some((annotation::GROUP_RECREATE_PENDING, "true"));
-        let owned = |text: &str| Box::<str>::from(text);
-        Pod {
-            meta: Meta {
-                key: key(name),
-                uid: format!("{name}-{}", self.uid).as_str().into(),
-                resource_version: (u32::from(self.version) + 1).to_string().into(),
-                deletion_timestamp: self.is_terminating.then_some(jiff::Timestamp::UNIX_EPOCH),
-                labels: pairs(&labels),
-                annotations: pairs(pending.as_slice()),
-                finalizers: self
-                    .has_finalizer
-                    .then(|| owned(BUDGET_FINALIZER))
-                    .into_iter()
-                    .collect(),
-                ..Meta::filtered(&Default::default())
-            },
-            gates: self
-                .is_gated
-                .then(|| owned(REPLACEMENT_GATE))
-                .into_iter()
-                .collect(),
-            scheduling_group: owned(""),
-            node: owned(if self.is_scheduled { "node1" } else { "" }),
-            ..wire::Pod::default().into()
+        let mut pod = member(name)
+            .uid(&format!("{name}-{}", self.uid))
+            .version(self.version + 1)
+            .of_lws(if self.in_main_lws { "x" } else { "y" })
+            .worker_index(if self.is_leader { 0 } else { 1 });
+        if self.is_gated {
+            pod = pod.gated();
         }
+        if self.has_finalizer {
+            pod = pod.retained();
+        }
+        if self.is_terminating {
+            pod = pod.terminating();
+        }
+        if self.is_in_backoff {
+            pod = pod.annotation(annotation::GROUP_RECREATE_PENDING, "true");
+        }
+        if self.is_scheduled {
+            pod = pod.on_node("node1");
+        }
+        pod.build()
     }
-}
-
-fn pairs(pairs: &[(&str, &str)]) -> CompactMap {
-    let map = pairs
-        .iter()
-        .map(|(key, value)| (key.to_string(), value.to_string()));
-    CompactMap::all(Some(&map.collect()))
 }
 
 prop_compose! {
@@ -112,11 +92,11 @@ fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: 
     match event {
         Event::Apply(params) => {
             stored.insert(params.pod().key().clone(), params.pod());
-            cache.apply_pods(Change::Applied(params.pod()))
+            cache.put(params.pod())
         }
         Event::Delete(params) => {
             let last = stored.remove(params.pod().key());
-            cache.apply_pods(Change::Deleted(last.unwrap_or_else(|| params.pod())))
+            cache.delete(last.unwrap_or_else(|| params.pod()))
         }
         Event::Relist(list) => {
             let pods: Vec<_> = list.iter().map(PodParams::pod).collect();
@@ -124,7 +104,7 @@ fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: 
                 .iter()
                 .map(|pod| (pod.key().clone(), pod.clone()))
                 .collect();
-            cache.apply_pods(Change::relisted(pods))
+            cache.relist(pods)
         }
     }
 }
@@ -147,7 +127,7 @@ proptest! {
             }
         }
         let mut listed = Cache::default();
-        listed.apply_pods(Change::relisted(stored.into_values().collect()));
+        listed.relist(stored.into_values());
         // Only the highest observed resourceVersion may depend on the history.
         listed.latest_versions.clone_from(&cache.latest_versions);
         prop_assert_eq!(cache, listed);

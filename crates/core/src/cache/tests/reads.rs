@@ -1,19 +1,16 @@
 //! Lookups, and the detection of observed writes. [`super`] explains the fixtures.
 
 use super::*;
-use crate::model::{Kind, Target, Uid, VolumeClaim};
+use crate::model::{Kind, Target, Uid};
 use crate::plan::outcome::{Expectation, Written};
+use crate::testing::{claim, service};
 
 #[test]
 fn finds_objects_by_label_name_and_uid() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(leader("1", "leader1", &[])));
-    cache.apply_pods(Change::Applied(leader(
-        "9",
-        "other",
-        &[labeled(label::NAME, "y")],
-    )));
-    cache.apply_revisions(Change::relisted(vec![revision("x-b"), revision("x-a")]));
+    cache.put(leader(1));
+    cache.put(leader(9).uid("other").of_lws("y"));
+    cache.relist([revision("x-b"), revision("x-a")]);
     let x = key("x");
     assert_eq!(names(cache.leaders_of(&x)), ["x-0", "x-1"]);
     assert_eq!(names(cache.stateful_sets_of(&x)), ["x", "x-0"]);
@@ -39,7 +36,7 @@ fn finds_objects_by_label_name_and_uid() {
 #[test]
 fn finds_pods_by_name_prefix_and_an_ordinal_without_leading_zeros() {
     let mut cache = Cache::default();
-    let elsewhere = ("/metadata/namespace", "other".into());
+
     for name in [
         "x-0",
         "x-0-1",
@@ -51,15 +48,9 @@ fn finds_pods_by_name_prefix_and_an_ordinal_without_leading_zeros() {
         "x-00-1",
         "x-0-4294967296",
     ] {
-        cache.apply_pods(Change::Applied(pod(name, name, "1", "0", &[])));
+        cache.put(member(name));
     }
-    cache.apply_pods(Change::Applied(pod(
-        "x-0-7",
-        "other",
-        "1",
-        "0",
-        &[elsewhere],
-    )));
+    cache.put(member("x-0-7").uid("other").namespace("other"));
     let found: Vec<_> = cache
         .pods_named_after(&key("x-0"))
         .map(|(ordinal, pod)| (ordinal, &*pod.key().name))
@@ -70,37 +61,35 @@ fn finds_pods_by_name_prefix_and_an_ordinal_without_leading_zeros() {
 #[test]
 fn label_change_reindexes_the_object() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Applied(worker0(&[
-        version("2"),
-        labeled(label::GROUP_INDEX, "7"),
-    ])));
+    cache.put(worker(0).version(2).label(label::GROUP_INDEX, "7"));
     assert_eq!(names(cache.pods_with_index(&key("x"), "0")), ["x-0"]);
     assert_eq!(names(cache.pods_with_index(&key("x"), "7")), ["x-0-1"]);
-    cache.apply_stateful_sets(Change::Applied(leader_sts(&[
-        version("2"),
-        labeled(label::NAME, "y"),
-    ])));
+    cache.put(leader_sts().version(2).of_lws("y"));
     assert_eq!(names(cache.stateful_sets_of(&key("x"))), ["x-0"]);
     assert_eq!(names(cache.stateful_sets_of(&key("y"))), ["x"]);
 }
 
 #[test]
 fn group_comes_from_the_leader_annotation_or_pod_name() {
-    let named = |name: &str| annotated(annotation::LEADER_NAME, name);
-    for (name, worker_index, edits, group) in [
-        ("x-0", "0", vec![], "x-0"),
-        ("x-0", "0", vec![named("y-0")], "x-0"),
-        ("x-0-1", "1", vec![], "x-0"),
-        ("x-0-1", "1", vec![named("x-abc")], "x-abc"),
-        ("x-0-2147483647", "1", vec![], "x-0"),
-        ("x-0-2147483648", "1", vec![], "x-0-2147483648"),
-        ("x-0-1", "", vec![], "x-0"),
-        ("x-0-a", "1", vec![], "x-0-a"),
-        ("x-0-", "1", vec![], "x-0-"),
-        ("x", "1", vec![], "x"),
+    let named = |leader: &str| json!({annotation::LEADER_NAME: leader});
+    for (name, worker_index, annotations, group) in [
+        ("x-0", "0", json!({}), "x-0"),
+        ("x-0", "0", named("y-0"), "x-0"),
+        ("x-0-1", "1", json!({}), "x-0"),
+        ("x-0-1", "1", named("x-abc"), "x-abc"),
+        ("x-0-2147483647", "1", json!({}), "x-0"),
+        ("x-0-2147483648", "1", json!({}), "x-0-2147483648"),
+        ("x-0-1", "", json!({}), "x-0"),
+        ("x-0-a", "1", json!({}), "x-0-a"),
+        ("x-0-", "1", json!({}), "x-0-"),
+        ("x", "1", json!({}), "x"),
     ] {
         let mut cache = Cache::default();
-        cache.apply_pods(Change::Applied(pod(name, "u", worker_index, "0", &edits)));
+        cache.put(
+            member(name)
+                .worker_index(worker_index)
+                .annotations(annotations),
+        );
         assert_eq!(
             cache.all_keys().groups,
             [key(group)].into(),
@@ -118,10 +107,10 @@ fn group_comes_from_the_leader_annotation_or_pod_name() {
 #[test]
 fn group_is_removed_with_its_last_pod() {
     let mut cache = one_group();
-    cache.apply_pods(Change::Deleted(leader0(&[])));
+    cache.delete(leader(0));
     let group = cache.group(&key("x-0")).expect("a worker is left");
     assert_eq!(names(group.workers(&cache)), ["x-0-1"]);
-    cache.apply_pods(Change::Deleted(worker0(&[])));
+    cache.delete(worker(0));
     assert_eq!(cache.group(&key("x-0")), None);
     assert_eq!(cache.groups_of(&key("x")).count(), 0);
 }
@@ -149,7 +138,7 @@ fn write_is_observed_by_resource_version() {
     ] {
         let mut cache = Cache::default();
         if let Some(cached) = cached {
-            cache.apply_pods(Change::Applied(leader0(&[super::version(cached)])));
+            cache.put(leader(0).version(cached));
         }
         assert_eq!(
             cache.has_observed(&written("leader0", version(expected))),
@@ -162,10 +151,10 @@ fn write_is_observed_by_resource_version() {
 #[test]
 fn write_to_a_deleted_object_is_observed() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(leader0(&[version("2")])));
+    cache.put(leader(0).version(2));
     let patched = written("leader0", Expectation::Version("5".into()));
     assert!(!cache.has_observed(&patched));
-    cache.apply_pods(Change::Deleted(leader0(&[version("6")])));
+    cache.delete(leader(0).version(6));
     assert!(cache.has_observed(&patched));
 }
 
@@ -174,11 +163,11 @@ fn delete_is_observed_when_terminating_absent_or_replaced() {
     let deleted = written("leader0", Expectation::Deleted);
     let mut cache = Cache::default();
     assert!(cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader0(&[])));
+    cache.put(leader(0));
     assert!(!cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader0(&[terminating()])));
+    cache.put(leader(0).terminating());
     assert!(cache.has_observed(&deleted));
-    cache.apply_pods(Change::Applied(leader("0", "leader1", &[])));
+    cache.put(leader(0).uid("leader1"));
     assert!(cache.has_observed(&deleted));
 }
 
@@ -187,20 +176,21 @@ fn conflict_is_resolved_by_any_other_version() {
     let rejected = written("leader0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
     assert!(cache.has_observed(&rejected));
-    cache.apply_pods(Change::Applied(leader0(&[])));
+    cache.put(leader(0));
     assert!(!cache.has_observed(&rejected));
-    cache.apply_pods(Change::Applied(leader0(&[version("2")])));
+    cache.put(leader(0).version(2));
     assert!(cache.has_observed(&rejected));
 }
 
 #[test]
 fn writes_are_observed_for_each_kind() {
     let mut cache = one_group();
-    cache.apply_services(Change::Applied(service(
-        "x",
-        owner("LeaderWorkerSet", "x", "x-uid"),
-    )));
-    cache.apply_revisions(Change::Applied(revision("x")));
+    cache.put(
+        service("x")
+            .of_lws("x")
+            .controlled_by("LeaderWorkerSet", "x", "x-uid"),
+    );
+    cache.put(revision("x"));
     let uid = Uid::from("any");
     for (kind, name) in [
         (Kind::LeaderWorkerSet, "x"),
@@ -225,47 +215,42 @@ fn writes_are_observed_for_each_kind() {
 #[test]
 fn relist_shares_only_unchanged_objects_with_the_cache() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(leader0(&[])));
+    cache.put(leader(0));
     let cached = cache.pod(&key("x-0")).unwrap();
-    assert!(Arc::ptr_eq(cached, &leader0(&[]).share(&cache)));
-    let changed = leader0(&[terminating()]);
+    assert!(Arc::ptr_eq(cached, &leader(0).build().share(&cache)));
+    let changed = leader(0).terminating().build();
     assert_eq!(*changed.clone().share(&cache), changed);
 }
 
 #[test]
 fn only_workers_count_as_ready_workers() {
-    let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
     for (worker_index, expected) in [("1", 1), ("0", 0)] {
         let mut cache = one_group();
-        let edits = [
-            ("/status", ready.clone()),
-            labeled(label::WORKER_INDEX, worker_index),
-        ];
-        cache.apply_pods(Change::Applied(worker0(&edits)));
+        cache.put(worker(0).ready().worker_index(worker_index));
         let sts = cache.with_ready_workers(cache.stateful_set(&key("x-0")).unwrap());
         assert_eq!(
             sts.status.available, expected,
             "worker index {worker_index}"
         );
     }
-    let leaders = Arc::new(leader_sts(&[("/status/availableReplicas", json!(1))]));
+    let leaders = leader_sts().available(1).shared();
     assert_eq!(one_group().with_ready_workers(&leaders), leaders);
 }
 
 #[test]
 fn stateful_set_endangers_the_live_claims_that_it_created_and_controls() {
-    for (name, edits, expected) in [
-        ("data-x-0-1", vec![], true),
-        ("data-x-0-1", vec![terminating()], false),
-        ("unrelated", vec![], false),
+    for (claim, expected) in [
+        (claim("data-x-0-1"), true),
+        (claim("data-x-0-1").terminating(), false),
+        (claim("unrelated"), false),
     ] {
-        let mut claim = json!({"metadata": metadata(name, "claim")});
-        claim["metadata"]["labels"][label::GROUP_INDEX] = json!("0");
-        claim["metadata"]["ownerReferences"] = owner("StatefulSet", "x-0", "sts0");
-        let meta = serde_json::from_value(edited(claim, &edits)["metadata"].take()).unwrap();
+        let claim = claim
+            .of_lws("x")
+            .in_group(0)
+            .controlled_by("StatefulSet", "x-0", "sts0");
         let mut cache = one_group();
-        cache.apply_claims(Change::Applied(VolumeClaim::new(&meta)));
+        cache.put(claim.clone());
         let sts = cache.stateful_set(&key("x-0")).unwrap();
-        assert_eq!(cache.endangers_claims(sts), expected, "{name} {edits:?}");
+        assert_eq!(cache.endangers_claims(sts), expected, "{claim:?}");
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cache::Change::{Applied, Deleted};
 use crate::cache::TOMBSTONE_TTL;
+use crate::testing::{applied, deleted, relisted};
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
 fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
@@ -28,20 +28,17 @@ fn deleted_worker() -> Vec<(String, String, Option<String>)> {
 
 #[test]
 fn deleted_worker_leaves_a_tombstone() {
-    let gone = worker0(&[version("2"), terminating()]);
-    let leader = leader0(&[]);
-    let successor = worker("0", "worker1", "sts0", &[]);
+    let gone = worker(0).version(2).terminating();
+
+    let successor = worker(0).uid("worker1");
     for (change, case) in [
-        (Deleted(gone), "delete event"),
+        (deleted(gone), "delete event"),
+        (relisted([leader(0)]), "absent from a relist"),
         (
-            Change::relisted(vec![leader.clone()]),
-            "absent from a relist",
-        ),
-        (
-            Change::relisted(vec![leader, successor.clone()]),
+            relisted([leader(0), successor.clone()]),
             "replaced in a relist",
         ),
-        (Applied(successor), "replaced under its name"),
+        (applied(successor), "replaced under its name"),
     ] {
         let mut cache = one_group();
         let triggers = cache.apply_pods(change);
@@ -53,9 +50,8 @@ fn deleted_worker_leaves_a_tombstone() {
 #[test]
 fn removing_the_labels_counts_as_a_deletion() {
     let mut cache = one_group();
-    let mut unlabeled = worker0(&[version("2")]);
-    unlabeled.meta.labels = Default::default();
-    cache.apply_pods(Deleted(unlabeled));
+    let unlabeled = worker(0).version(2).metadata(json!({"labels": null}));
+    cache.delete(unlabeled);
     assert_eq!(tombstones(&cache), deleted_worker());
     let group = cache.group(&key("x-0")).unwrap();
     let tombstone = group.tombstones().next().unwrap();
@@ -69,10 +65,7 @@ fn removing_the_labels_counts_as_a_deletion() {
 #[test]
 fn tombstone_keeps_the_state_from_the_delete_event() {
     let mut cache = one_group();
-    cache.apply_pods(Deleted(worker0(&[
-        version("2"),
-        ("/status/reason", "Evicted".into()),
-    ])));
+    cache.delete(worker(0).version(2).status(json!({"reason": "Evicted"})));
     let group = cache.group(&key("x-0")).unwrap();
     assert_eq!(
         group
@@ -81,15 +74,15 @@ fn tombstone_keeps_the_state_from_the_delete_event() {
             .collect::<Vec<_>>(),
         ["Evicted"]
     );
-    cache.apply_pods(Deleted(pod("x-0-2", "worker2", "2", "0", &[])));
+    cache.delete(member("x-0-2").uid("worker2").worker_index(2));
     assert_eq!(tombstones(&cache).len(), 2);
 }
 
 #[test]
 fn only_the_latest_tombstone_per_name_is_kept() {
     let mut cache = one_group();
-    cache.apply_pods(Applied(worker("0", "worker1", "sts0", &[])));
-    cache.apply_pods(Applied(worker("0", "worker2", "sts0", &[])));
+    cache.put(worker(0).uid("worker1"));
+    cache.put(worker(0).uid("worker2"));
     assert_eq!(
         tombstones(&cache),
         [("x-0-1".into(), "worker1".into(), Some("leader0".into()))]
@@ -99,7 +92,7 @@ fn only_the_latest_tombstone_per_name_is_kept() {
 #[test]
 fn handled_tombstone_is_removed() {
     let mut cache = one_group();
-    cache.apply_pods(Deleted(worker0(&[])));
+    cache.delete(worker(0));
     cache.remove_tombstone(&key("x-0"), &"worker9".into());
     assert_eq!(
         tombstones(&cache),
@@ -114,26 +107,23 @@ fn handled_tombstone_is_removed() {
 
 #[test]
 fn tombstones_are_removed_with_the_leader() {
-    let replacement = || worker("0", "worker1", "sts0", &[]);
+    let replacement = || worker(0).uid("worker1");
     for (change, case) in [
-        (Deleted(leader0(&[])), "leader gone"),
-        (Applied(leader0(&[terminating()])), "leader terminating"),
-        (Applied(leader("0", "leader1", &[])), "another leader"),
+        (deleted(leader(0)), "leader gone"),
+        (applied(leader(0).terminating()), "leader terminating"),
+        (applied(leader(0).uid("leader1")), "another leader"),
+        (applied(leader(0).worker_index(1)), "no leader any more"),
         (
-            Applied(leader0(&[labeled(label::WORKER_INDEX, "1")])),
-            "no leader any more",
-        ),
-        (
-            Change::relisted(vec![leader("0", "leader1", &[]), replacement()]),
+            relisted([leader(0).uid("leader1"), replacement()]),
             "another leader in a relist",
         ),
         (
-            Change::relisted(vec![leader0(&[terminating()])]),
+            relisted([leader(0).terminating()]),
             "terminating in a relist",
         ),
     ] {
         let mut cache = one_group();
-        cache.apply_pods(Applied(replacement()));
+        cache.put(replacement());
         assert_eq!(tombstones(&cache), deleted_worker(), "{case}");
         cache.apply_pods(change);
         assert_eq!(tombstones(&cache), [], "{case}");
@@ -143,39 +133,36 @@ fn tombstones_are_removed_with_the_leader() {
 #[test]
 fn leader_update_keeps_tombstones() {
     let mut cache = one_group();
-    cache.apply_pods(Deleted(worker0(&[])));
-    cache.apply_pods(Applied(leader0(&[
-        version("2"),
-        annotated(annotation::RECOVER, "true"),
-    ])));
+    cache.delete(worker(0));
+    cache.put(leader(0).version(2).annotation(annotation::RECOVER, "true"));
     assert_eq!(tombstones(&cache), deleted_worker());
 }
 
 #[test]
 fn worker_without_a_live_leader_leaves_no_tombstone() {
-    for edits in [None, Some(vec![terminating()])] {
+    for leader in [None, Some(leader(0).terminating())] {
         let mut cache = Cache::default();
-        if let Some(edits) = &edits {
-            cache.apply_pods(Applied(leader0(edits)));
+        if let Some(leader) = leader.clone() {
+            cache.put(leader);
         }
-        cache.apply_pods(Applied(worker0(&[])));
-        cache.apply_pods(Deleted(worker0(&[])));
+        cache.put(worker(0));
+        cache.delete(worker(0));
         assert_eq!(tombstones(&cache), []);
-        assert_eq!(cache.group(&key("x-0")).is_some(), edits.is_some());
+        assert_eq!(cache.group(&key("x-0")).is_some(), leader.is_some());
     }
 }
 
 #[test]
 fn tombstone_records_the_owner_at_deletion_time() {
     let mut cache = one_group();
-    cache.apply_pods(Deleted(worker0(&[])));
-    cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
+    cache.delete(worker(0));
+    cache.delete(worker_sts(0));
     assert_eq!(tombstones(&cache), deleted_worker());
 
     let mut cache = one_group();
-    cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
-    cache.apply_pods(Deleted(worker0(&[])));
-    cache.apply_stateful_sets(Applied(worker_sts("0", "sts1", "leader0")));
+    cache.delete(worker_sts(0));
+    cache.delete(worker(0));
+    cache.put(worker_sts(0).uid("sts1"));
     assert_eq!(
         tombstones(&cache),
         [("x-0-1".into(), "worker0".into(), None)]
@@ -185,17 +172,16 @@ fn tombstone_records_the_owner_at_deletion_time() {
 #[test]
 fn stateful_set_cached_after_the_deletion_resolves_the_tombstone_owner() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::relisted(vec![leader0(&[]), worker0(&[])]));
-    cache.apply_pods(Deleted(worker0(&[])));
-    let triggers = cache.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
+    cache.relist([leader(0), worker(0)]);
+    cache.delete(worker(0));
+    let triggers = cache.put(worker_sts(0));
     assert_eq!(tombstones(&cache), deleted_worker());
     assert!(triggers.groups.contains(&key("x-0")));
-    cache.apply_stateful_sets(Applied(stateful_set(
-        "x-0",
-        "sts0",
-        owner("Pod", "x-0", "leader9"),
-        &[version("2")],
-    )));
+    cache.put(
+        worker_sts(0)
+            .controlled_by("Pod", "x-0", "leader9")
+            .version(2),
+    );
     assert_eq!(
         tombstones(&cache),
         deleted_worker(),
@@ -213,15 +199,15 @@ fn tombstone_waits_for_the_stateful_set_watch() {
         cache.can_classify(tombstone)
     };
     let mut cache = Cache::default();
-    cache.apply_pods(Applied(leader0(&[])));
-    cache.apply_pods(Deleted(worker0(&[version("7")])));
+    cache.put(leader(0));
+    cache.delete(worker(0).version(7));
     assert!(!can_classify(&cache), "no StatefulSet was seen");
-    cache.apply_stateful_sets(Applied(leader_sts(&[version("6")])));
+    cache.put(leader_sts().version(6));
     assert!(!can_classify(&cache), "the StatefulSet watch is behind");
     let mut behind = cache.clone();
-    behind.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
+    behind.put(worker_sts(0));
     assert!(can_classify(&behind), "the owner is known");
-    cache.apply_stateful_sets(Applied(leader_sts(&[version("7")])));
+    cache.put(leader_sts().version(7));
     assert!(can_classify(&cache), "its StatefulSet is gone");
 }
 
@@ -229,7 +215,7 @@ fn tombstone_waits_for_the_stateful_set_watch() {
 fn tombstones_expire_after_their_ttl() {
     let start = Duration::from_secs(1000);
     let mut cache = one_group();
-    cache.apply_pods(Deleted(worker0(&[])));
+    cache.delete(worker(0));
     cache.expire_tombstones(start);
     cache.expire_tombstones(start + TOMBSTONE_TTL);
     assert_eq!(tombstones(&cache), deleted_worker());

@@ -3,8 +3,11 @@
 //! finalizer keeps its pods after it exceeded `maxGroupRestarts`).
 
 use super::*;
-use crate::cache::Change::{Applied, Deleted};
 use crate::cache::Triggers;
+use crate::testing::{
+    applied, deleted, lws, native, node, owner, relisted, service, stateful_set, volcano,
+    volcano_group, workload,
+};
 
 /// Builds the triggers for these LeaderWorkerSets and for the groups of these leader pods.
 pub(super) fn enqueued(lws: &[&str], groups: &[&str]) -> Triggers {
@@ -27,26 +30,18 @@ fn triggered_keys(cache: &mut Cache, change: Change<Lws>) -> Triggers {
 /// Builds group 0 (normal), 1 (gated), 2 (in backoff), 3 (retained worker) and 4 (retained leader).
 fn five_groups() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Applied(lws(&[])));
-    cache.apply_stateful_sets(Applied(leader_sts(&[])));
-    cache.apply_pods(Change::relisted(vec![
-        leader0(&[]),
-        worker0(&[]),
-        leader("1", "leader1", &[gated()]),
-        leader(
-            "2",
-            "leader2",
-            &[annotated(annotation::GROUP_RECREATE_PENDING, "true")],
-        ),
-        leader("3", "leader3", &[]),
-        worker("3", "worker3", "sts3", &[retained()]),
-        leader("4", "leader4", &[retained()]),
-        leader(
-            "9",
-            "leader9",
-            &[labeled(label::NAME, "y"), gated(), retained()],
-        ),
-    ]));
+    cache.put(lws("x"));
+    cache.put(leader_sts());
+    cache.relist([
+        leader(0),
+        worker(0),
+        leader(1).gated(),
+        leader(2).annotation(annotation::GROUP_RECREATE_PENDING, "true"),
+        leader(3),
+        worker(3).retained(),
+        leader(4).retained(),
+        leader(9).of_lws("y").gated().retained(),
+    ]);
     cache
 }
 
@@ -54,24 +49,28 @@ fn five_groups() -> Cache {
 fn lws_change_triggers_itself_and_its_waiting_groups() {
     let all = enqueued(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
     let only_lws = enqueued(&["x"], &[]);
-    let deleted = |version| [super::version(version), terminating()];
+
     for (change, expected, case) in [
         (
-            Applied(lws(&[version("2"), ("/metadata/generation", 2.into())])),
+            applied(lws("x").version(2).generation(2)),
             &all,
             "generation",
         ),
-        (Applied(lws(&deleted("2"))), &all, "deletion begins"),
-        (Deleted(lws(&[])), &all, "delete"),
-        (Change::relisted(vec![]), &all, "absent from a relist"),
-        (Applied(lws(&[version("2")])), &only_lws, "status"),
         (
-            Applied(lws(&[version("2"), labeled("team", "a")])),
+            applied(lws("x").version(2).terminating()),
+            &all,
+            "deletion begins",
+        ),
+        (deleted(lws("x")), &all, "delete"),
+        (Change::Relisted(Vec::new()), &all, "absent from a relist"),
+        (applied(lws("x").version(2)), &only_lws, "status"),
+        (
+            applied(lws("x").version(2).label("team", "a")),
             &only_lws,
             "label",
         ),
         (
-            Change::relisted(vec![lws(&[])]),
+            relisted([lws("x")]),
             &enqueued(&[], &[]),
             "unchanged in a relist",
         ),
@@ -87,22 +86,21 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
 #[test]
 fn new_lws_triggers_all_its_groups() {
     let mut cache = five_groups();
-    cache.apply_leader_worker_sets(Deleted(lws(&[])));
+    cache.delete(lws("x"));
     let all = enqueued(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    assert_eq!(triggered_keys(&mut cache, Applied(lws(&[]))), all);
-    let successor = lws(&[("/metadata/uid", "new".into())]);
-    assert_eq!(triggered_keys(&mut cache, Applied(successor)), all);
+    assert_eq!(triggered_keys(&mut cache, applied(lws("x"))), all);
+    let successor = lws("x").uid("new");
+    assert_eq!(triggered_keys(&mut cache, applied(successor)), all);
 }
 
 #[test]
 fn new_generation_resets_the_backoff() {
-    let spec = ("/metadata/generation", json!(2));
     for (change, is_reset) in [
-        (Applied(lws(&[version("2"), spec])), true),
-        (Applied(lws(&[("/metadata/uid", "new".into())])), true),
-        (Deleted(lws(&[])), true),
-        (Applied(lws(&[version("2")])), false),
-        (Change::relisted(vec![lws(&[])]), false),
+        (applied(lws("x").version(2).generation(2)), true),
+        (applied(lws("x").uid("new")), true),
+        (deleted(lws("x")), true),
+        (applied(lws("x").version(2)), false),
+        (relisted([lws("x")]), false),
     ] {
         let actual = five_groups().apply_leader_worker_sets(change.clone());
         assert_eq!(
@@ -116,58 +114,53 @@ fn new_generation_resets_the_backoff() {
 #[test]
 fn stateful_set_triggers_its_owners_and_waiting_groups() {
     let lws_and_waiting = enqueued(&["x"], &["x-1", "x-3", "x-4"]);
-    let unlabeled = |sts: StatefulSet| {
-        let meta = Meta {
-            labels: Default::default(),
-            ..sts.meta.clone()
-        };
-        StatefulSet { meta, ..sts }
-    };
-    let by_label_only = stateful_set("z", "z", owner("Deployment", "z", "z"), &[]);
+
+    let by_label_only = stateful_set("z")
+        .of_lws("x")
+        .controlled_by("Deployment", "z", "z");
     for (change, expected, case) in [
         (
-            Applied(leader_sts(&[version("2")])),
+            applied(leader_sts().version(2)),
             lws_and_waiting.clone(),
             "leader StatefulSet",
         ),
         (
-            Deleted(leader_sts(&[])),
+            deleted(leader_sts()),
             lws_and_waiting.clone(),
             "leader StatefulSet deleted",
         ),
         (
-            Applied(worker_sts("0", "sts0", "leader0")),
+            applied(worker_sts(0)),
             enqueued(&["x"], &["x-0"]),
             "worker StatefulSet",
         ),
         (
-            Applied(worker_sts("7", "sts7", "leader7")),
+            applied(worker_sts(7)),
             enqueued(&["x"], &["x-7"]),
             "leader not cached",
         ),
-        (Applied(by_label_only), enqueued(&["x"], &[]), "label only"),
+        (applied(by_label_only), enqueued(&["x"], &[]), "label only"),
         (
-            Applied(unlabeled(worker_sts("0", "sts0", "leader0"))),
+            applied(worker_sts(0).without_label(label::NAME)),
             enqueued(&[], &[]),
             "no label",
         ),
         (
-            Applied(stateful_set(
-                "z",
-                "z",
-                owner("LeaderWorkerSet", "y", "y"),
-                &[],
-            )),
+            applied(
+                stateful_set("z")
+                    .of_lws("x")
+                    .controlled_by("LeaderWorkerSet", "y", "y"),
+            ),
             enqueued(&["x", "y"], &["x-9"]),
             "controller differs from the labeled LeaderWorkerSet",
         ),
         (
-            Change::relisted(vec![leader_sts(&[])]),
+            relisted([leader_sts()]),
             enqueued(&[], &[]),
             "unchanged in a relist",
         ),
         (
-            Change::relisted(vec![]),
+            Change::Relisted(Vec::new()),
             lws_and_waiting,
             "absent from a relist",
         ),
@@ -184,41 +177,33 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
 fn new_or_adopted_leader_sts_triggers_all_groups() {
     let mut cache = five_groups();
     let all = enqueued(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    cache.apply_stateful_sets(Deleted(leader_sts(&[])));
-    assert_eq!(cache.apply_stateful_sets(Applied(leader_sts(&[]))), all);
-    let orphan = leader_sts(&[version("2"), ("/metadata/ownerReferences", json!([]))]);
-    cache.apply_stateful_sets(Applied(orphan));
-    let adopted = leader_sts(&[version("3")]);
-    assert_eq!(cache.apply_stateful_sets(Applied(adopted)), all);
+    cache.delete(leader_sts());
+    assert_eq!(cache.put(leader_sts()), all);
+    let orphan = leader_sts().version(2).orphaned();
+    cache.put(orphan);
+    let adopted = leader_sts().version(3);
+    assert_eq!(cache.put(adopted), all);
 }
 
 #[test]
 fn old_and_new_owners_are_both_triggered() {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Applied(worker_sts("0", "sts0", "leader0")));
-    let moved = stateful_set(
-        "x-0",
-        "sts0",
-        owner("Pod", "y-0", "other"),
-        &[version("2"), labeled(label::NAME, "y")],
-    );
-    assert_eq!(
-        cache.apply_stateful_sets(Applied(moved)),
-        enqueued(&["x", "y"], &["x-0", "y-0"])
-    );
-    cache.apply_pods(Applied(leader0(&[])));
-    let moved = leader0(&[version("2"), labeled(label::NAME, "y")]);
-    assert_eq!(
-        cache.apply_pods(Applied(moved)),
-        enqueued(&["x", "y"], &["x-0"])
-    );
+    cache.put(worker_sts(0));
+    let moved = worker_sts(0)
+        .controlled_by("Pod", "y-0", "other")
+        .version(2)
+        .of_lws("y");
+    assert_eq!(cache.put(moved), enqueued(&["x", "y"], &["x-0", "y-0"]));
+    cache.put(leader(0));
+    let moved = leader(0).version(2).of_lws("y");
+    assert_eq!(cache.put(moved), enqueued(&["x", "y"], &["x-0"]));
 }
 
 #[test]
 fn previous_worker_sts_triggers_the_replacement_leader() {
     let mut cache = one_group();
-    cache.apply_pods(Applied(leader("0", "leader1", &[])));
-    let gone = cache.apply_stateful_sets(Deleted(worker_sts("0", "sts0", "leader0")));
+    cache.put(leader(0).uid("leader1"));
+    let gone = cache.delete(worker_sts(0));
     assert_eq!(gone.groups, [key("x-0")].into());
 }
 
@@ -235,11 +220,11 @@ fn service_triggers_its_controller() {
     ] {
         let mut cache = Cache::default();
         assert_eq!(
-            cache.apply_services(Applied(service("x", owners.clone()))),
+            cache.put(service("x").of_lws("x").owners(owners.clone())),
             expected
         );
         assert_eq!(
-            cache.apply_services(Deleted(service("x", owners))),
+            cache.delete(service("x").of_lws("x").owners(owners)),
             expected
         );
     }
@@ -256,7 +241,7 @@ fn owners_are_matched_by_api_group_and_kind() {
         ("v1", false),
     ] {
         owners[0]["apiVersion"] = api_version.into();
-        let actual = Cache::default().apply_services(Applied(service("x", owners.clone())));
+        let actual = Cache::default().put(service("x").of_lws("x").owners(owners.clone()));
         assert_eq!(!actual.is_empty(), triggered, "{api_version}");
     }
 }
@@ -264,65 +249,69 @@ fn owners_are_matched_by_api_group_and_kind() {
 #[test]
 fn only_an_orphaned_revision_triggers_its_lws() {
     let mut cache = five_groups();
-    let triggers = cache.apply_revisions(Applied(revision("x-a")));
+    let triggers = cache.put(revision("x-a"));
     assert_eq!(triggers.lws, [key("x")].into());
-    let mut owned = revision("x-b");
-    owned.meta.controller_ref = leader_sts(&[]).meta.controller_ref;
-    assert!(cache.apply_revisions(Applied(owned)).is_empty());
-    assert!(cache.apply_revisions(Change::relisted(vec![])).is_empty());
+    let owned = revision("x-b").controlled_by("LeaderWorkerSet", "x", "x-uid");
+    assert!(cache.put(owned).is_empty());
+    assert!(
+        cache
+            .apply_revisions(Change::Relisted(Vec::new()))
+            .is_empty()
+    );
 }
 
 #[test]
 fn only_relevant_pod_changes_trigger_the_lws() {
-    let gang = annotated(annotation::WORKLOAD_AWARE_SCHEDULING, "replica");
-    let ready = (
-        "/status",
-        json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}),
-    );
-    let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
-    let v2 = || version("2");
-    let changed = |edit: Edit<'static>| Applied(leader0(&[v2(), edit]));
+    let changed_leader = || leader(0).version(2);
     for (change, triggered, case) in [
-        (Applied(leader("7", "leader7", &[])), true, "leader created"),
+        (applied(leader(7)), true, "leader created"),
+        (applied(worker(7)), false, "worker created"),
+        (deleted(leader(0)), true, "leader deleted"),
+        (deleted(worker(0)), false, "worker deleted"),
         (
-            Applied(worker("7", "worker7", "sts7", &[])),
-            false,
-            "worker created",
-        ),
-        (Deleted(leader0(&[])), true, "leader deleted"),
-        (Deleted(worker0(&[])), false, "worker deleted"),
-        (Deleted(worker0(&[gang])), true, "worker of a gang deleted"),
-        (
-            Applied(leader("0", "leader1", &[])),
+            deleted(worker(0).annotation(annotation::WORKLOAD_AWARE_SCHEDULING, "replica")),
             true,
-            "leader replaced",
+            "worker of a gang deleted",
         ),
-        (changed(exhausted.clone()), true, "out of restarts"),
+        (applied(leader(0).uid("leader1")), true, "leader replaced"),
         (
-            Applied(worker0(&[v2(), exhausted])),
+            applied(changed_leader().exhausted()),
+            true,
+            "out of restarts",
+        ),
+        (
+            applied(worker(0).version(2).exhausted()),
             false,
             "same on a worker",
         ),
         (
-            changed(annotated(annotation::RECOVER, "true")),
+            applied(changed_leader().annotation(annotation::RECOVER, "true")),
             false,
             "irrelevant annotation",
         ),
         (
-            changed(("/status/phase", "Running".into())),
+            applied(changed_leader().phase("Running")),
             false,
             "running but not ready",
         ),
-        (changed(ready.clone()), true, "leader ready"),
-        (Applied(worker0(&[v2(), ready])), true, "last worker ready"),
-        (changed(terminating()), true, "leader terminating"),
+        (applied(changed_leader().ready()), true, "leader ready"),
         (
-            changed(labeled(label::REVISION, "r2")),
+            applied(worker(0).version(2).ready()),
+            true,
+            "last worker ready",
+        ),
+        (
+            applied(changed_leader().terminating()),
+            true,
+            "leader terminating",
+        ),
+        (
+            applied(changed_leader().label(label::REVISION, "r2")),
             true,
             "leader of another revision",
         ),
         (
-            Change::relisted(vec![]),
+            Change::Relisted(Vec::new()),
             true,
             "leaders absent from a relist",
         ),
@@ -335,22 +324,28 @@ fn only_relevant_pod_changes_trigger_the_lws() {
 
 #[test]
 fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
-    let ds_name_label = || labeled(ds_label::NAME, "my-ds");
-    let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
-    let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
-    for (edit, triggered, case) in [
-        (("/status", ready), true, "ready"),
-        (("/status/conditions", not_scheduled), true, "unschedulable"),
-        (terminating(), true, "terminating"),
-        (labeled(ds_label::SUBROLE, "a"), true, "sub-role assigned"),
-        (("/status/phase", "Running".into()), false, "running"),
-        (annotated(annotation::RECOVER, "true"), false, "annotated"),
+    let pod = || worker(0).label(ds_label::NAME, "my-ds");
+    let not_scheduled = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+        "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    for (changed, triggered, case) in [
+        (pod().ready(), true, "ready"),
+        (pod().condition(not_scheduled), true, "unschedulable"),
+        (pod().terminating(), true, "terminating"),
+        (
+            pod().label(ds_label::SUBROLE, "a"),
+            true,
+            "sub-role assigned",
+        ),
+        (pod().phase("Running"), false, "running"),
+        (
+            pod().annotation(annotation::RECOVER, "true"),
+            false,
+            "annotated",
+        ),
     ] {
         let mut cache = Cache::default();
-        cache.apply_pods(Applied(worker0(&[ds_name_label()])));
-        let changed = worker0(&[ds_name_label(), version("2"), edit]);
-        let actual = cache.apply_pods(Applied(changed));
+        cache.put(pod());
+        let actual = cache.put(changed.version(2));
         assert_eq!(actual.ds.contains(&key("my-ds")), triggered, "{case}");
     }
 }
@@ -358,23 +353,21 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
 #[test]
 fn pod_changes_trigger_their_group() {
     for (change, expected) in [
-        (Applied(leader0(&[version("2")])), vec!["x-0"]),
+        (applied(leader(0).version(2)), vec!["x-0"]),
+        (applied(worker(0).version(2).terminating()), vec!["x-0"]),
+        (applied(worker(7)), vec!["x-7"]),
+        (deleted(worker(0)), vec!["x-0"]),
+        (deleted(leader(0)), vec!["x-0"]),
         (
-            Applied(worker0(&[version("2"), terminating()])),
-            vec!["x-0"],
-        ),
-        (Applied(worker("7", "worker7", "sts7", &[])), vec!["x-7"]),
-        (Deleted(worker0(&[])), vec!["x-0"]),
-        (Deleted(leader0(&[])), vec!["x-0"]),
-        (
-            Applied(worker0(&[
-                version("2"),
-                annotated(annotation::LEADER_NAME, "x-5"),
-            ])),
+            applied(
+                worker(0)
+                    .version(2)
+                    .annotation(annotation::LEADER_NAME, "x-5"),
+            ),
             vec!["x-0", "x-5"],
         ),
-        (Change::relisted(vec![leader0(&[])]), vec!["x-0"]),
-        (Change::relisted(vec![leader0(&[]), worker0(&[])]), vec![]),
+        (relisted([leader(0)]), vec!["x-0"]),
+        (relisted([leader(0), worker(0)]), vec![]),
     ] {
         let actual = one_group().apply_pods(change.clone());
         assert_eq!(
@@ -388,25 +381,16 @@ fn pod_changes_trigger_their_group() {
 #[test]
 fn pod_deletions_trigger_gated_groups() {
     for (change, expected) in [
-        (Deleted(worker0(&[])), vec!["x-0", "x-1"]),
-        (Deleted(leader0(&[])), vec!["x-0", "x-1"]),
+        (deleted(worker(0)), vec!["x-0", "x-1"]),
+        (deleted(leader(0)), vec!["x-0", "x-1"]),
         // A new UID under the same name implies a deletion.
-        (
-            Applied(worker("0", "worker9", "sts0", &[])),
-            vec!["x-0", "x-1"],
-        ),
+        (applied(worker(0).uid("worker9")), vec!["x-0", "x-1"]),
         // Additions and updates trigger only their own group, whether or not it is gated.
-        (Applied(leader("7", "leader7", &[gated()])), vec!["x-7"]),
-        (Applied(leader("7", "leader7", &[])), vec!["x-7"]),
-        (
-            Applied(worker("7", "worker7", "sts7", &[gated()])),
-            vec!["x-7"],
-        ),
-        (Applied(leader0(&[version("2")])), vec!["x-0"]),
-        (
-            Applied(leader("1", "leader1", &[version("2")])),
-            vec!["x-1"],
-        ),
+        (applied(leader(7).gated()), vec!["x-7"]),
+        (applied(leader(7)), vec!["x-7"]),
+        (applied(worker(7).gated()), vec!["x-7"]),
+        (applied(leader(0).version(2)), vec!["x-0"]),
+        (applied(leader(1).version(2)), vec!["x-1"]),
     ] {
         let actual = five_groups().apply_pods(change.clone()).groups;
         assert_eq!(actual, enqueued(&[], &expected).groups, "{change:?}");
@@ -416,106 +400,82 @@ fn pod_deletions_trigger_gated_groups() {
 /// Builds a LeaderWorkerSet with this `exclusive-topology` annotation and leaders 0 to 2 on node
 /// `node1`. Only leader 1 has its worker StatefulSet.
 fn exclusive(topology: &str) -> Cache {
-    let on_node1 = || ("/spec/nodeName", json!("node1"));
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Applied(lws(&[annotated(
-        annotation::EXCLUSIVE_TOPOLOGY,
-        topology,
-    )])));
-    cache.apply_pods(Change::relisted(vec![
-        leader0(&[on_node1()]),
-        leader("1", "leader1", &[on_node1()]),
-        leader("2", "leader2", &[on_node1()]),
-        leader("3", "leader3", &[("/spec/nodeName", json!("node2"))]),
-        leader("4", "leader4", &[]),
-        worker("5", "worker5", "sts5", &[on_node1()]),
-    ]));
-    cache.apply_stateful_sets(Change::relisted(vec![
-        worker_sts("1", "sts1", "leader1"),
-        worker_sts("2", "sts2", "previous"),
-    ]));
+    cache.put(lws("x").annotation(annotation::EXCLUSIVE_TOPOLOGY, topology));
+    cache.relist([
+        leader(0).on_node("node1"),
+        leader(1).on_node("node1"),
+        leader(2).on_node("node1"),
+        leader(3).on_node("node2"),
+        leader(4),
+        worker(5).on_node("node1"),
+    ]);
+    cache.relist([worker_sts(1), worker_sts(2).controller_uid("previous")]);
     cache
 }
 
 #[test]
 fn node_labels_trigger_groups_that_wait_for_topology() {
     let (waiting, none) = (enqueued(&[], &["x-0", "x-2"]), Triggers::default());
-    let rack = || json!({"rack": "a"});
+
     let mut cache = exclusive("rack");
     for (change, expected, case) in [
-        (Applied(node(json!({}), "1")), &waiting, "added"),
-        (Applied(node(json!({}), "2")), &none, "same labels"),
-        (Applied(node(rack(), "3")), &waiting, "labeled"),
-        (Deleted(node(rack(), "4")), &none, "deleted"),
+        (applied(node("node1")), &waiting, "added"),
+        (applied(node("node1").version(2)), &none, "same labels"),
+        (
+            applied(node("node1").label("rack", "a").version(3)),
+            &waiting,
+            "labeled",
+        ),
+        (
+            deleted(node("node1").label("rack", "a").version(4)),
+            &none,
+            "deleted",
+        ),
     ] {
         assert_eq!(cache.apply_nodes(change), *expected, "{case}");
     }
-    let added = Applied(node(json!({}), "1"));
-    assert_eq!(exclusive("").apply_nodes(added), none, "not exclusive");
+    assert_eq!(exclusive("").put(node("node1")), none, "not exclusive");
 }
 
 #[test]
 fn worker_sts_is_found_by_the_leader_hostname() {
     let mut cache = exclusive("rack");
-    cache.apply_pods(Applied(leader(
-        "1",
-        "leader1",
-        &[
-            version("2"),
-            ("/spec/nodeName", json!("node1")),
-            ("/spec/hostname", json!("h")),
-        ],
-    )));
-    let triggered = cache.apply_nodes(Applied(node(json!({}), "1")));
+    cache.put(leader(1).version(2).on_node("node1").hostname("h"));
+    let triggered = cache.put(node("node1"));
     assert!(triggered.groups.contains(&key("x-1")));
-    cache.apply_stateful_sets(Applied(stateful_set(
-        "h",
-        "other",
-        owner("Pod", "x-1", "leader1"),
-        &[],
-    )));
-    let triggered = cache.apply_nodes(Applied(node(json!({"rack": "a"}), "2")));
+    cache.put(
+        stateful_set("h")
+            .of_lws("x")
+            .controlled_by("Pod", "x-1", "leader1"),
+    );
+    let triggered = cache.put(node("node1").label("rack", "a").version(2));
     assert!(!triggered.groups.contains(&key("x-1")));
 }
 
 #[test]
 fn workload_triggers_lws_with_a_group_template_name_in_its_namespace() {
-    let workload = |namespace: &str| -> crate::model::Workload {
-        let metadata = json!({"name": "w", "namespace": namespace, "uid": "w"});
-        let object = json!({"metadata": metadata, "spec": {"podGroupTemplates": []}});
-        serde_json::from_value::<k8s_openapi::api::scheduling::v1beta1::Workload>(object)
-            .unwrap()
-            .into()
-    };
     let mut cache = one_group();
-    let triggered = cache.apply_workloads(Applied(workload("ns")));
+    let triggered = cache.put(workload("w"));
     assert!(triggered.is_empty(), "no LeaderWorkerSet uses it");
     let mut cache = one_group();
-    let uses = annotated(annotation::GROUP_TEMPLATE_NAME, "t");
-    cache.apply_leader_worker_sets(Applied(lws(&[uses])));
-    let triggered = cache.apply_workloads(Applied(workload("ns")));
+
+    cache.put(lws("x").annotation(annotation::GROUP_TEMPLATE_NAME, "t"));
+    let triggered = cache.put(workload("w"));
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
-    let triggered = cache.apply_workloads(Applied(workload("other")));
+    let triggered = cache.put(workload("w").namespace("other"));
     assert!(triggered.is_empty());
 }
 
 #[test]
 fn volcano_pod_group_triggers_its_group_and_lws() {
-    let group = |owners: Value, labels: Value| {
-        let metadata = json!({"name": "g", "namespace": "ns", "uid": "g", "ownerReferences": owners, "labels": labels});
-        let metadata = serde_json::from_value(metadata).unwrap();
-        crate::model::VolcanoGroup::new(&metadata)
-    };
-    let lws_labels = json!({label::NAME: "x"});
+    let group = || volcano_group("g").of_lws("x");
     let mut cache = one_group();
-    let of_leader = group(owner("Pod", "x-0", "leader0"), lws_labels);
-    let triggered = cache.apply_volcano_groups(Applied(of_leader));
+    let of_leader = group().controlled_by("Pod", "x-0", "leader0");
+    let triggered = cache.put(of_leader);
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
-    let foreign = group(
-        json!([]),
-        json!({label::NAME: "x", label::GROUP_INDEX: "0"}),
-    );
-    let triggered = cache.apply_volcano_groups(Deleted(foreign));
+    let foreign = group().in_group(0);
+    let triggered = cache.delete(foreign);
     assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
 }
 
@@ -524,15 +484,22 @@ fn deleting_a_pod_of_a_volcano_pod_group_triggers_the_lws_only_with_volcano() {
     let triggered_by_deletion = |capabilities| {
         let mut cache = one_group();
         cache.set_capabilities(capabilities);
-        let named = || annotated(annotation::VOLCANO_GROUP_NAME, "g");
-        cache.apply_pods(Applied(worker("0", "named", "sts0", &[named()])));
+
+        cache.put(
+            worker(0)
+                .uid("named")
+                .annotation(annotation::VOLCANO_GROUP_NAME, "g"),
+        );
         let group = key("g");
         assert!(cache.volcano_groups().is_referenced(&group));
-        let gone = Deleted(worker("0", "named", "sts0", &[named()]));
-        let triggered = cache.apply_pods(gone);
+        let triggered = cache.delete(
+            worker(0)
+                .uid("named")
+                .annotation(annotation::VOLCANO_GROUP_NAME, "g"),
+        );
         assert!(!cache.volcano_groups().is_referenced(&group));
         triggered.lws.len()
     };
-    assert_eq!(triggered_by_deletion(crate::model::fixture::volcano()), 1);
-    assert_eq!(triggered_by_deletion(crate::model::fixture::native()), 0);
+    assert_eq!(triggered_by_deletion(volcano()), 1);
+    assert_eq!(triggered_by_deletion(native()), 0);
 }

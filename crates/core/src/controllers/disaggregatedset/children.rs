@@ -207,7 +207,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, lws};
+    use crate::controllers::disaggregatedset::tests::fixture::{child, lws};
+    use crate::testing::annotated;
 
     #[test]
     fn slice_label_must_be_a_number_without_sign_or_leading_zeros() {

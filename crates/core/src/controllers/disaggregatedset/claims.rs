@@ -101,13 +101,14 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use lws_api::names::label;
+
     use serde_json::json;
 
     use super::*;
-    use crate::cache::Change;
+
     use crate::controllers::disaggregatedset::tests::fixture::{built_child, nginx};
     use crate::controllers::disaggregatedset::{observe, plan};
+    use crate::testing::{CacheExt, leader_claim, owner};
 
     #[test]
     fn child_is_not_deleted_while_it_owns_a_claim() {
@@ -119,16 +120,11 @@ mod tests {
             ("StatefulSet", "leaders", false),
             ("DisaggregatedSet", ds.meta.uid.as_str(), true),
         ] {
-            let metadata = json!({
-                "namespace": "ns", "name": format!("data-{name}-0"),
-                "labels": {label::NAME: name, label::WORKER_INDEX: "0"},
-                "ownerReferences": [{"apiVersion": "v1", "kind": kind, "name": name, "uid": uid, "controller": true}],
-            });
-            let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+            let claim = leader_claim(name).controlled_by(kind, name, uid);
             let mut cache = Cache::default();
-            cache.apply_disaggregated_sets(Change::Applied(ds.clone()));
-            cache.apply_leader_worker_sets(Change::Applied((*child.lws).clone()));
-            let triggers = cache.apply_claims(Change::Applied(claim));
+            cache.put(ds.clone());
+            cache.put(&child.lws);
+            let triggers = cache.put(claim);
             assert!(triggers.ds.contains(ds.key()));
             let plan = plan(&observe(ds.key(), &cache).unwrap(), Timestamp::UNIX_EPOCH).plan;
             let deletes = plan
@@ -144,20 +140,17 @@ mod tests {
         let ds = nginx(json!({}), json!({}));
         let child = built_child(&ds, 0, "old", "decode");
         let (name, ds_name) = (&**child.name(), &*ds.key().name);
-        let metadata = json!({
-            "namespace": "ns", "name": format!("data-{name}-0"),
-            "labels": {label::NAME: name, label::WORKER_INDEX: "0",
-                ds_label::NAME: ds_name, ds_label::ROLE: "decode", ds_label::SLICE: "0"},
-            "ownerReferences": [{"apiVersion": "v1", "kind": "DisaggregatedSet", "name": ds_name,
-                "uid": ds.meta.uid.as_str(), "controller": true}],
-        });
-        let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+        let claim = leader_claim(name)
+            .label(ds_label::NAME, ds_name)
+            .label(ds_label::ROLE, "decode")
+            .label(ds_label::SLICE, 0)
+            .controlled_by("DisaggregatedSet", ds_name, ds.meta.uid.as_str());
         let mut cache = Cache::default();
-        cache.apply_disaggregated_sets(Change::Applied(ds.clone()));
-        cache.apply_claims(Change::Applied(claim));
+        cache.put(ds.clone());
+        cache.put(claim);
         let steps = |cache: &Cache| observe(ds.key(), cache).unwrap().claims.plan(&ds);
         assert_eq!(steps(&cache)[1].reason, Reason::ClaimDiffers);
-        cache.apply_leader_worker_sets(Change::Applied((*child.lws).clone()));
+        cache.put(&child.lws);
         assert!(steps(&cache).is_empty());
     }
 
@@ -165,7 +158,7 @@ mod tests {
     fn retained_claim_is_deleted_or_released_according_to_the_policy_of_its_role() {
         let (deleted, released) = (Some(Reason::ClaimScaledDown), Some(Reason::ClaimDiffers));
         let uid = "nginx-disagg-uid";
-        let owner = |uid: &str| json!([{"apiVersion": "v1", "kind": "DisaggregatedSet", "name": "nginx-disagg", "uid": uid, "controller": true}]);
+        let owner = |uid| owner("DisaggregatedSet", "nginx-disagg", uid);
         // Without a patch, the DisaggregatedSet owns and has annotated the claim. Slice 1 is removed.
         for (when_deleted, when_scaled, slice, patch, expected) in [
             ("Delete", "Delete", "1", json!({}), deleted),
@@ -207,17 +200,14 @@ mod tests {
             let policy = json!({"whenDeleted": when_deleted, "whenScaled": when_scaled});
             let template = json!({"persistentVolumeClaimRetentionPolicy": policy});
             let ds = nginx(json!({}), json!({"leaderWorkerTemplate": template}));
-            let mut metadata = json!({
-                "namespace": "ns", "name": "data-child-0", "ownerReferences": owner(uid),
-                "labels": {label::NAME: "child", label::WORKER_INDEX: "0",
-                    ds_label::NAME: "nginx-disagg", ds_label::ROLE: "decode", ds_label::SLICE: slice},
-                "annotations": {annotation::DELETE_WHEN_SCALED: uid},
-            });
-            json_patch::merge(&mut metadata, &patch);
+            let claim = leader_claim("child")
+                .owners(owner(uid))
+                .label(ds_label::NAME, "nginx-disagg")
+                .label(ds_label::ROLE, "decode")
+                .label(ds_label::SLICE, slice)
+                .annotation(annotation::DELETE_WHEN_SCALED, uid);
             let mut cache = Cache::default();
-            cache.apply_claims(Change::Applied(VolumeClaim::new(
-                &serde_json::from_value(metadata).unwrap(),
-            )));
+            cache.put(claim.metadata(patch.clone()));
             let steps = Claims::observe(&ds, &Children::default(), &cache).plan(&ds);
             assert_eq!(
                 steps.last().map(|step| step.reason),

@@ -75,7 +75,8 @@ fn keys(child: &Child) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
-    use crate::controllers::disaggregatedset::tests::fixture::{annotated, child, ds_with, owned};
+    use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with, owned};
+    use crate::testing::annotated;
 
     #[test]
     fn recorded_max_unavailable_stays_while_a_child_has_the_role() {

@@ -134,8 +134,9 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        annotated, built_child, ds, nginx, owned, patched, upstream_child, with_template,
+        built_child, ds, nginx, owned, patched, upstream_child, with_template,
     };
+    use crate::testing::annotated;
 
     /// The name that upstream gave the revision of `default_ds`.
     const UPSTREAM_HASH: &str = "69150551";

@@ -222,8 +222,9 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        annotated, child, ds, owned, patched_scaler, scaler, terminating,
+        child, ds, owned, patched_scaler, scaler,
     };
+    use crate::testing::{annotated, terminating};
 
     fn sample_ds() -> Ds {
         ds(

@@ -1,12 +1,10 @@
 //! The PodDisruptionBudget of a LeaderWorkerSet whose pods have the label `app: llm`.
 
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Change;
-use crate::controllers::leaderworkerset::tests::fixture::{
-    body, controlled_by, demo_with, leader, merged,
+use crate::testing::{
+    Builder, CacheExt, StepExt, controlled_by, demo_with, leader, merged, step_reasons,
 };
 
 fn lws(policy: Value) -> Arc<Lws> {
@@ -22,9 +20,7 @@ fn lws(policy: Value) -> Arc<Lws> {
 fn observe(policy: Value, pdbs: &[Value]) -> Option<DisruptionBudgets> {
     let (lws, mut cache) = (lws(policy), Cache::default());
     for pdb in pdbs {
-        let mut pdb: PodDisruptionBudget = serde_json::from_value(pdb.clone()).unwrap();
-        pdb.metadata.namespace = Some(lws.key().namespace.to_string());
-        cache.apply_pdbs(Change::Applied(pdb.into()));
+        cache.put(Builder::<Pdb>::from_json(pdb.clone()).namespace("ns"));
     }
     DisruptionBudgets::for_lws(&lws, &cache)
 }
@@ -46,11 +42,7 @@ fn one_at_a_time() -> Value {
 
 /// Returns the budget that the controller creates, with a merge patch applied.
 fn owned(patch: Value) -> Value {
-    merged(body(&reconcile(one_at_a_time(), &[]).0[0].intent), patch)
-}
-
-fn reasons(steps: &[Step]) -> Vec<Reason> {
-    steps.iter().map(|step| step.reason).collect()
+    merged(reconcile(one_at_a_time(), &[]).0[0].body(), patch)
 }
 
 #[test]
@@ -63,13 +55,14 @@ fn every_policy_becomes_an_integer_min_available() {
         (json!({"minAvailable": 4}), 4),
     ] {
         let (steps, reason) = reconcile(policy, &[]);
-        assert_eq!(body(&steps[0].intent)["spec"]["minAvailable"], expected);
+        assert_eq!(steps[0].body()["spec"]["minAvailable"], expected);
         assert_eq!(reason, "BudgetPending");
     }
 }
 
 #[test]
-fn repairs_and_adopts_only_its_own_pdb() {
+fn repairs_only_its_own_pdb_and_adopts_only_an_orphan() {
+    let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
     let foreign = json!({"ownerReferences": null, "labels": null});
     for (patch, expected, condition) in [
         (json!({}), vec![], BUDGET_MANAGED),
@@ -94,10 +87,30 @@ fn repairs_and_adopts_only_its_own_pdb() {
             vec![],
             "NameConflict",
         ),
+        (
+            json!({"metadata": {"ownerReferences": dependent}}),
+            vec![],
+            "BudgetUserProvided",
+        ),
+        (
+            json!({"metadata": {"ownerReferences": null}, "spec": {"selector": null}}),
+            vec![],
+            "NameConflict",
+        ),
+        (
+            json!({"metadata": controlled_by("LeaderWorkerSet", "demo", "earlier")}),
+            vec![],
+            "BudgetPending",
+        ),
+        (
+            json!({"metadata": {"name": "other", "ownerReferences": null}, "spec": {"selector": null}}),
+            vec![Reason::PdbMissing],
+            "BudgetPending",
+        ),
     ] {
         let (steps, reason) = reconcile(one_at_a_time(), &[owned(patch.clone())]);
         assert_eq!(
-            (reasons(&steps), &*reason),
+            (step_reasons(&steps), &*reason),
             (expected, condition),
             "{patch}"
         );
@@ -107,9 +120,12 @@ fn repairs_and_adopts_only_its_own_pdb() {
 #[test]
 fn pdb_is_deleted_with_the_policy_but_kept_for_a_malformed_policy() {
     let (steps, reason) = reconcile(Value::Null, &[owned(json!({}))]);
-    assert_eq!((reasons(&steps), &*reason), (vec![Reason::PdbObsolete], ""));
+    assert_eq!(
+        (step_reasons(&steps), &*reason),
+        (vec![Reason::PdbObsolete], "")
+    );
     let (steps, reason) = reconcile(json!({"minAvailable": "x"}), &[owned(json!({}))]);
-    assert_eq!((reasons(&steps), &*reason), (vec![], "InvalidPolicy"));
+    assert_eq!((step_reasons(&steps), &*reason), (vec![], "InvalidPolicy"));
 }
 
 #[test]
@@ -158,7 +174,7 @@ fn own_pdb_is_deleted_if_a_users_pdb_selects_leaders() {
         let user = json!({"metadata": {"name": "mine"}, "spec": {"selector": selector}});
         let (steps, _) = reconcile(one_at_a_time(), &[owned(json!({})), user]);
         assert_eq!(
-            reasons(&steps),
+            step_reasons(&steps),
             Vec::from_iter(is_deleted.then_some(Reason::PdbObsolete)),
             "{selector}"
         );
@@ -189,48 +205,14 @@ fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
     ] {
         let (steps, _) = reconcile(Value::Null, &[owned(json!({"metadata": metadata}))]);
-        assert_eq!(reasons(&steps), [], "{metadata}");
+        assert_eq!(step_reasons(&steps), [], "{metadata}");
     }
 
     let copy = owned(json!({"metadata": {"namespace": "other"}}));
-    let copy: PodDisruptionBudget = serde_json::from_value(copy).unwrap();
-    let mut cache = Cache::default();
-    cache.apply_pdbs(Change::Applied(copy.into()));
-    assert_eq!(DisruptionBudgets::for_lws(&lws(Value::Null), &cache), None);
-}
 
-#[test]
-fn pdb_without_this_owner_is_neither_adopted_nor_replaced_unless_it_is_an_orphan() {
-    let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
-    for (patch, expected, condition) in [
-        (
-            json!({"metadata": {"ownerReferences": dependent}}),
-            vec![],
-            "BudgetUserProvided",
-        ),
-        (
-            json!({"metadata": {"ownerReferences": null}, "spec": {"selector": null}}),
-            vec![],
-            "NameConflict",
-        ),
-        (
-            json!({"metadata": controlled_by("LeaderWorkerSet", "demo", "earlier")}),
-            vec![],
-            "BudgetPending",
-        ),
-        (
-            json!({"metadata": {"name": "other", "ownerReferences": null}, "spec": {"selector": null}}),
-            vec![Reason::PdbMissing],
-            "BudgetPending",
-        ),
-    ] {
-        let (steps, reason) = reconcile(one_at_a_time(), &[owned(patch.clone())]);
-        assert_eq!(
-            (reasons(&steps), &*reason),
-            (expected, condition),
-            "{patch}"
-        );
-    }
+    let mut cache = Cache::default();
+    cache.put_json(Kind::PodDisruptionBudget, copy);
+    assert_eq!(DisruptionBudgets::for_lws(&lws(Value::Null), &cache), None);
 }
 
 #[test]
@@ -240,15 +222,12 @@ fn own_pdb_is_deleted_if_a_users_pdb_selects_one_existing_leader() {
         let user = json!({"metadata": {"name": "mine", "namespace": "ns"}, "spec": {"selector": selector}});
         let mut cache = Cache::default();
         for pdb in [owned(json!({"metadata": {"namespace": "ns"}})), user] {
-            let pdb: PodDisruptionBudget = serde_json::from_value(pdb).unwrap();
-            cache.apply_pdbs(Change::Applied(pdb.into()));
+            cache.put_json(Kind::PodDisruptionBudget, pdb);
         }
-        let labels =
-            json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0"});
-        cache.apply_pods(Change::Applied(leader("demo-0", labels, true)));
+        cache.put(leader("demo", 0).size(3).ready());
         let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
         assert_eq!(
-            reasons(&budgets.plan(|_| Some(10))),
+            step_reasons(&budgets.plan(|_| Some(10))),
             expected,
             "group {index}"
         );

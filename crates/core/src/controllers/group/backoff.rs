@@ -53,16 +53,13 @@ pub(super) fn ceil_seconds(wait: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::at;
 
     fn backoff(base: i32, cap: i32) -> RestartBackoff {
         RestartBackoff {
             base_seconds: Some(base),
             cap_seconds: Some(cap),
         }
-    }
-
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).unwrap()
     }
 
     #[test]

@@ -109,8 +109,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::fixture::leader;
-    use crate::resources::tests::demo_with;
+    use crate::testing::{demo_with, pod};
 
     #[test]
     fn message_names_at_most_three_nodes() {
@@ -137,7 +136,11 @@ mod tests {
         for (group, awaits_only_finalizers, expected) in
             [("a", true, true), ("a", false, false), ("b", true, false)]
         {
-            let mut pod = leader("demo-0", json!({label::GROUP_INDEX: group}), false);
+            let mut pod = pod("demo-0")
+                .labels(json!({label::GROUP_INDEX: group}))
+                .size(3)
+                .unready()
+                .build();
             pod.meta.deletion_timestamp = Some(Timestamp::UNIX_EPOCH);
             pod.awaits_only_finalizers = awaits_only_finalizers;
             assert_eq!(

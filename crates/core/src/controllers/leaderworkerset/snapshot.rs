@@ -135,16 +135,15 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+
     use serde_json::json;
 
     use super::*;
-    use crate::cache::Change;
-    use crate::controllers::leaderworkerset::tests::fixture::{
-        NOW, cached_map, default_lws, demo_with, leader, service, two_ready_groups,
-    };
-    use crate::model::wire;
+
+    use crate::controllers::leaderworkerset::tests::fixture::{stored_service, two_ready_groups};
+
     use crate::resources::service::replica_service;
+    use crate::testing::{CacheExt, default_lws, demo_with, leader, node, pod};
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
@@ -152,7 +151,7 @@ mod tests {
         let mut cache = Cache::default();
         let key = expected.lws.key();
         assert_eq!(observe(key, &cache), None);
-        cache.apply_leader_worker_sets(Change::Applied((*expected.lws).clone()));
+        cache.put(&expected.lws);
         let leader_sts = expected.leader_sts.as_deref().unwrap();
         for workload in expected
             .stateful_sets
@@ -160,17 +159,11 @@ mod tests {
             .map(|workload| &**workload)
             .chain([leader_sts])
         {
-            cache.apply_stateful_sets(Change::Applied(workload.clone()));
+            cache.put(workload.clone());
         }
-        cache.apply_services(Change::Applied(
-            expected.service.as_deref().unwrap().clone(),
-        ));
-        cache.apply_revisions(Change::relisted(
-            expected.revisions.iter().map(|r| (**r).clone()).collect(),
-        ));
-        cache.apply_pods(Change::relisted(
-            expected.leaders.iter().map(|pod| (**pod).clone()).collect(),
-        ));
+        cache.put(expected.service.as_ref().unwrap());
+        cache.relist(&expected.revisions);
+        cache.relist(&expected.leaders);
         let mut observed = observe(key, &cache).unwrap();
         assert!(
             observed.stateful_sets.remove(&key.name).is_some(),
@@ -190,33 +183,17 @@ mod tests {
     fn pods_are_listed_only_for_a_gated_leader_and_exclude_foreign_and_stuck_ones() {
         let lws = demo_with(json!({"spec": {"groupIdentity": "Hash"}}));
         let mut cache = Cache::default();
-        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
-        let status = json!({"conditions": [{"type": "Ready", "status": "Unknown"}]});
-        let node = json!({"metadata": {"name": "lost"}, "status": status});
-        let node: wire::Node = serde_json::from_value(node).unwrap();
-        cache.apply_nodes(Change::Applied(node.into()));
-        let [running, foreign, mut stuck, mut gated] = [
-            "demo-running",
-            "foreign",
-            "demo-stuck",
-            "demo-gated",
-        ]
-        .map(|name| {
-            let labels =
-                json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: name});
-            let mut pod = leader(name, labels, false);
-            pod.meta.annotations = cached_map(json!({annotation::GROUP_IDENTITY: "Hash"}));
-            pod
-        });
-        stuck.node = "lost".into();
-        stuck.meta.deletion_timestamp = Some(NOW);
-        gated.gates = [REPLACEMENT_GATE.into()].into();
-        for pod in [running, foreign, stuck] {
-            cache.apply_pods(Change::Applied(pod));
-        }
+        cache.put(lws.clone());
+        cache.put(
+            node("lost").status(json!({"conditions": [{"type": "Ready", "status": "Unknown"}]})),
+        );
+        let leader = |name| leader("demo", name).name(name).hash_identity().unready();
+        cache.put(leader("demo-running"));
+        cache.put(leader("foreign"));
+        cache.put(leader("demo-stuck").on_node("lost").terminating());
         assert_eq!(observe(lws.key(), &cache).unwrap().pods, []);
 
-        cache.apply_pods(Change::Applied(gated));
+        cache.put(leader("demo-gated").gated());
         let pods = observe(lws.key(), &cache).unwrap().pods;
         let names: BTreeSet<_> = pods.iter().map(|pod| &*pod.key().name).collect();
         assert_eq!(names, ["demo-gated", "demo-running"].into());
@@ -224,12 +201,11 @@ mod tests {
 
     #[test]
     fn recreated_leader_does_not_use_the_service_of_its_predecessor() {
-        let mut pod = leader("demo-0", json!({}), false);
-        pod.subdomain = "demo-0".into();
+        let mut pod = pod("demo-0").subdomain("demo-0").build();
         let mut cache = Cache::default();
         assert!(!has_own_service(&pod, &cache));
-        let own = service(replica_service(&default_lws(), &pod));
-        cache.apply_services(Change::Applied(own));
+        let own = stored_service(replica_service(&default_lws(), &pod));
+        cache.put(own);
         assert!(has_own_service(&pod, &cache));
         pod.meta.uid = "recreated".into();
         assert!(!has_own_service(&pod, &cache));

@@ -6,6 +6,7 @@ use crate::model::ObjectKey;
 use crate::plan::Reason;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::ExpectedController;
+use crate::testing::failure;
 
 fn target(name: &str) -> Target {
     Target::new(Kind::StatefulSet, ObjectKey::new("ns", name))
@@ -76,19 +77,11 @@ fn owned_by(owner: &str) -> Value {
         [{"apiVersion": "v", "kind": "LeaderWorkerSet", "name": "other", "uid": owner, "controller": true}]}})
 }
 
-fn failure(kind: ErrorKind) -> Failure {
-    Failure {
-        kind,
-        message: "denied".into(),
-        retry_after: None,
-    }
-}
-
 /// Returns an executor whose first request has failed.
 fn fail_first(steps: Vec<Step>, kind: ErrorKind) -> Executor {
     let mut executor = Executor::new(steps);
     executor.next_request();
-    executor.handle_response(Err(failure(kind)));
+    executor.handle_response(Err(failure(kind, "denied")));
     executor
 }
 
@@ -280,7 +273,7 @@ fn stale_patch_aborts_and_waits_for_the_cache() {
             body,
             json!({"metadata": {"annotations": {"a": "b"}, "uid": "u", "resourceVersion": "5"}})
         );
-        executor.handle_response(Err(failure(kind)));
+        executor.handle_response(Err(failure(kind, "denied")));
         assert_eq!(executor.next_request(), None, "the delete is not sent");
         let outcome = executor.finish();
         assert!(outcome.conflict && outcome.failure.is_none());
@@ -306,7 +299,7 @@ fn create_upgrades_managed_fields_once() {
     assert_eq!(body["metadata"]["managedFields"][0]["operation"], "Apply");
     assert_eq!(body["metadata"]["managedFields"][1]["operation"], "Update");
     assert_eq!(body["metadata"]["resourceVersion"], "7");
-    executor.handle_response(Err(failure(ErrorKind::Conflict)));
+    executor.handle_response(Err(failure(ErrorKind::Conflict, "denied")));
     assert_eq!(executor.next_request(), None);
     assert!(
         executor.finish().is_complete(),
@@ -380,7 +373,7 @@ fn quota_rejection_skips_later_creates_but_not_other_writes() {
         executor.next_request();
         executor.handle_response(Err(Failure {
             message: message.into(),
-            ..failure(ErrorKind::Rejected)
+            ..failure(ErrorKind::Rejected, "denied")
         }));
         assert_eq!(executor.next_request().unwrap().target(), &target(next));
         assert!(executor.outcome().results[0].error().is_some());
@@ -393,8 +386,8 @@ fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
     for (response, next_batch, is_error) in [
         (claim("ReadWriteMany"), 0, false),
         (claim("ReadWriteOnce"), 1, false),
-        (Err(failure(ErrorKind::NotFound)), 1, false),
-        (Err(failure(ErrorKind::Rejected)), 1, true),
+        (Err(failure(ErrorKind::NotFound, "denied")), 1, false),
+        (Err(failure(ErrorKind::Rejected, "denied")), 1, true),
     ] {
         let intent = Intent::Verify {
             target: target("data"),

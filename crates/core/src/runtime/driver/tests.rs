@@ -2,24 +2,16 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::*;
-use crate::cache::Change;
 use crate::controllers::disaggregatedset::tests::fixture::nginx;
-use crate::controllers::leaderworkerset::tests::fixture::demo_with;
 use crate::model::Lws;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Written};
 use crate::runtime::{NextAction, Reconcile};
+use crate::testing::{CacheExt, demo, secs};
 
 const LWS: Controller = Controller::LeaderWorkerSet;
 
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
-
 fn lws(uid: &str, version: &str) -> Lws {
-    let mut lws = demo_with(json!({}));
-    lws.meta.key = key();
-    (lws.meta.uid, lws.meta.resource_version) = (uid.into(), version.into());
-    lws
+    demo().uid(uid).version(version).build()
 }
 
 fn key() -> ObjectKey {
@@ -31,9 +23,7 @@ fn target() -> Target {
 }
 
 fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {
-    runtime.apply_event(Some(target()), now, |cache| {
-        cache.apply_leader_worker_sets(Change::Applied(lws))
-    });
+    runtime.apply_event(Some(target()), now, |cache| cache.put(lws));
 }
 
 /// Returns a runtime that has cached one LeaderWorkerSet and does not lead.
@@ -182,9 +172,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
 fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_deleted() {
     let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
     let mut runtime = standby();
-    runtime
-        .cache
-        .apply_disaggregated_sets(Change::Applied(ds.clone()));
+    runtime.cache.put(ds.clone());
     let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);
     if let Planned::DisaggregatedSet(_, plan) = &mut completed.planned {
         plan.ignored_children = Some(vec!["child".into()]);

@@ -2,10 +2,7 @@
 
 use super::ElectionAction::{Acquire, Lost, Read, Renew, Wait};
 use super::*;
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::testing::secs;
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

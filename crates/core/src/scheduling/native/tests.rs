@@ -13,13 +13,12 @@ use super::drift::{Difference, compare};
 use super::min_count::lws_min_count;
 use super::templates::{Sizes, templates};
 use super::{pod_groups, workload};
-use crate::model::fixture::leader;
 use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupPolicy, PodGroupSettings, Workload};
 use crate::plan::Intent;
 use crate::plan::ownership::Ownership;
-use crate::resources::tests::demo_with;
 use crate::scheduling::native::resources as build;
 use crate::scheduling::*;
+use crate::testing::{Builder, demo_with, leader};
 
 fn lws_with(spec: Value) -> Lws {
     demo_with(json!({
@@ -41,31 +40,28 @@ fn templates_for(value: Value) -> Vec<DesiredTemplate> {
 }
 
 /// Adds the fields that the API server sets.
-fn stored_workload(mut object: Value) -> Workload {
-    object["metadata"]["uid"] = json!("workload-uid");
-    object["metadata"]["resourceVersion"] = json!("70");
-    serde_json::from_value::<api::Workload>(object)
-        .unwrap()
-        .into()
+fn stored_workload(object: Value) -> Workload {
+    Builder::from_json(object)
+        .uid("workload-uid")
+        .version(70)
+        .build()
 }
 
-fn stored_group(mut object: Value) -> PodGroup {
-    object["metadata"]["uid"] = json!("group-uid");
-    object["metadata"]["resourceVersion"] = json!("80");
-    serde_json::from_value::<api::PodGroup>(object)
-        .unwrap()
-        .into()
+fn stored_group(object: Value) -> PodGroup {
+    Builder::from_json(object)
+        .uid("group-uid")
+        .version(80)
+        .build()
 }
 
 /// Builds the leader of group 0 as the webhook would mutate it.
 fn mutated_leader(workload: &str, group: &str) -> Pod {
-    let labels = json!({label::NAME: "vllm", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "7c9d4f5b8"});
-    let mut pod = leader("vllm-0", labels, true);
-    pod.meta.annotations = crate::model::CompactMap::all(Some(
-        &[(annotation::WORKLOAD_NAME.to_owned(), workload.to_owned())].into(),
-    ));
-    pod.scheduling_group = group.into();
-    pod
+    leader("vllm", 0)
+        .revision("7c9d4f5b8")
+        .annotation(annotation::WORKLOAD_NAME, workload)
+        .in_pod_group(group)
+        .ready()
+        .build()
 }
 
 #[test]

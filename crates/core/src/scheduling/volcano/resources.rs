@@ -64,8 +64,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::{CompactMap, Lws, fixture};
-    use crate::resources::tests::lws;
+    use crate::model::Lws;
+    use crate::testing::{leader, lws};
 
     fn build_lws(size: i64, leader: Option<&str>, worker: &str) -> Lws {
         let template = |cpu: &str| {
@@ -76,23 +76,22 @@ mod tests {
         if let Some(cpu) = leader {
             group["leaderTemplate"] = template(cpu);
         }
-        lws(json!({
-            "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
-            "metadata": {"name": "lws", "namespace": "ns", "uid": "set", "annotations": {
-                "scheduling.volcano.sh/queue-name": "q1", "volcano.sh/network-topology-mode": "hard", "team": "a",
-            }},
-            "spec": {"replicas": 2, "leaderWorkerTemplate": group},
-        }))
+        lws("lws")
+            .uid("set")
+            .annotation("scheduling.volcano.sh/queue-name", "q1")
+            .annotation("volcano.sh/network-topology-mode", "hard")
+            .annotation("team", "a")
+            .replicas(2)
+            .spec(json!({"leaderWorkerTemplate": group}))
+            .build()
     }
 
     fn body(lws: &Lws) -> Value {
-        let labels =
-            json!({label::NAME: "lws", label::GROUP_INDEX: "1", label::REVISION: "dd6699c7c"});
-        let annotations = string_map([(annotation::VOLCANO_GROUP_NAME, "lws-1-dd6699c7c")]);
-        let mut leader = fixture::leader("lws-1", labels, true);
-        leader.meta.key = lws.key().sibling("lws-1");
-        leader.meta.uid = "leader".into();
-        leader.meta.annotations = CompactMap::all(Some(&annotations));
+        let leader = leader("lws", 1)
+            .uid("leader")
+            .revision("dd6699c7c")
+            .annotation(annotation::VOLCANO_GROUP_NAME, "lws-1-dd6699c7c")
+            .build();
         volcano_group(&DesiredVolcanoGroup {
             lws,
             spec: &lws.spec,

@@ -1,7 +1,8 @@
 use serde_json::{Value, json};
 
-use super::{default, merged};
+use super::default;
 use crate::admission::lws::mutate;
+use crate::testing::merged;
 
 fn defaulted(spec: Value) -> Value {
     let mut object = json!({"spec": spec});

@@ -3,7 +3,8 @@
 use lws_api::names::annotation::{self, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
-use super::{create, create_in, lws, native, spec, template, update, validate};
+use super::{create, create_in, lws, spec, template, update, validate};
+use crate::testing::native;
 
 fn exclusive(key: &str) -> Value {
     json!({"type": "ExclusiveTopology", "topology": key})

@@ -4,8 +4,9 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-use super::{default, native, validate};
+use super::{default, validate};
 use crate::admission::lws::mutate;
+use crate::testing::native;
 
 /// Field names that validation reads, so that arbitrary objects reach its rules.
 const NAMES: &str = "metadata|spec|replicas|leaderWorkerTemplate|size|subGroupPolicy|subGroupSize|restartBackoff|baseSeconds|\

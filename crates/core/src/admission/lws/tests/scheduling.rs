@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::{create_in, merged, native, spec, summaries, validate};
-use crate::model::fixture::volcano;
+use super::{create_in, spec, summaries, validate};
 use crate::model::{Capabilities, ServedKinds};
+use crate::testing::{merged, native, volcano};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";

@@ -3,8 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::{create, lws, merged, rollout, spec, template, validate};
+use super::{create, lws, rollout, spec, template, validate};
 use crate::model::Capabilities;
+use crate::testing::merged;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
 const UNAVAILABLE: &str =

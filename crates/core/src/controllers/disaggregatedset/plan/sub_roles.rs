@@ -132,20 +132,23 @@ fn annotations(child: &Child, write: &ChildPatch) -> Changes {
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::REPLACEMENT_GATE;
+
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::model::wire;
+
+    use crate::testing::pod;
 
     const COST: &str = annotation::POD_DELETION_COST;
     const ORIGINAL: &str = ds_annotation::ORIGINAL_DELETION_COST;
 
     fn leader(annotations: &Value, is_gated: bool) -> Pod {
-        let gates = Vec::from_iter(is_gated.then(|| json!({"name": REPLACEMENT_GATE})));
-        let pod =
-            json!({"metadata": {"annotations": annotations}, "spec": {"schedulingGates": gates}});
-        serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+        let leader = pod("x-0").annotations(annotations.clone());
+        if is_gated {
+            leader.gated().build()
+        } else {
+            leader.build()
+        }
     }
 
     #[test]

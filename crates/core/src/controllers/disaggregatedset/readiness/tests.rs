@@ -2,14 +2,14 @@
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *committed*, *child* and related terms.
 
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Change;
-use crate::controllers::disaggregatedset::tests::fixture::{annotated, terminating};
-use crate::model::wire;
+use crate::testing::{
+    self, Builder, CacheExt, Cached, annotated, controlled_by, lws, parse_leaders, pod,
+    replica_set, stateful_set, terminating,
+};
 
 /// A child named `c` and a cache with its workloads and pods.
 struct Fixture {
@@ -17,18 +17,27 @@ struct Fixture {
     child: Lws,
 }
 
-/// Builds the metadata of an object whose controller has the UID `<owner>-uid`. As an owner, the
-/// leader StatefulSet is called `leaders`, and the worker StatefulSet of `c-0` is called `c-0-set`.
-fn metadata(name: &str, owner: &str) -> Value {
-    json!({"namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 3,
-        "labels": {label::NAME: "c", label::WORKER_INDEX: "0"},
-        "annotations": {annotation::SIZE: "1"},
-        "ownerReferences": [{"apiVersion": "v", "kind": "k", "name": owner, "uid": format!("{owner}-uid"), "controller": true}]})
+/// Makes an object part of the child `c`, with a controller whose UID is `<owner>-uid`. As an
+/// owner, the leader StatefulSet is called `leaders`, and the worker StatefulSet of `c-0` is called
+/// `c-0-set`.
+fn owned<T: Cached>(object: Builder<T>, owner: &str) -> Builder<T> {
+    object
+        .of_lws("c")
+        .generation(3)
+        .controlled_by("Owner", owner, &format!("{owner}-uid"))
+}
+
+/// Starts the leader of a group without workers.
+fn leader(name: &str, owner: &str) -> Builder<Pod> {
+    owned(pod(name), owner)
+        .uid(&format!("{name}-uid"))
+        .worker_index(0)
+        .size(1)
 }
 
 /// Returns the merge patch that gives an object another controller.
 fn other_owner() -> Value {
-    json!({"metadata": {"ownerReferences": metadata("x", "other")["ownerReferences"]}})
+    json!({"metadata": controlled_by("Owner", "other", "other-uid")})
 }
 
 impl Fixture {
@@ -39,13 +48,11 @@ impl Fixture {
 
     /// Builds the same objects as `new`, with a merge patch for each.
     fn with(replicas: i32, sts_replicas: i32, child: Value, leader_sts: Value) -> Self {
-        let mut lws = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
-            "metadata": metadata("c", "ds"), "status": {"observedGeneration": 3},
-            "spec": {"replicas": replicas, "leaderWorkerTemplate": {"workerTemplate": {}}}});
-        json_patch::merge(&mut lws, &child);
-        let child: Lws = serde_json::from_value::<LeaderWorkerSet>(lws)
-            .unwrap()
-            .into();
+        let child = owned(lws("c"), "ds")
+            .replicas(replicas)
+            .observed_generation(3)
+            .patch(child)
+            .build();
         let mut fixture = Self {
             cache: Cache::default(),
             child,
@@ -55,39 +62,33 @@ impl Fixture {
     }
 
     fn add_sts(&mut self, name: &str, owner: &str, replicas: i32, patch: Value) {
-        let mut metadata = metadata(name, owner);
-        if name == "c" {
-            metadata["uid"] = json!("leaders-uid");
+        let uid = if name == "c" {
+            "leaders-uid".to_owned()
         } else {
-            metadata["uid"] = json!(format!("{name}-set-uid"));
-        }
-        let mut sts = json!({"metadata": metadata, "spec": {"replicas": replicas},
-            "status": {"observedGeneration": 3, "availableReplicas": replicas, "replicas": replicas}});
-        json_patch::merge(&mut sts, &patch);
-        let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
-        self.cache.apply_stateful_sets(Change::Applied(sts.into()));
+            format!("{name}-set-uid")
+        };
+        self.cache.put(
+            owned(stateful_set(name), owner)
+                .uid(&uid)
+                .replicas(replicas)
+                .observed_generation(3)
+                .current(replicas)
+                .available(replicas)
+                .patch(patch),
+        );
     }
 
     fn add_pod(&mut self, name: &str, owner: &str, is_ready: bool, patch: Value) {
-        let ready = if is_ready { "True" } else { "False" };
-        let mut pod = json!({"metadata": metadata(name, owner), "spec": {"containers": []},
-            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}});
-        json_patch::merge(&mut pod, &patch);
-        let pod: wire::Pod = serde_json::from_value(pod).unwrap();
-        self.cache.apply_pods(Change::Applied(pod.into()));
+        self.cache
+            .put(leader(name, owner).ready_if(is_ready).patch(patch));
     }
 
-    /// Adds one leader per word: `ready`, `unready`, `terminating` (but still ready) or `failed`.
+    /// Adds the leaders of a [`parse_leaders`] list, index 0 first.
     fn leaders_of(mut self, owner: &str, states: &str) -> Self {
         let prefix = if owner == "leaders" { "c" } else { owner };
-        for (index, state) in states.split_whitespace().enumerate() {
-            let patch = match state {
-                "terminating" => terminating(),
-                "failed" => json!({"status": {"phase": "Failed"}}),
-                _ => json!({}),
-            };
-            let is_ready = matches!(state, "ready" | "terminating");
-            self.add_pod(&format!("{prefix}-{index}"), owner, is_ready, patch);
+        for (index, state) in parse_leaders(states).enumerate() {
+            self.cache
+                .put(leader(&format!("{prefix}-{index}"), owner).in_state(state));
         }
         self
     }
@@ -111,21 +112,21 @@ impl Fixture {
 #[test]
 fn groups_being_scaled_away_are_ready_but_not_committed() {
     for (desired, sts_replicas, leaders, counts) in [
-        (4, 4, "ready ready ready ready", (4, 4)),
+        (4, 4, "4 ready", (4, 4)),
         // Scaled up, but the StatefulSet still has the old replicas.
-        (5, 4, "ready ready ready ready", (4, 0)),
+        (5, 4, "4 ready", (4, 0)),
         // Scaled down, with a surge group.
-        (3, 4, "ready ready ready ready", (4, 3)),
+        (3, 4, "4 ready", (4, 3)),
         // Scaled down, with an unready group and a surge group.
-        (3, 4, "unready ready ready ready", (3, 2)),
+        (3, 4, "1 unready, 3 ready", (3, 2)),
         // Scaled down, and the removed group is terminating.
-        (3, 3, "ready ready ready terminating", (4, 3)),
+        (3, 3, "3 ready, 1 terminating-ready", (4, 3)),
         // Scaled down by two, and one of the removed groups is unready.
-        (3, 3, "ready ready ready ready unready", (4, 3)),
+        (3, 3, "4 ready, 1 unready", (4, 3)),
         // Scaled down by two, and one of the remaining groups is unready.
-        (3, 3, "ready unready ready ready ready", (4, 2)),
-        (5, 5, "ready ready unready", (2, 2)),
-        (0, 0, "terminating terminating", (2, 0)),
+        (3, 3, "1 ready, 1 unready, 3 ready", (4, 2)),
+        (5, 5, "2 ready, 1 unready", (2, 2)),
+        (0, 0, "2 terminating-ready", (2, 0)),
     ] {
         let fixture = Fixture::new(desired, sts_replicas).leaders(leaders);
         assert_eq!(
@@ -139,12 +140,12 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
 #[test]
 fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
     for (leaders, ordinal, hash) in [
-        ("ready ready ready", 0, 0),
-        ("ready ready unready", 1, 1),
-        ("unready ready ready", 0, 1),
-        ("unready ready", 1, 2),
+        ("3 ready", 0, 0),
+        ("2 ready, 1 unready", 1, 1),
+        ("1 unready, 2 ready", 0, 1),
+        ("1 unready, 1 ready", 1, 2),
         // The last group is surge.
-        ("ready unready unready ready", 2, 1),
+        ("1 ready, 2 unready, 1 ready", 2, 1),
     ] {
         let fixture = Fixture::new(3, 3).leaders(leaders);
         let observation = fixture.observed();
@@ -185,7 +186,7 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
         (2, annotated(annotation::SIZE, "2"), false),
         (2, terminating(), false),
     ] {
-        let mut fixture = Fixture::new(replicas, replicas).leaders("unready");
+        let mut fixture = Fixture::new(replicas, replicas).leaders("1 unready");
         fixture.add_pod("c-1", "leaders", false, last_pod.clone());
         let observation = fixture.observed();
         assert_eq!(
@@ -205,7 +206,7 @@ fn no_group_is_committed_if_child_or_sts_terminates_or_has_a_stale_status() {
         (json!({}), terminating()),
         (json!({}), behind),
     ] {
-        let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("ready ready");
+        let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("2 ready");
         assert_eq!(
             fixture.ready_and_committed(),
             (2, 0),
@@ -217,19 +218,19 @@ fn no_group_is_committed_if_child_or_sts_terminates_or_has_a_stale_status() {
 #[test]
 fn cache_is_stale_if_it_has_fewer_ready_groups_than_the_status() {
     for (desired, replicas, ready, leaders, is_stale) in [
-        (3, 3, 3, "ready ready ready", false),
+        (3, 3, 3, "3 ready", false),
         (3, 3, 3, "", true),
-        (3, 3, 3, "ready ready unready", true),
+        (3, 3, 3, "2 ready, 1 unready", true),
         // The status lags behind the pods.
-        (3, 0, 0, "ready ready ready", false),
+        (3, 0, 0, "3 ready", false),
         // Scaled down since the status was written.
-        (2, 3, 3, "ready ready", false),
+        (2, 3, 3, "2 ready", false),
         // Scaled down to zero.
         (0, 3, 3, "", false),
         // Scaled up since the status was written.
-        (5, 3, 2, "ready", true),
+        (5, 3, 2, "1 ready", true),
         // The status has a surplus group, which may have been one of the ready ones.
-        (3, 4, 3, "ready ready", false),
+        (3, 4, 3, "2 ready", false),
     ] {
         let status = json!({"status": {"replicas": replicas, "readyReplicas": ready}});
         let fixture = Fixture::with(desired, desired, status, json!({})).leaders(leaders);
@@ -251,9 +252,9 @@ fn cache_is_stale_if_groups_are_ready_without_a_leader_stateful_set() {
 
 #[test]
 fn objects_with_another_owner_do_not_count() {
-    let fixture = Fixture::with(2, 2, json!({}), other_owner()).leaders("ready ready");
+    let fixture = Fixture::with(2, 2, json!({}), other_owner()).leaders("2 ready");
     assert_eq!(fixture.ready_and_committed(), (0, 0));
-    let mut fixture = Fixture::new(2, 2).leaders("ready");
+    let mut fixture = Fixture::new(2, 2).leaders("1 ready");
     fixture.add_pod("c-1", "leaders", true, other_owner());
     assert_eq!(fixture.ready_and_committed(), (1, 1));
 }
@@ -366,13 +367,13 @@ fn sub_role_requires_the_same_label_on_all_pods() {
 fn hash(replicas: i32, deployment: Value, replica_sets: &[(&str, i32)]) -> Fixture {
     let identity = json!({"spec": {"groupIdentity": "Hash"}});
     let mut fixture = Fixture::with(replicas, replicas, identity, json!({}));
-    let mut object = json!({"metadata": metadata("c", "c"),
-        "spec": {"replicas": replicas, "selector": {}, "template": {}}, "status": {"observedGeneration": 3}});
-    object["metadata"]["uid"] = json!("deployment-uid");
-    json_patch::merge(&mut object, &deployment);
-    let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
-    let change = Change::Applied(deployment.into());
-    fixture.cache.apply_deployments(change);
+    fixture.cache.put(
+        owned(testing::deployment("c"), "c")
+            .uid("deployment-uid")
+            .replicas(replicas)
+            .observed_generation(3)
+            .patch(deployment),
+    );
     for (name, replicas) in replica_sets {
         fixture.add_replica_set(name, *replicas, json!({}));
     }
@@ -381,37 +382,38 @@ fn hash(replicas: i32, deployment: Value, replica_sets: &[(&str, i32)]) -> Fixtu
 
 impl Fixture {
     fn add_replica_set(&mut self, name: &str, replicas: i32, patch: Value) {
-        let mut object = json!({"metadata": metadata(name, "deployment"), "spec": {"replicas": replicas, "selector": {}},
-            "status": {"observedGeneration": 3, "replicas": replicas}});
-        json_patch::merge(&mut object, &patch);
-        let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
-        self.cache
-            .apply_replica_sets(Change::Applied(replica_set.into()));
+        self.cache.put(
+            owned(replica_set("c", name), "deployment")
+                .replicas(replicas)
+                .observed_generation(3)
+                .current(replicas)
+                .patch(patch),
+        );
     }
 }
 
 #[test]
 fn hash_groups_above_the_replicas_of_their_replica_set_are_not_committed() {
     for (replicas, replica_sets, counts) in [
-        (3, vec![("c-a", 3, "ready ready ready")], (3, 3)),
-        (3, vec![("c-a", 3, "ready ready unready")], (2, 2)),
-        (2, vec![("c-a", 2, "ready ready ready")], (3, 2)),
-        (2, vec![("c-a", 2, "ready ready unready")], (2, 1)),
-        (2, vec![("c-a", 2, "ready ready terminating")], (3, 2)),
-        (2, vec![("c-a", 2, "ready ready failed")], (2, 2)),
-        (2, vec![("c-a", 2, "unready ready ready")], (2, 1)),
+        (3, vec![("c-a", 3, "3 ready")], (3, 3)),
+        (3, vec![("c-a", 3, "2 ready, 1 unready")], (2, 2)),
+        (2, vec![("c-a", 2, "3 ready")], (3, 2)),
+        (2, vec![("c-a", 2, "2 ready, 1 unready")], (2, 1)),
+        (2, vec![("c-a", 2, "2 ready, 1 terminating-ready")], (3, 2)),
+        (2, vec![("c-a", 2, "2 ready, 1 failed")], (2, 2)),
+        (2, vec![("c-a", 2, "1 unready, 2 ready")], (2, 1)),
         (
             2,
-            vec![("c-a", 2, "terminating ready ready unready")],
+            vec![("c-a", 2, "1 terminating-ready, 2 ready, 1 unready")],
             (3, 1),
         ),
         (
             3,
-            vec![("c-a", 1, "ready ready"), ("c-b", 2, "ready unready")],
+            vec![("c-a", 1, "2 ready"), ("c-b", 2, "1 ready, 1 unready")],
             (3, 2),
         ),
         // The ReplicaSet has not been scaled down yet.
-        (2, vec![("c-a", 3, "ready ready ready")], (3, 0)),
+        (2, vec![("c-a", 3, "3 ready")], (3, 0)),
     ] {
         let sizes: Vec<_> = replica_sets
             .iter()
@@ -430,28 +432,26 @@ fn no_group_is_committed_if_the_deployment_terminates_or_has_a_stale_status() {
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
     for deployment in [terminating(), behind.clone(), fewer] {
-        let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "ready ready");
+        let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "2 ready");
         assert_eq!(fixture.ready_and_committed(), (2, 0), "{deployment}");
     }
     let mut fixture = hash(2, json!({}), &[]);
     fixture.add_replica_set("c-a", 2, behind);
     assert_eq!(
-        fixture
-            .leaders_of("c-a", "ready ready")
-            .ready_and_committed(),
+        fixture.leaders_of("c-a", "2 ready").ready_and_committed(),
         (2, 0)
     );
 }
 
 #[test]
 fn hash_workloads_with_another_owner_do_not_count() {
-    let fixture = hash(1, other_owner(), &[("c-a", 1)]).leaders_of("c-a", "ready");
+    let fixture = hash(1, other_owner(), &[("c-a", 1)]).leaders_of("c-a", "1 ready");
     assert_eq!(fixture.ready_and_committed(), (0, 0));
     let mut fixture = hash(1, json!({}), &[("c-a", 1)]);
     fixture.add_replica_set("c-b", 1, other_owner());
     let fixture = fixture
-        .leaders_of("c-a", "ready")
-        .leaders_of("c-b", "ready");
+        .leaders_of("c-a", "1 ready")
+        .leaders_of("c-b", "1 ready");
     assert_eq!(fixture.ready_and_committed(), (1, 1));
 }
 
@@ -466,11 +466,11 @@ fn huge_group_size_does_not_cause_unbounded_work() {
 #[test]
 fn desired_groups_that_do_not_serve_are_unready() {
     for (leaders, expected) in [
-        ("ready ready", 0),
-        ("ready", 1),
-        ("ready unready", 1),
-        ("ready terminating", 1),
-        ("ready unready ready", 1),
+        ("2 ready", 0),
+        ("1 ready", 1),
+        ("1 ready, 1 unready", 1),
+        ("1 ready, 1 terminating-ready", 1),
+        ("1 ready, 1 unready, 1 ready", 1),
     ] {
         assert_eq!(
             Fixture::new(2, 2).leaders(leaders).observed().unready(),
@@ -488,7 +488,7 @@ fn desired_groups_that_do_not_serve_are_unready() {
 
 #[test]
 fn no_unready_group_is_known_to_be_removed_first_until_the_replicas_are_observed() {
-    let observation = Fixture::new(3, 2).leaders("ready unready").observed();
+    let observation = Fixture::new(3, 2).leaders("1 ready, 1 unready").observed();
     assert_eq!(observation.unready_tail(GroupIdentity::Ordinal), 0);
 }
 

@@ -8,19 +8,43 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::disaggregatedset::targets::desired_roles;
 use crate::controllers::disaggregatedset::tests::fixture::{
-    annotated, child, ds_with, lws, patched, scaler, snapshot,
+    child, ds_with, lws, patched, scaler, snapshot,
 };
 use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::Intent;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::status::patch::ds_status_patch;
+use crate::testing::{NOW, annotated};
 
-const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+/// The group counts in the status of a child.
+struct ChildCounts {
+    replicas: i32,
+    ready: i32,
+    updated: i32,
+}
 
-/// Builds a child whose status has `(replicas, ready, updated)`.
-fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
-    let (replicas, ready, updated) = numbers;
+impl ChildCounts {
+    /// Returns groups that are all ready and updated.
+    fn all(replicas: i32) -> Self {
+        Self {
+            replicas,
+            ready: replicas,
+            updated: replicas,
+        }
+    }
+
+    fn ready(self, ready: i32) -> Self {
+        Self { ready, ..self }
+    }
+}
+
+fn sized(slice: u32, revision: &str, role: &str, groups: ChildCounts) -> Child {
+    let ChildCounts {
+        replicas,
+        ready,
+        updated,
+    } = groups;
     let status = json!({"replicas": replicas, "readyReplicas": ready, "updatedReplicas": updated});
     let hash = if revision == "new" { "hash" } else { "other" };
     let mut patch = annotated(ds_annotation::CONTENT_HASH, hash);
@@ -30,7 +54,7 @@ fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Ch
 
 /// Builds a child in slice 0 whose groups are all ready and updated.
 fn ready(revision: &str, role: &str, count: i32) -> Child {
-    sized(0, revision, role, (count, count, count))
+    sized(0, revision, role, ChildCounts::all(count))
 }
 
 fn role(name: &str, patch: Value) -> Value {
@@ -113,7 +137,7 @@ fn available_only_when_all_counts_match_the_spec() {
 fn counts_are_summed_over_slices() {
     let spec = json!({"slices": 3, "roles": [role("a", json!({}))]});
     let children = (0..3)
-        .map(|slice| sized(slice, "new", "a", (2, 2, 2)))
+        .map(|slice| sized(slice, "new", "a", ChildCounts::all(2)))
         .collect();
     let status = status(spec, json!({}), children);
     assert_eq!(replica_counts(&status), [("a".to_owned(), [6, 6, 6, 6])]);
@@ -254,7 +278,7 @@ fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condit
 
 #[test]
 fn groups_are_available_only_with_every_required_role() {
-    let in_other_slice = sized(1, "new", "b", (2, 2, 2));
+    let in_other_slice = sized(1, "new", "b", ChildCounts::all(2));
     for (a, b, available, expected) in [
         (ready("old", "a", 1), ready("old", "b", 2), 2, "True"),
         (ready("old", "a", 0), ready("old", "b", 1), 0, "False"),
@@ -290,8 +314,8 @@ fn role_with_too_few_ready_groups_is_reported_before_a_missing_scaler() {
             role("b", json!({})),
         ];
         let children = vec![
-            sized(0, "new", "a", (1, 1, 1)),
-            sized(0, "new", "b", (2, ready, 2)),
+            sized(0, "new", "a", ChildCounts::all(1)),
+            sized(0, "new", "b", ChildCounts::all(2).ready(ready)),
         ];
         let status = status(json!({"roles": roles}), json!({}), children);
         let found = find(&status, "MinimumReplicasAvailable").unwrap();
@@ -355,7 +379,7 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
     ] {
         let reported = json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "ChildReason", 1)]});
         let child = patched(
-            &sized(0, revision, "a", (2, ready, 2)),
+            &sized(0, revision, "a", ChildCounts::all(2).ready(ready)),
             json!({"status": reported}),
         );
         let before = json!({"conditions": kinds.map(|kind| condition(kind, "True", "Old", 6))});
@@ -377,7 +401,10 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
 fn child_of_a_removed_slice_does_not_stall_the_set() {
     let conditions = [condition(STALLED, "True", "ChildReason", 1)];
     let reported = json!({"status": {"observedGeneration": 1, "conditions": conditions}});
-    let removed = patched(&sized(1, "new", "a", (2, 1, 2)), reported);
+    let removed = patched(
+        &sized(1, "new", "a", ChildCounts::all(2).ready(1)),
+        reported,
+    );
     let spec = json!({"roles": [role("a", json!({}))]});
     let status = status(spec, json!({}), vec![ready("new", "a", 2), removed]);
     assert!(find_true(&status.conditions, STALLED).is_none());

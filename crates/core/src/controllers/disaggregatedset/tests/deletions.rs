@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use lws_api::names::label;
 use serde_json::json;
 
 use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstream_child};
-use super::reconcile::{HASH, planned, rolling, status_steps};
-use crate::cache::{Cache, Change};
+use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
+use crate::cache::Cache;
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::claims::Claims;
+use crate::model::Ds;
 use crate::model::unsupported::Unsupported;
-use crate::model::{Ds, VolumeClaim};
 use crate::plan::{Intent, Propagation, Reason};
+use crate::testing::{CacheExt, leader_claim};
 
 fn default_ds() -> Ds {
     nginx(json!({}), json!({}))
@@ -39,17 +39,15 @@ pub(super) fn unknown(parent: &str, field: &str) -> Unsupported {
 
 #[test]
 fn drained_child_is_not_deleted_while_it_owns_a_claim() {
-    let mut observed = rolling(&default_ds(), [(0, 1), (0, 2)]);
+    let mut observed = rolling(
+        &default_ds(),
+        [Ready { old: 0, new: 1 }, Ready { old: 0, new: 2 }],
+    );
     assert_eq!(count(&observed, Reason::RevisionDrained), 2);
     let name = "nginx-disagg-0-old-decode";
-    let metadata = json!({
-        "namespace": "ns", "name": format!("data-{name}-0"),
-        "labels": {label::NAME: name, label::WORKER_INDEX: "0"},
-        "ownerReferences": [{"apiVersion": "v1", "kind": "StatefulSet", "name": name, "uid": "leaders", "controller": true}],
-    });
-    let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+    let claim = leader_claim(name).controlled_by("StatefulSet", name, "leaders");
     let mut cache = Cache::default();
-    cache.apply_claims(Change::Applied(claim));
+    cache.put(claim);
     observed.claims = Claims::observe(&observed.ds, &observed.children, &cache);
     assert_eq!(count(&observed, Reason::RevisionDrained), 1);
 }

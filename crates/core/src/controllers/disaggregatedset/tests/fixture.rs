@@ -5,10 +5,7 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::apps::v1::ControllerRevision;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_annotation, ds_label};
-use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::Snapshot;
@@ -18,10 +15,20 @@ use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
-pub(crate) use crate::model::fixture::{ds, ds_with};
-use crate::model::{CompactMap, Ds, Lws, Pod, Revision, RoleScaler, wire};
+
+use crate::model::{CompactMap, Ds, Lws, Revision, RoleScaler};
 use crate::resources::child_lws::{ChildLws, child_lws};
 use crate::resources::ds_revision::DsRevision;
+use crate::testing::{self, decode, disaggregated_set, pod, role_scaler};
+
+pub(crate) fn ds(name: &str, spec: Value) -> Ds {
+    ds_with(name, spec, json!({}))
+}
+
+/// Builds [`ds`] with a merge patch.
+pub(crate) fn ds_with(name: &str, spec: Value, patch: Value) -> Ds {
+    disaggregated_set(name).spec(spec).patch(patch).build()
+}
 
 /// Builds a DisaggregatedSet with 1 prefill and 2 decode groups, and a merge patch for each role's
 /// spec. Without patches its revision is `907fa611`.
@@ -43,16 +50,6 @@ pub(crate) fn with_template(patch: Value) -> Ds {
     nginx(json!({"leaderWorkerTemplate": patch}), json!({}))
 }
 
-/// Returns the merge patch that sets an annotation.
-pub(crate) fn annotated(key: &str, value: &str) -> Value {
-    json!({"metadata": {"annotations": {key: value}}})
-}
-
-/// Returns the merge patch that sets a deletion timestamp.
-pub(crate) fn terminating() -> Value {
-    json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}})
-}
-
 /// Wraps children that all have a slice.
 pub(crate) fn owned(list: Vec<Child>) -> Children {
     Children {
@@ -63,28 +60,19 @@ pub(crate) fn owned(list: Vec<Child>) -> Children {
 
 /// Builds a LeaderWorkerSet with a merge patch.
 pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
-    let template = json!({"workerTemplate": {"spec": {"containers": []}}});
-    let mut object = json!({
-        "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
-        "metadata": {"namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 1},
-        "spec": {"leaderWorkerTemplate": template},
-    });
-    json_patch::merge(&mut object, &patch);
-    Arc::new(
-        serde_json::from_value::<LeaderWorkerSet>(object)
-            .expect("a LeaderWorkerSet")
-            .into(),
-    )
+    testing::lws(name).patch(patch).shared()
 }
 
 /// Builds a minimal child with a merge patch.
 pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
-    let labels = json!({
-        ds_label::NAME: ds, ds_label::SLICE: slice.to_string(), ds_label::REVISION: revision, ds_label::ROLE: role,
-    });
-    let mut object = json!({"metadata": {"labels": labels, "ownerReferences": [owner(ds)]}});
-    json_patch::merge(&mut object, &patch);
-    let lws = lws(&format!("{ds}-{slice}-{revision}-{role}"), object);
+    let lws = testing::lws(&format!("{ds}-{slice}-{revision}-{role}"))
+        .label(ds_label::NAME, ds)
+        .label(ds_label::SLICE, slice)
+        .label(ds_label::REVISION, revision)
+        .label(ds_label::ROLE, role)
+        .controlled_by("DisaggregatedSet", ds, &format!("{ds}-uid"))
+        .patch(patch)
+        .shared();
     Child { lws, slice }
 }
 
@@ -158,28 +146,15 @@ pub(crate) fn patched_scaler(
     sub_role: &str,
     patch: Value,
 ) -> Arc<RoleScaler> {
-    let mut name = format!("{ds}-{role}");
-    let mut labels = json!({ds_label::NAME: ds, ds_label::ROLE: role});
+    let mut scaler = role_scaler(ds, role).replicas(5);
     if !sub_role.is_empty() {
-        name = format!("{name}-{sub_role}");
-        labels[ds_label::SUBROLE] = json!(sub_role);
+        let name = format!("{ds}-{role}-{sub_role}");
+        scaler = scaler
+            .name(&name)
+            .uid(&format!("{name}-uid"))
+            .label(ds_label::SUBROLE, sub_role);
     }
-    let mut object = json!({
-        "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSetRoleScaler",
-        "metadata": {
-            "namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1",
-            "generation": 1, "labels": labels, "ownerReferences": [owner(ds)],
-        },
-        "spec": {"replicas": 5},
-    });
-    json_patch::merge(&mut object, &patch);
-    let scaler: DisaggregatedSetRoleScaler = serde_json::from_value(object).expect("a scaler");
-    Arc::new(scaler.into())
-}
-
-fn owner(ds: &str) -> Value {
-    json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
-        "uid": format!("{ds}-uid"), "controller": true})
+    scaler.patch(patch).shared()
 }
 
 /// Adds the annotation with each role's `maxUnavailable`, as the first reconcile would.
@@ -206,9 +181,7 @@ pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
         change_cause: None,
         data: &entry.data,
     };
-    let object: ControllerRevision =
-        serde_json::from_value(revision.build(ds)).expect("a revision");
-    Arc::new(object.into())
+    Arc::new(decode(revision.build(ds)))
 }
 
 /// Builds a snapshot with an up-to-date history, and without scalers or pods.
@@ -255,14 +228,11 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Group
         } else {
             format!("{leader}-{index}")
         };
-        let mut object = json!({"metadata": {
-            "namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "4", "labels": {},
-        }});
+        let mut pod = pod(&name).uid(&format!("{name}-uid")).version(4);
         if !label.is_empty() {
-            object["metadata"]["labels"][ds_label::SUBROLE] = json!(label);
+            pod = pod.label(ds_label::SUBROLE, label);
         }
-        let pod: wire::Pod = serde_json::from_value(object).expect("a pod");
-        Arc::new(Pod::from(pod))
+        pod.shared()
     });
     let mut pods = pods.collect::<Vec<_>>().into_iter();
     Group {

@@ -11,7 +11,7 @@ use super::deletions::unknown;
 use super::fixture::{
     built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
 };
-use super::reconcile::{body, format_steps, planned};
+use super::reconcile::planned;
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::history::{Entry, list, undo_patch};
@@ -19,6 +19,7 @@ use crate::controllers::disaggregatedset::revision::Target;
 use crate::model::{Ds, Kind};
 use crate::plan::{Reason, Step};
 use crate::revision::ds_hash::hash;
+use crate::testing::{StepExt, format_steps};
 
 /// Builds one version of a DisaggregatedSet. Versions differ in their group size.
 fn version(size: i32) -> Ds {
@@ -82,7 +83,7 @@ fn new_and_restored_revisions_get_the_next_number() {
             &[1, 2].map(version),
         ));
         assert_eq!(format_steps(&steps), [write(verb, size)]);
-        assert_eq!(body(&steps[0])["revision"], 3);
+        assert_eq!(steps[0].body()["revision"], 3);
     }
 }
 

@@ -6,17 +6,16 @@
 use serde_json::json;
 
 use super::fixture::{built_child, child, huge, lws, snapshot};
-use super::reconcile::{body, planned, status_steps};
+use super::reconcile::{planned, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::plan::{Reason, Step};
+use crate::testing::StepExt;
 
 fn created(steps: &[Step]) -> Vec<Child> {
     steps
         .iter()
         .filter(|step| step.reason == Reason::ChildMissing)
-        .map(|step| {
-            Child::from_lws(&lws(&step.intent.target().key.name, body(step).clone())).unwrap()
-        })
+        .map(|step| Child::from_lws(&lws(&step.intent.target().key.name, step.body())).unwrap())
         .collect()
 }
 
@@ -64,7 +63,7 @@ fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
         let old = old.map(|name| child("pd", 0, &name, &name, json!({})));
         let snapshot = snapshot(ds.clone(), current.chain(old).collect());
         let status = status_steps(&snapshot);
-        let status = body(&status[0]).to_string();
+        let status = status[0].body().to_string();
         assert!(
             status.contains("InvalidChildren")
                 && status.contains(&format!("{count} old revisions")),

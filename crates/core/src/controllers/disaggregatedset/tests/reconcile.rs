@@ -4,24 +4,24 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    annotated, built_child, child, current_observation, ds, ds_with, labeled_group, lws, nginx,
-    patched, patched_scaler, scaler, snapshot, terminating, upstream_child, with_template,
+    built_child, child, current_observation, ds, ds_with, labeled_group, lws, nginx, patched,
+    patched_scaler, scaler, snapshot, upstream_child, with_template,
 };
-use crate::cache::{Cache, Change};
+use crate::cache::Cache;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot, observe, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
-use crate::plan::fixture::{deletes_only_if_unchanged, format_step};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome, StepResult};
 use crate::plan::{Intent, OnError, Reason, Step};
+use crate::testing::{
+    CacheExt, NOW, StepExt, annotated, deletes_only_if_unchanged, format_steps, terminating,
+};
 
-const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 /// The revision of the unmodified `nginx` fixture. Upstream (the Go controller) names it
 /// `69150551`.
 pub(super) const HASH: &str = "907fa611";
@@ -42,22 +42,6 @@ pub(super) fn checked_steps(observed: &Snapshot) -> Vec<Step> {
 /// Plans the status writes of a reconcile in which no request fails.
 pub(super) fn status_steps(observed: &Snapshot) -> Vec<Step> {
     plan_status(observed, &planned(observed), &Outcome::default(), NOW)
-}
-
-/// Formats each step as `verb kind name`.
-pub(super) fn format_steps(steps: &[Step]) -> Vec<String> {
-    steps.iter().map(format_step).collect()
-}
-
-pub(super) fn body(step: &Step) -> &Value {
-    match &step.intent {
-        Intent::Create { body, .. } | Intent::DryRun { body, .. } | Intent::Apply { body, .. } => {
-            body
-        }
-        Intent::Patch { body, .. } => body,
-        Intent::SetCondition { condition, .. } => condition,
-        Intent::Delete { .. } | Intent::Verify { .. } => &Value::Null,
-    }
 }
 
 pub(super) fn reasons(plan: &DsPlan) -> Vec<&'static str> {
@@ -81,9 +65,9 @@ fn creates_children_in_spec_order() {
             "create LeaderWorkerSet nginx-disagg-0-907fa611-decode",
         ]
     );
-    assert_eq!(body(&steps[1])["spec"]["replicas"], 2);
+    assert_eq!(steps[1].body()["spec"]["replicas"], 2);
     assert_eq!(
-        body(&steps[1])["metadata"]["annotations"][ds_annotation::INITIAL_REPLICAS],
+        steps[1].body()["metadata"]["annotations"][ds_annotation::INITIAL_REPLICAS],
         "2"
     );
     assert!(
@@ -141,7 +125,7 @@ fn replicas_and_baseline_share_one_patch() {
         ["patch LeaderWorkerSet nginx-disagg-0-907fa611-prefill"]
     );
     let expected = json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: "5"}}, "spec": {"replicas": 5}});
-    assert_eq!(*body(&plan.plan.steps[0]), expected);
+    assert_eq!(plan.plan.steps[0].body(), expected);
 }
 
 #[test]
@@ -162,7 +146,7 @@ fn steady_state_causes_no_requests() {
     let first = planned(&observed);
     assert!(checked_steps(&observed).is_empty() && first.plan.requeue_after.is_none());
     let written = status_steps(&observed);
-    let status = body(&written[0])["status"].clone();
+    let status = written[0].body()["status"].clone();
     let reported = ds_with(
         "nginx-disagg",
         json!(observed.ds.spec),
@@ -188,7 +172,7 @@ fn adoption_precedes_all_other_writes() {
         ]
     );
     assert_eq!(
-        *body(&plan.plan.steps[0]),
+        plan.plan.steps[0].body(),
         annotated(ds_annotation::CONTENT_HASH, HASH)
     );
     assert_eq!(plan.status_input, None);
@@ -208,7 +192,7 @@ fn interrupted_adoption_resumes() {
         format_steps(&plan.plan.steps),
         ["patch LeaderWorkerSet nginx-disagg-0-69150551-decode"]
     );
-    assert_eq!(*body(&plan.plan.steps[0]), with_hash);
+    assert_eq!(plan.plan.steps[0].body(), with_hash);
     let whole = children.map(|child| patched(&child, with_hash.clone()));
     let observed = snapshot(ds, whole.to_vec());
     assert!(!observed.target.needs_adoption && observed.target.revision == "69150551");
@@ -303,7 +287,7 @@ fn restart_and_replacement_settings_are_patched_in_place() {
     let patches = |ds: &Ds, running: &Ds| -> Vec<Value> {
         let revision = snapshot(ds.clone(), vec![]).target.hash;
         let plan = planned(&snapshot(ds.clone(), children_at(running, &revision))).plan;
-        plan.steps.iter().map(body).cloned().collect()
+        plan.steps.iter().map(Step::body).collect()
     };
     let with = with_template(json!({"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5}}));
     let without = with_template(json!({}));
@@ -350,16 +334,22 @@ fn disruption_policy_is_patched_in_place_unless_it_adds_a_readiness_gate() {
         let observed = snapshot(nginx(fields, json!({})), children_at(&running, &revision));
         let is_patched = planned(&observed).plan.steps.iter().any(|step| {
             matches!(step.intent, Intent::Patch { .. })
-                && body(step)["spec"]["disruptionPolicy"]["maxUnavailable"] == 1
+                && step.body()["spec"]["disruptionPolicy"]["maxUnavailable"] == 1
         });
         assert_eq!(is_patched, expected, "size {size}");
     }
 }
 
-/// Builds a rollout with `(old, new)` ready groups per role.
-pub(super) fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
+/// The ready groups of a role in the old and in the target revision.
+pub(super) struct Ready {
+    pub old: i32,
+    pub new: i32,
+}
+
+/// Builds a rollout of prefill and decode.
+pub(super) fn rolling(ds: &Ds, sizes: [Ready; 2]) -> Snapshot {
     let mut children = Vec::new();
-    for (role, (old, new)) in ["prefill", "decode"].into_iter().zip(sizes) {
+    for (role, Ready { old, new }) in ["prefill", "decode"].into_iter().zip(sizes) {
         let sized = |revision: &str, groups: i32| {
             let child = built_child(ds, 0, revision, role);
             patched(
@@ -385,7 +375,7 @@ pub(super) fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
 #[test]
 fn stale_cache_blocks_the_rollout() {
     let ds = nginx(json!({}), json!({}));
-    let mut observed = rolling(&ds, [(1, 0), (2, 0)]);
+    let mut observed = rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 2, new: 0 }]);
     let is_changed = |observed: &Snapshot| {
         let steps = planned(observed).plan.steps;
         steps.iter().any(|step| step.reason == Reason::ChildRolled)
@@ -412,7 +402,7 @@ fn rollout_starts_with_children_of_zero_replicas() {
         .steps
         .iter()
         .filter(|step| step.reason == Reason::ChildMissing)
-        .map(|step| &body(step)["spec"]["replicas"])
+        .map(|step| step.body()["spec"]["replicas"].take())
         .collect();
     assert_eq!(created, [0, 0]);
     assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
@@ -434,7 +424,7 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
         }));
         let written = plan_status(&observed, &first, executor.outcome(), NOW);
         let status = &mut Arc::make_mut(&mut observed.ds).status;
-        *status = serde_json::from_value(body(&written[0])["status"].clone()).expect("a status");
+        *status = serde_json::from_value(written[0].body()["status"].clone()).expect("a status");
         for condition in &mut status.conditions {
             condition.message = reworded.to_owned();
         }
@@ -450,7 +440,10 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
 #[test]
 fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     let ds = nginx(json!({}), json!({"replicas": 2}));
-    let plan = plan(&rolling(&ds, [(1, 0), (2, 0)]), NOW);
+    let plan = plan(
+        &rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 2, new: 0 }]),
+        NOW,
+    );
     assert_eq!(
         format_steps(&plan.plan.steps),
         [
@@ -461,7 +454,7 @@ fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
     );
     assert_eq!(plan.plan.steps[0].reason, Reason::OwnerCheck);
     assert_eq!(plan.plan.steps[0].on_error, OnError::Stop);
-    assert_eq!(body(&plan.plan.steps[2])["spec"]["replicas"], 1);
+    assert_eq!(plan.plan.steps[2].body()["spec"]["replicas"], 1);
     assert_eq!(plan.plan.steps[1].on_success[0].reason, "ScalingDown");
     assert_eq!(plan.plan.steps[1].on_error, OnError::SkipBatch);
 }
@@ -469,7 +462,7 @@ fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
 #[test]
 fn error_in_reading_the_groups_blocks_the_rollout() {
     let ds = nginx(json!({}), json!({}));
-    let mut observed = rolling(&ds, [(1, 0), (2, 0)]);
+    let mut observed = rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 2, new: 0 }]);
     for observation in observed.observations.values_mut() {
         *observation = Err("leader pod ns/x has no valid size annotation".to_owned());
     }
@@ -485,7 +478,10 @@ fn error_in_reading_the_groups_blocks_the_rollout() {
 #[test]
 fn completion_deletes_all_old_children_if_unchanged() {
     let ds = nginx(json!({}), json!({}));
-    let plan = planned(&rolling(&ds, [(0, 1), (0, 2)]));
+    let plan = planned(&rolling(
+        &ds,
+        [Ready { old: 0, new: 1 }, Ready { old: 0, new: 2 }],
+    ));
     assert_eq!(reasons(&plan), ["RollingUpdateCompleted"]);
     assert_eq!(
         format_steps(&plan.plan.steps),
@@ -513,7 +509,7 @@ fn scaling_replaces_percentages_with_integers() {
     children[0] = patched(&children[0], json!({"spec": limits}));
     let plan = planned(&snapshot(ds, children));
     assert_eq!(
-        body(&plan.plan.steps[0])["spec"],
+        plan.plan.steps[0].body()["spec"],
         json!({"replicas": 3, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}}})
     );
 }
@@ -522,7 +518,7 @@ fn scaling_replaces_percentages_with_integers() {
 fn draining_a_removed_role_replaces_its_percentages() {
     let four = json!({"replicas": 4});
     let mut ds = nginx(four.clone(), four);
-    let mut observed = rolling(&ds, [(4, 0), (2, 2)]);
+    let mut observed = rolling(&ds, [Ready { old: 4, new: 0 }, Ready { old: 2, new: 2 }]);
     let percent = json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 0, "maxUnavailable": "25%"}}}});
     observed.children.list[0] = patched(&observed.children.list[0], percent);
     observed.children.list.remove(1);
@@ -534,7 +530,7 @@ fn draining_a_removed_role_replaces_its_percentages() {
         .iter()
         .find(|step| step.intent.target().key.name == *drained)
         .expect("prefill is drained");
-    let spec = &body(step)["spec"];
+    let spec = &step.body()["spec"];
     assert_eq!(spec["replicas"], 1, "25% of this rounds down to 0");
     assert_eq!(
         spec["rolloutStrategy"]["rollingUpdateConfiguration"],
@@ -558,7 +554,7 @@ fn scaler_is_created_before_children_and_status() {
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
     assert_eq!(plan.plan.requeue_after, None, "the scaler is watched");
-    assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
+    assert_eq!(plan.plan.steps[0].body()["spec"]["replicas"], 1);
     let status = status_steps(&snapshot(external(), vec![]));
     assert!(status.is_empty(), "no status before the scaler was seen");
 }
@@ -597,7 +593,7 @@ fn scaler_sets_the_replicas_and_receives_a_status() {
     let mut observed = snapshot(external(), vec![]);
     observed.scalers = vec![scaler("pd", "a", "", 4)];
     let plan = planned(&observed);
-    assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 4);
+    assert_eq!(plan.plan.steps[0].body()["spec"]["replicas"], 4);
     let written = status_steps(&observed);
     assert_eq!(
         format_steps(&written),
@@ -622,7 +618,7 @@ fn scaler_of_a_static_role_is_deleted() {
         "delete DisaggregatedSetRoleScaler pd-a"
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerDeleted");
-    assert_eq!(body(&plan.plan.steps[1])["spec"]["replicas"], 2);
+    assert_eq!(plan.plan.steps[1].body()["spec"]["replicas"], 2);
 }
 
 #[test]
@@ -669,15 +665,12 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     let larger = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
     let owned = child("pd", 0, "old", "a", larger);
     let foreign = lws(&format!("pd-0-{hash}-a"), json!({}));
-    let triggers = cache.apply_disaggregated_sets(Change::Applied(ds));
+    let triggers = cache.put(ds);
     assert!(triggers.ds.contains(&key) && triggers.ds_spec_changed.contains(&key));
-    let triggers =
-        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(owned.lws.clone())));
+    let triggers = cache.put(&owned.lws);
     assert!(triggers.ds.contains(&key));
-    cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(foreign)));
-    let triggers = cache.apply_scalers(Change::Applied(Arc::unwrap_or_clone(scaler(
-        "pd", "a", "", 1,
-    ))));
+    cache.put(&foreign);
+    let triggers = cache.put(&scaler("pd", "a", "", 1));
     assert!(triggers.ds.contains(&key));
     let observed = observe(&key, &cache).expect("a snapshot");
     assert_eq!(observed.children.list, [owned]);
@@ -689,7 +682,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
 
     let unlabeled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
     let unlabeled = child("pd", 0, &hash, "a", unlabeled).lws;
-    cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(unlabeled)));
+    cache.put(&unlabeled);
     let observed = observe(&key, &cache).expect("a snapshot");
     assert_eq!(observed.name_conflicts.len(), 1);
     let plan = planned(&observed);
@@ -704,7 +697,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     for (slice, conflicts) in [("0", 0), ("1", 1)] {
         let label = json!({"metadata": {"labels": {ds_label::SLICE: slice}}});
         let relabeled = patched(&built_child(&observed.ds, 0, &hash, "a"), label).lws;
-        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(relabeled)));
+        cache.put(&relabeled);
         let observed = observe(&key, &cache).expect("a snapshot");
         assert_eq!(observed.name_conflicts.len(), conflicts, "slice {slice}");
     }
@@ -715,10 +708,10 @@ fn snapshot_contains_the_groups_of_only_the_slices_in_a_rollout() {
     let ds = external();
     let key = ds.key().clone();
     let mut cache = Cache::default();
-    cache.apply_disaggregated_sets(Change::Applied(ds));
+    cache.put(ds);
     for (slice, revision) in [(0, "new"), (0, "old"), (1, "new")] {
         let lws = child("pd", slice, revision, "a", json!({})).lws;
-        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(lws)));
+        cache.put(&lws);
     }
     let observed = observe(&key, &cache).expect("a snapshot");
     let names: Vec<&str> = observed.observations.keys().map(|name| &**name).collect();

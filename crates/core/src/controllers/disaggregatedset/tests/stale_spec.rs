@@ -5,12 +5,12 @@ use std::sync::Arc;
 use lws_api::names::ds_annotation;
 use serde_json::json;
 
-use super::fixture::{annotated, built_child, nginx, patched, scaler, snapshot, with_template};
-use super::reconcile::{HASH, checked_steps, children_at, external, rolling};
+use super::fixture::{built_child, nginx, patched, scaler, snapshot, with_template};
+use super::reconcile::{HASH, Ready, checked_steps, children_at, external, rolling};
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::model::{Ds, Kind};
 use crate::plan::Reason;
-use crate::plan::fixture::{assert_requires_current, executed};
+use crate::testing::{annotated, assert_requires_current, executed};
 
 fn cached() -> Ds {
     nginx(json!({}), json!({}))
@@ -64,7 +64,10 @@ fn settings_of_children_are_not_reverted() {
 
 #[test]
 fn empty_children_of_a_newer_revision_are_not_deleted() {
-    let observed = rolling(&cached(), [(0, 1), (0, 2)]);
+    let observed = rolling(
+        &cached(),
+        [Ready { old: 0, new: 1 }, Ready { old: 0, new: 2 }],
+    );
     assert_requires_current_spec(observed, Reason::RevisionDrained);
 }
 

@@ -4,19 +4,16 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{child, current_observation, ds, labeled_group, patched, scaler, snapshot};
-use super::reconcile::{body, checked_steps, format_steps, planned, reasons, status_steps};
+use super::reconcile::{checked_steps, planned, reasons, status_steps};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
 use crate::model::{Ds, Kind};
-use crate::plan::fixture::assert_requires_current;
 use crate::plan::{Intent, OnError, Reason};
-
-const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+use crate::testing::{NOW, StepExt, assert_requires_current, format_steps};
 
 /// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
 fn sample_ds(sub_roles: Value, patch: Value) -> Ds {
@@ -58,11 +55,11 @@ fn with_groups(ds: Ds, child: Child, groups: &[&str]) -> Snapshot {
     observed
 }
 
-fn written(plan: &DsPlan) -> &Value {
+fn written(plan: &DsPlan) -> Value {
     let [step] = plan.plan.steps.as_slice() else {
         panic!("{:?}", format_steps(&plan.plan.steps));
     };
-    body(step)
+    step.body()
 }
 
 #[test]
@@ -72,7 +69,7 @@ fn new_child_gets_counts_and_baseline_in_one_patch() {
     let plan = planned(&with_groups(ds, child, &["-", "-", "-"]));
     let counts = r#"{"x":2,"y":1}"#;
     assert_eq!(
-        *written(&plan),
+        written(&plan),
         json!({"metadata": {"annotations": count_annotations(counts)}})
     );
     assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
@@ -86,7 +83,7 @@ fn labels_workers_first_and_skips_matching_pods() {
     let steps = &plan.plan.steps;
     assert_eq!(format_steps(steps), ["patch Pod c-1-1", "patch Pod c-1"]);
     let label = json!({"metadata": {"labels": {ds_label::SUBROLE: "y"}}});
-    assert!(steps.iter().all(|step| *body(step) == label));
+    assert!(steps.iter().all(|step| step.body() == label));
     assert!(
         steps.iter().all(
             |step| step.reason == Reason::GroupReassigned && step.on_error == OnError::Continue
@@ -121,7 +118,7 @@ fn terminating_group_is_neither_labeled_nor_awaited() {
         leader.meta.deletion_timestamp = is_terminating.then_some(NOW);
         let plan = planned(&observed);
         let status = status_steps(&observed);
-        let conditions = body(&status[0])["status"]["conditions"].clone();
+        let conditions = status[0].body()["status"]["conditions"].clone();
         let conditions = conditions.as_array().cloned().unwrap_or_default();
         let assigned = conditions
             .into_iter()
@@ -148,13 +145,13 @@ fn counts_and_replicas_change_in_one_patch() {
     let counts = r#"{"x":2,"y":2}"#;
     let baseline = json!({"metadata": {"annotations": {
         ds_annotation::INITIAL_REPLICAS: "4", ds_annotation::INITIAL_SUBROLE_REPLICAS: counts}}});
-    assert_eq!(*written(&plan), baseline, "the baseline is written first");
+    assert_eq!(written(&plan), baseline, "the baseline is written first");
     let mut annotations = count_annotations(r#"{"x":1,"y":1}"#);
     json_patch::merge(&mut annotations, &baseline["metadata"]["annotations"]);
     let child = patched(&current(&ds, 2, annotations), limits);
     let plan = planned(&with_groups(ds, child, &["x", "y"]));
     assert_eq!(
-        *written(&plan),
+        written(&plan),
         json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: counts}},
             "spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 0, "maxUnavailable": 1}}}}),
         "the same patch replaces percentages"
@@ -184,7 +181,7 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
     };
     let plan = r#"{"x":1,"y":1}"#;
     assert_eq!(
-        *written(&reconcile(None, &["x", "x", "y"])),
+        written(&reconcile(None, &["x", "x", "y"])),
         json!({"metadata": {"annotations": {ds_annotation::SUBROLE_PLAN: plan}}})
     );
     let next = reconcile(Some(plan), &["x", "x", "y"]);
@@ -197,10 +194,10 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
         .plan
         .steps
         .iter()
-        .map(|step| &body(step)["metadata"]["labels"][ds_label::SUBROLE]);
-    assert_eq!(labels.collect::<Vec<_>>(), [&json!("y"), &json!(null)]);
+        .map(|step| step.body()["metadata"]["labels"][ds_label::SUBROLE].take());
+    assert_eq!(labels.collect::<Vec<_>>(), [json!("y"), json!(null)]);
     assert_eq!(
-        *written(&reconcile(Some(plan), &["x", "y", "-"])),
+        written(&reconcile(Some(plan), &["x", "y", "-"])),
         json!({"metadata": {"annotations": {
                 ds_annotation::SUBROLE_REPLICAS: plan, ds_annotation::SUBROLE_SCALE_PLAN: null}},
             "spec": {"replicas": 2}}),
@@ -219,7 +216,7 @@ fn removing_sub_roles_clears_labels_then_annotations() {
     let plan = reconcile(count_annotations(counts), &["x", "y"]);
     let removal = json!({ds_annotation::SUBROLE_PLAN: r#"{"":2}"#});
     assert_eq!(
-        *written(&plan),
+        written(&plan),
         json!({"metadata": {"annotations": removal}})
     );
     let mut annotations = count_annotations(counts);
@@ -232,7 +229,7 @@ fn removing_sub_roles_clears_labels_then_annotations() {
     let plan = reconcile(annotations, &["-", "-"]);
     let gone = json!({ds_annotation::SUBROLE_REPLICAS: null,
         ds_annotation::INITIAL_SUBROLE_REPLICAS: null, ds_annotation::SUBROLE_PLAN: null});
-    assert_eq!(*written(&plan), json!({"metadata": {"annotations": gone}}));
+    assert_eq!(written(&plan), json!({"metadata": {"annotations": gone}}));
 }
 
 /// Builds a rollout of sub-roles `x` and `y`, with these annotations on the old child.
@@ -335,7 +332,7 @@ fn status_counts_the_groups_of_each_sub_role() {
         observation.groups[0].is_ready = false;
     }
     let status = status_steps(&observed);
-    let sub_roles = &body(&status[0])["status"]["roleStatuses"][0]["subRoleStatuses"];
+    let sub_roles = &status[0].body()["status"]["roleStatuses"][0]["subRoleStatuses"];
     for (field, expected) in [
         ("replicas", [3, 1]),
         ("updatedReplicas", [3, 1]),
@@ -351,7 +348,8 @@ fn status_counts_the_groups_of_each_sub_role() {
 fn old_group_is_assigned_only_if_its_child_records_replicas_for_its_sub_role() {
     for (counts, expected) in [(r#"{"x":1,"y":1}"#, "True"), (r#"{"x":2,"y":0}"#, "False")] {
         let status = status_steps(&rolling(count_annotations(counts)));
-        let conditions = body(&status[0])["status"]["conditions"].as_array();
+        let body = status[0].body();
+        let conditions = body["status"]["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
         let assigned = conditions.find(|found| found["type"] == "SubRolesAssigned");
         let assigned = assigned.expect("a condition");
@@ -366,7 +364,7 @@ fn old_group_without_a_sub_role_still_counts_for_its_role() {
     // Only two of these groups have a label.
     old.status.replicas = 3;
     let status = status_steps(&observed);
-    assert_eq!(body(&status[0])["status"]["roleStatuses"][0]["replicas"], 3);
+    assert_eq!(status[0].body()["status"]["roleStatuses"][0]["replicas"], 3);
 }
 
 #[test]

@@ -5,46 +5,61 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
-use super::reconcile::{HASH, body, planned, rolling};
+use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{Snapshot, plan, plan_status};
 use crate::model::{Ds, Phase};
 use crate::plan::Reason;
 use crate::plan::outcome::Outcome;
 use crate::status::conditions::find_true;
+use crate::testing::{StepExt, at};
 
-fn at(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap()
+/// The groups in the status of a child.
+#[derive(Clone, Copy)]
+struct Reported {
+    ready: i32,
+    available: i32,
 }
 
-/// Builds a snapshot whose prefill and decode children report `(ready, available)` groups.
-fn reporting(ds: &Ds, counts: [(i32, i32); 2]) -> Snapshot {
-    let children =
-        ["prefill", "decode"]
-            .into_iter()
-            .zip(counts)
-            .map(|(role, (ready, available))| {
-                let child = built_child(ds, 0, HASH, role);
-                let status = json!({
-                    "replicas": child.replicas(), "updatedReplicas": child.replicas(),
-                    "readyReplicas": ready, "availableReplicas": available,
-                });
-                patched(&child, json!({"status": status}))
+/// Starts the status of a child whose ready groups are all available.
+fn with_ready(groups: i32) -> Reported {
+    Reported {
+        ready: groups,
+        available: groups,
+    }
+}
+
+impl Reported {
+    fn available(self, available: i32) -> Self {
+        Self { available, ..self }
+    }
+}
+
+/// Builds a snapshot with the children of prefill and decode.
+fn reporting(ds: &Ds, counts: [Reported; 2]) -> Snapshot {
+    let children = ["prefill", "decode"].into_iter().zip(counts).map(
+        |(role, Reported { ready, available })| {
+            let child = built_child(ds, 0, HASH, role);
+            let status = json!({
+                "replicas": child.replicas(), "updatedReplicas": child.replicas(),
+                "readyReplicas": ready, "availableReplicas": available,
             });
+            patched(&child, json!({"status": status}))
+        },
+    );
     snapshot(ds.clone(), children.collect())
 }
 
 /// Updates the status of `ds`, and returns the reasons of the resulting events.
-fn reconcile(ds: &mut Ds, counts: [(i32, i32); 2], second: i64) -> Vec<&'static str> {
+fn reconcile(ds: &mut Ds, counts: [Reported; 2], second: i64) -> Vec<&'static str> {
     let (observed, now) = (reporting(ds, counts), at(second));
     let mut events = Vec::new();
     for step in plan_status(&observed, &plan(&observed, now), &Outcome::default(), now) {
         let mut status = json!(ds.status);
-        json_patch::merge(&mut status, &body(&step)["status"]);
+        json_patch::merge(&mut status, &step.body()["status"]);
         ds.status = serde_json::from_value(status).unwrap();
         events.extend(step.on_success.iter().map(|event| event.reason));
     }
@@ -64,7 +79,7 @@ fn drain_waits_for_min_ready_seconds() {
     ] {
         let mut ds = nginx(json!({}), json!({"minReadySeconds": role_value}));
         ds.spec.min_ready_seconds = ds_seconds;
-        let mut observed = rolling(&ds, [(0, 1), (1, 1)]);
+        let mut observed = rolling(&ds, [Ready { old: 0, new: 1 }, Ready { old: 1, new: 1 }]);
         for observation in observed.observations.values_mut().flatten() {
             for group in &mut observation.groups {
                 let pod = Arc::make_mut(&mut group.leader);
@@ -90,7 +105,7 @@ fn drain_waits_for_min_ready_seconds() {
 #[test]
 fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
     let ds = nginx(json!({"replicas": 3}), json!({"replicas": 3}));
-    let mut observed = rolling(&ds, [(2, 2), (2, 2)]);
+    let mut observed = rolling(&ds, [Ready { old: 2, new: 2 }, Ready { old: 2, new: 2 }]);
     for (name, observation) in &mut observed.observations {
         if name.contains(HASH) {
             let observation = observation.as_mut().unwrap();
@@ -109,7 +124,7 @@ fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
 
 #[test]
 fn children_get_only_min_ready_seconds_and_no_rollout() {
-    let before = reporting(&nginx(json!({}), json!({})), [(1, 1), (2, 2)]);
+    let before = reporting(&nginx(json!({}), json!({})), [with_ready(1), with_ready(2)]);
     let role_value =
         json!({"minReadySeconds": 0, "progressDeadlineSeconds": 9, "revisionHistoryLimit": 1});
     let mut ds = nginx(json!({}), role_value);
@@ -117,7 +132,7 @@ fn children_get_only_min_ready_seconds_and_no_rollout() {
     let steps = planned(&snapshot(ds, before.children.list)).plan.steps;
     let patches: Vec<Value> = steps
         .iter()
-        .map(|step| body(step)["spec"].clone())
+        .map(|step| step.body()["spec"].clone())
         .collect();
     assert_eq!(
         patches,
@@ -130,27 +145,40 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
     let mut ds = nginx(json!({}), json!({}));
     (ds.spec.min_ready_seconds, ds.spec.progress_deadline_seconds) = (Some(30), Some(60));
     for (second, ready) in [(0, 2), (20, 0), (59, 2)] {
-        assert!(reconcile(&mut ds, [(1, 1), (ready, 0)], second).is_empty());
+        assert!(
+            reconcile(
+                &mut ds,
+                [
+                    with_ready(1),
+                    Reported {
+                        ready,
+                        available: 0
+                    }
+                ],
+                second
+            )
+            .is_empty()
+        );
         assert!(has_condition(&ds, "Progressing") && !has_condition(&ds, "Available"));
     }
-    let soaking = [(1, 1), (2, 0)];
+    let soaking = [with_ready(1), with_ready(2).available(0)];
     let requeue = plan(&reporting(&ds, soaking), at(45)).plan.requeue_after;
     assert_eq!(requeue, Some(Duration::from_secs(15)));
     assert_eq!(
         reconcile(&mut ds, soaking, 60),
         ["ProgressDeadlineExceeded"]
     );
-    assert!(reconcile(&mut ds, [(1, 1), (0, 0)], 79).is_empty());
+    assert!(reconcile(&mut ds, [with_ready(1), with_ready(0)], 79).is_empty());
     assert!(
         has_condition(&ds, "Stalled")
             && !has_condition(&ds, "Progressing")
             && !has_condition(&ds, "Reconciling")
     );
 
-    reconcile(&mut ds, [(1, 1), (2, 2)], 200);
+    reconcile(&mut ds, [with_ready(1), with_ready(2)], 200);
     assert!(has_condition(&ds, "Available") && !has_condition(&ds, "Stalled"));
     for second in [300, 900] {
-        reconcile(&mut ds, [(0, 0), (0, 0)], second);
+        reconcile(&mut ds, [with_ready(0), with_ready(0)], second);
         assert!(
             !has_condition(&ds, "Stalled"),
             "a failure after the rollout has no deadline"
@@ -170,7 +198,7 @@ fn progress_deadline_is_that_of_the_roles_that_the_rollout_waits_for() {
         let mut ds = nginx(json!({}), json!({"progressDeadlineSeconds": 600}));
         ds.spec.progress_deadline_seconds = ds_seconds;
         let stalls_at = [0, 59, 60, 599, 600].into_iter().find(|second| {
-            reconcile(&mut ds, [(prefill, prefill), (decode, decode)], *second);
+            reconcile(&mut ds, [with_ready(prefill), with_ready(decode)], *second);
             has_condition(&ds, "Stalled")
         });
         assert_eq!(stalls_at, expected, "{ds_seconds:?} {prefill} {decode}");
@@ -181,7 +209,7 @@ fn progress_deadline_is_that_of_the_roles_that_the_rollout_waits_for() {
 fn only_ready_groups_of_the_target_wait_for_min_ready_seconds() {
     let mut ds = nginx(json!({}), json!({}));
     ds.spec.min_ready_seconds = Some(30);
-    let observed = rolling(&ds, [(1, 1), (1, 1)]);
+    let observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
     for (revision, is_ready, expected) in [
         (HASH, true, true),
         (HASH, false, false),

@@ -9,12 +9,11 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Fixture, Reconciled, assert_blocked, assert_no_op, assert_waits, key, owner, running_group,
-    time,
+    Fixture, Reconciled, assert_blocked, assert_no_op, assert_waits, running_group, time,
 };
-use crate::cache::Change;
-use crate::model::{Kind, wire};
+use crate::model::Kind;
 use crate::plan::{Intent, OnAlreadyExists};
+use crate::testing::{CacheExt, key, node, owner};
 
 /// Builds a LeaderWorkerSet whose only pod is the leader of group 0.
 fn with_leader(spec: Value) -> Fixture {
@@ -45,9 +44,7 @@ fn assert_name_conflict(result: &Reconciled, message: &str) {
 }
 
 fn set_node_labels(fixture: &mut Fixture, labels: Value) {
-    let node: wire::Node =
-        serde_json::from_value(json!({"metadata": {"name": "n", "labels": labels}})).unwrap();
-    fixture.cache.apply_nodes(Change::Applied(node.into()));
+    fixture.cache.put(node("n").labels(labels));
 }
 
 fn created(result: &Reconciled) -> &Value {

@@ -9,13 +9,14 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, time,
+    COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, restarted, time,
     unknown_restart_policy,
 };
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::recorded_failure::RecordedFailure;
 use crate::model::Kind;
 use crate::plan::Intent;
+use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 

@@ -9,10 +9,11 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Fixture, Reconciled, assert_no_op, assert_waits, owner, restarted, running_group, time,
+    Fixture, Reconciled, assert_no_op, assert_waits, restarted, running_group, time,
 };
 use crate::model::{Kind, Uid};
 use crate::resources::service::replica_service;
+use crate::testing::{CacheExt, owner};
 
 fn policy(policy: &str) -> Value {
     json!({"leaderWorkerTemplate": {"restartPolicy": policy}})
@@ -211,9 +212,7 @@ fn unknown_restart_policy_recreates_no_group() {
     let mut lws = (*fixture.snapshot("x-0").lws.unwrap()).clone();
     lws.unsupported = crate::model::unsupported::Unsupported::find(&policy("Future"), &lws.spec);
     lws.meta.resource_version = "1000".into();
-    fixture
-        .cache
-        .apply_leader_worker_sets(crate::cache::Change::Applied(lws));
+    fixture.cache.put(lws);
     fixture.restart("x-0-2");
     assert_no_op(&fixture.reconcile("x-0"));
 }

@@ -8,20 +8,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1 as apps;
-use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::api::scheduling::v1beta1 as scheduling;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cache::{Cache, Change};
+use crate::cache::Cache;
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
 use crate::model::unsupported::Unsupported;
-use crate::model::{Kind, ObjectKey, VolcanoGroup, wire};
-use crate::plan::fixture::format_step;
+use crate::model::{Kind, Pod};
 use crate::plan::{Intent, Propagation, Reason, Step};
+use crate::testing::{
+    Builder, CacheExt, Cached, controller_revision, format_step, key, leader, leader_sts, lws,
+    worker, worker_sts,
+};
 
 /// The Unix time of second 0.
 const START: i64 = 1_800_000_000;
@@ -32,10 +30,6 @@ pub const COUNT_AND_DELETE: [&str; 2] = ["patch LeaderWorkerSet x", "delete Pod 
 
 pub fn time(second: i64) -> Timestamp {
     Timestamp::from_second(START + second).unwrap()
-}
-
-pub fn key(name: &str) -> ObjectKey {
-    ObjectKey::new("ns", name)
 }
 
 /// The LeaderWorkerSet `ns/x`, with leaders `x-<i>` and workers `x-<i>-<j>`.
@@ -126,18 +120,12 @@ impl Fixture {
             now_seconds: -100,
             ..Self::default()
         };
-        let mut full = json!({"replicas": 2, "leaderWorkerTemplate": {
+        let template = json!({
             "size": 3, "restartPolicy": "RecreateGroupOnPodRestart",
             "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "i"}]}},
-        }});
-        json_patch::merge(&mut full, &spec);
-        fixture.put(
-            Kind::LeaderWorkerSet,
-            json!({
-                "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
-                "metadata": {"name": "x", "uid": "set"}, "spec": full,
-            }),
-        );
+        });
+        let defaults = json!({"replicas": 2, "leaderWorkerTemplate": template});
+        fixture.add(lws("x").uid("set").spec(defaults).spec(spec));
         fixture.add_revision(REVISION, 1);
         fixture.set_leader_sts(2, REVISION);
         fixture.now_seconds = 0;
@@ -156,19 +144,26 @@ impl Fixture {
         let spec = self.object(Kind::LeaderWorkerSet, "x").unwrap()["spec"].clone();
         let spec = serde_json::from_value(spec).unwrap();
         let data = crate::resources::revision::revision_data(&spec);
-        self.put(Kind::ControllerRevision, json!({
-            "metadata": {"name": format!("x-{revision}-{number}"), "uid": format!("revision-{revision}"),
-                "labels": {label::NAME: "x", label::REVISION: revision}, "ownerReferences": owner("LeaderWorkerSet", "x", "set")},
-            "data": data, "revision": number,
-        }));
+        self.add(
+            controller_revision(&format!("x-{revision}-{number}"), number)
+                .uid(&format!("revision-{revision}"))
+                .of_lws("x")
+                .revision(revision)
+                .controlled_by("LeaderWorkerSet", "x", "set")
+                .patch(json!({"data": data})),
+        );
     }
 
     pub fn set_leader_sts(&mut self, replicas: i32, revision: &str) {
-        self.put(Kind::StatefulSet, json!({
-            "metadata": {"name": "x", "uid": "leaders",
-                "labels": {label::NAME: "x", label::REVISION: revision, label::ROLE: "leader"}, "ownerReferences": owner("LeaderWorkerSet", "x", "set")},
-            "spec": {"replicas": replicas, "selector": {"matchLabels": {label::NAME: "x", label::WORKER_INDEX: "0"}}, "template": {}},
-        }));
+        self.add(
+            leader_sts("x")
+                .uid("leaders")
+                .controller_uid("set")
+                .revision(revision)
+                .label(label::ROLE, "leader")
+                .replicas(replicas)
+                .selector(json!({label::NAME: "x", label::WORKER_INDEX: "0"})),
+        );
     }
 
     pub fn set_partition(&mut self, partition: u32) {
@@ -186,41 +181,46 @@ impl Fixture {
         self.add_worker_with(index, ordinal, REVISION, 3);
     }
 
-    /// Adds or replaces a running leader. The n-th pod of a test gets the UID `<name>#<n>`.
+    /// Adds or replaces a running leader.
     pub fn add_leader_with(&mut self, index: u32, revision: &str, size: u32) {
-        self.pods_created += 1;
-        let name = format!("x-{index}");
-        let uid = format!("{name}#{}", self.pods_created);
-        self.put(Kind::Pod, json!({
-            "metadata": {"name": name, "uid": uid, "ownerReferences": owner("StatefulSet", "x", "leaders"),
-                "labels": pod_labels(index, "0", revision), "annotations": {annotation::SIZE: size.to_string()}},
-            "spec": {"containers": [], "hostname": name, "subdomain": "x", "nodeName": "n"}, "status": running(),
-        }));
+        let leader = leader("x", index).controlled_by("StatefulSet", "x", "leaders");
+        self.add_running(leader.revision(revision).size(size), index);
     }
 
     /// Adds the worker StatefulSet of the current leader.
     pub fn add_worker_sts(&mut self, index: u32) {
-        let name = format!("x-{index}");
-        let leader = self.uid(Kind::Pod, &name);
-        let uid = format!("workers of {leader}");
-        self.put(Kind::StatefulSet, json!({
-            "metadata": {"name": name, "uid": uid, "labels": {label::NAME: "x", label::GROUP_INDEX: index.to_string()},
-                "ownerReferences": owner("Pod", &name, &leader)},
-            "spec": {"replicas": 2, "selector": {"matchLabels": {}}, "template": {}},
-        }));
+        let leader = self.uid(Kind::Pod, &format!("x-{index}"));
+        self.add(
+            worker_sts("x", index)
+                .uid(&format!("workers of {leader}"))
+                .controller_uid(&leader)
+                .in_group(index)
+                .replicas(2)
+                .selector(json!({})),
+        );
     }
 
     /// Adds a running worker to the group's current StatefulSet.
     pub fn add_worker_with(&mut self, index: u32, ordinal: u32, revision: &str, size: u32) {
+        let leader = format!("x-{index}");
+        let worker = worker("x", index, ordinal)
+            .controller_uid(&self.uid(Kind::StatefulSet, &leader))
+            .annotation(annotation::LEADER_NAME, &leader);
+        self.add_running(worker.revision(revision).size(size), index);
+    }
+
+    /// Adds a ready pod of a group. The n-th pod of a test gets the UID `<name>#<n>`.
+    fn add_running(&mut self, pod: Builder<Pod>, group: u32) {
         self.pods_created += 1;
-        let (leader, name) = (format!("x-{index}"), format!("x-{index}-{ordinal}"));
-        let sts = self.uid(Kind::StatefulSet, &leader);
-        self.put(Kind::Pod, json!({
-            "metadata": {"name": name, "uid": format!("{name}#{}", self.pods_created), "ownerReferences": owner("StatefulSet", &leader, &sts),
-                "labels": pod_labels(index, &ordinal.to_string(), revision),
-                "annotations": {annotation::SIZE: size.to_string(), annotation::LEADER_NAME: leader}},
-            "spec": {"containers": [], "hostname": name, "subdomain": "x", "nodeName": "n"}, "status": running(),
-        }));
+        let name = pod.clone().build().meta.key.name;
+        self.add(
+            pod.uid(&format!("{name}#{}", self.pods_created))
+                .label(label::GROUP_KEY, format!("key-{group}"))
+                .hostname(&name)
+                .subdomain("x")
+                .on_node("n")
+                .ready(),
+        );
     }
 
     /// Adds a running group of 3 pods.
@@ -294,6 +294,11 @@ impl Fixture {
     }
 
     /// Adds or replaces an object.
+    pub fn add<T: Cached>(&mut self, object: Builder<T>) {
+        self.put(T::KIND.unwrap(), object.json());
+    }
+
+    /// Adds or replaces an object that is given as JSON.
     pub fn put(&mut self, kind: Kind, mut object: Value) {
         self.last_resource_version += 1;
         object["metadata"]["namespace"] = json!("ns");
@@ -303,7 +308,7 @@ impl Fixture {
         }
         let name = object["metadata"]["name"].as_str().unwrap().to_owned();
         self.objects.insert((kind, name), object.clone());
-        self.update_cache(kind, object, false);
+        self.cache.put_json(kind, object);
     }
 
     /// Merges `patch` into an object.
@@ -334,7 +339,7 @@ impl Fixture {
 
     pub fn remove(&mut self, kind: Kind, name: &str) {
         if let Some(object) = self.objects.remove(&(kind, name.to_owned())) {
-            self.update_cache(kind, object, true);
+            self.cache.delete_json(kind, object);
         }
     }
 
@@ -344,32 +349,6 @@ impl Fixture {
             name,
             json!({"status": {"containerStatuses": [restarted("c", 1)]}}),
         );
-    }
-
-    fn update_cache(&mut self, kind: Kind, mut object: Value, is_deleted: bool) {
-        if kind == Kind::StatefulSet {
-            object["spec"]["serviceName"] = json!("x");
-        }
-        let (cache, event) = (&mut self.cache, WatchEvent { object, is_deleted });
-        match kind {
-            Kind::LeaderWorkerSet => {
-                cache.apply_leader_worker_sets(event.decode::<LeaderWorkerSet, _>())
-            }
-            Kind::StatefulSet => cache.apply_stateful_sets(event.decode::<wire::StatefulSet, _>()),
-            Kind::Deployment => cache.apply_deployments(event.decode::<wire::Deployment, _>()),
-            Kind::ControllerRevision => {
-                cache.apply_revisions(event.decode::<apps::ControllerRevision, _>())
-            }
-            Kind::Service => cache.apply_services(event.decode::<core::Service, _>()),
-            Kind::Pod => cache.apply_pods(event.decode::<wire::Pod, _>()),
-            Kind::Workload => cache.apply_workloads(event.decode::<scheduling::Workload, _>()),
-            Kind::PodGroup => cache.apply_pod_groups(event.decode::<scheduling::PodGroup, _>()),
-            Kind::VolcanoPodGroup => {
-                let meta = serde_json::from_value(event.object["metadata"].clone()).unwrap();
-                cache.apply_volcano_groups(event.change(VolcanoGroup::new(&meta)))
-            }
-            _ => panic!("the fixture does not store a {kind:?}"),
-        };
     }
 
     pub fn snapshot(&self, leader: &str) -> GroupSnapshot {
@@ -503,44 +482,6 @@ pub fn assert_waits(result: &Reconciled, seconds: u64) {
 #[track_caller]
 pub fn assert_blocked(result: &Reconciled, error: &str) {
     assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
-}
-
-struct WatchEvent {
-    object: Value,
-    is_deleted: bool,
-}
-
-impl WatchEvent {
-    fn decode<Api: DeserializeOwned + Into<Cached>, Cached>(&self) -> Change<Cached> {
-        let object: Api = serde_json::from_value(self.object.clone()).unwrap();
-        self.change(object.into())
-    }
-
-    fn change<T>(&self, object: T) -> Change<T> {
-        if self.is_deleted {
-            Change::Deleted(object)
-        } else {
-            Change::Applied(object)
-        }
-    }
-}
-
-pub fn owner(kind: &str, name: &str, uid: &str) -> Value {
-    let api = match kind {
-        "Pod" => "v1",
-        "LeaderWorkerSet" => "leaderworkerset.x-k8s.io/v1",
-        _ => "apps/v1",
-    };
-    json!([{"apiVersion": api, "kind": kind, "name": name, "uid": uid, "controller": true, "blockOwnerDeletion": true}])
-}
-
-fn pod_labels(index: u32, worker_index: &str, revision: &str) -> Value {
-    json!({label::NAME: "x", label::WORKER_INDEX: worker_index, label::GROUP_INDEX: index.to_string(),
-        label::GROUP_KEY: format!("key-{index}"), label::REVISION: revision})
-}
-
-fn running() -> Value {
-    json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}], "containerStatuses": []})
 }
 
 /// Builds the status of a container that restarted `count` times, last with exit code 137.

@@ -8,10 +8,13 @@
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, assert_blocked, assert_no_op, key, owner, time};
-use crate::cache::Change;
-use crate::model::{Kind, wire};
+use super::fixture::{Fixture, REVISION, assert_blocked, assert_no_op, time};
+use crate::model::Kind;
+use crate::model::Pod;
 use crate::plan::Intent;
+use crate::testing::{
+    Builder, CacheExt, deployment, key, leader, owner, replica_set, stateful_set, worker,
+};
 
 /// The leader pod name, hostname and group key of the group under test.
 pub(super) const LEADER: &str = "x-rs-aaaaa";
@@ -25,14 +28,11 @@ pub(super) fn hash_lws(spec: Value) -> Fixture {
     let mut fixture = Fixture::new(full);
     fixture.remove(Kind::StatefulSet, "x");
     set_deployment_revision(&mut fixture, REVISION);
-    let mut object =
-        json!({"name": "x-rs", "namespace": "ns", "uid": "rs", "labels": {label::NAME: "x"}});
-    object["ownerReferences"] = owner("Deployment", "x", "deployment");
-    let object = json!({"metadata": object, "spec": {"selector": {}}});
-    let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
-    fixture
-        .cache
-        .apply_replica_sets(Change::Applied(replica_set.into()));
+    fixture.cache.put(
+        replica_set("x", "x-rs")
+            .uid("rs")
+            .controller_uid("deployment"),
+    );
     fixture
 }
 
@@ -52,34 +52,37 @@ pub(super) fn serving(spec: Value) -> Fixture {
 }
 
 fn set_deployment_revision(fixture: &mut Fixture, revision: &str) {
-    fixture.put(
-        Kind::Deployment,
-        json!({
-            "metadata": {"name": "x", "uid": "deployment", "ownerReferences": owner("LeaderWorkerSet", "x", "set"),
-                "labels": {label::NAME: "x", label::REVISION: revision}},
-            "spec": {"selector": {}, "template": {}},
-        }),
+    fixture.add(
+        deployment("x")
+            .uid("deployment")
+            .controller_uid("set")
+            .revision(revision),
     );
 }
 
-fn labels(group: &str, worker_index: &str) -> Value {
-    json!({label::NAME: "x", label::WORKER_INDEX: worker_index, label::GROUP_INDEX: group,
-        label::GROUP_KEY: group, label::REVISION: REVISION})
+/// Adds the metadata that all pods of a Hash group have.
+fn member(pod: Builder<Pod>, name: &str, group: &str) -> Builder<Pod> {
+    pod.name(name)
+        .uid(name)
+        .label(label::GROUP_KEY, group)
+        .revision(REVISION)
+        .hash_identity()
 }
 
 /// Adds a leader that is running but not Ready.
 pub(super) fn add_leader(fixture: &mut Fixture, name: &str, group: &str, size: u32) {
-    let gates = (size > 1).then(|| json!([{"conditionType": GROUP_READY}]));
-    fixture.put(
-        Kind::Pod,
-        json!({
-            "metadata": {"name": name, "uid": name, "labels": labels(group, "0"),
-                "annotations": {annotation::SIZE: size.to_string(), annotation::GROUP_IDENTITY: "Hash"},
-                "ownerReferences": owner("ReplicaSet", "x-rs", "rs")},
-            "spec": {"containers": [], "hostname": format!("x-{group}"), "subdomain": "x", "nodeName": "n", "readinessGates": gates},
-            "status": {"phase": "Running", "conditions": [{"type": "ContainersReady", "status": "True"}]},
-        }),
-    );
+    let mut leader = member(leader("x", group), name, group)
+        .size(size)
+        .controlled_by("ReplicaSet", "x-rs", "rs")
+        .hostname(&format!("x-{group}"))
+        .subdomain("x")
+        .on_node("n")
+        .phase("Running")
+        .condition(json!({"type": "ContainersReady", "status": "True"}));
+    if size > 1 {
+        leader = leader.spec(json!({"readinessGates": [{"conditionType": GROUP_READY}]}));
+    }
+    fixture.add(leader);
 }
 
 /// Adds a group of 3 pods with `available` ready workers.
@@ -93,30 +96,29 @@ fn add_group(fixture: &mut Fixture, name: &str, group: &str, available: u32) {
 /// Creates the two workers of the leader `name`, of which the first `ready` are ready.
 fn add_workers(fixture: &mut Fixture, name: &str, sts: &str, group: &str, ready: u32) {
     for ordinal in 1..3 {
-        let pod = format!("{sts}-{ordinal}");
-        let status = if ordinal <= ready { "True" } else { "False" };
-        fixture.put(
-            Kind::Pod,
-            json!({
-                "metadata": {"name": pod, "uid": pod, "labels": labels(group, &ordinal.to_string()),
-                    "annotations": {annotation::SIZE: "3", annotation::GROUP_IDENTITY: "Hash", annotation::LEADER_NAME: name},
-                    "ownerReferences": owner("StatefulSet", sts, &format!("workers of {name}"))},
-                "spec": {"containers": []},
-                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": status}]},
-            }),
+        fixture.add(
+            member(
+                worker("x", group, ordinal),
+                &format!("{sts}-{ordinal}"),
+                group,
+            )
+            .size(3)
+            .annotation(annotation::LEADER_NAME, name)
+            .controlled_by("StatefulSet", sts, &format!("workers of {name}"))
+            .ready_if(ordinal <= ready),
         );
     }
 }
 
 fn add_worker_sts(fixture: &mut Fixture, leader: &str, name: &str) {
-    fixture.put(
-        Kind::StatefulSet,
-        json!({
-            "metadata": {"name": name, "uid": format!("workers of {leader}"), "labels": {label::NAME: "x"},
-                "ownerReferences": owner("Pod", leader, leader)},
-            "spec": {"replicas": 2, "selector": {"matchLabels": {}}, "template": {}},
-            "status": {"replicas": 2},
-        }),
+    fixture.add(
+        stateful_set(name)
+            .uid(&format!("workers of {leader}"))
+            .of_lws("x")
+            .controlled_by("Pod", leader, leader)
+            .selector(json!({}))
+            .replicas(2)
+            .current(2),
     );
 }
 

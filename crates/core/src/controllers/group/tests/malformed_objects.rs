@@ -7,11 +7,12 @@ use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, owner, restarted, time};
+use super::fixture::{Fixture, restarted, time};
 use crate::controllers::group::{observe, plan};
 use crate::model::Kind;
 use crate::plan::Intent;
 use crate::revision::without_nulls;
+use crate::testing::owner;
 
 /// Generates both meaningful and arbitrary label and annotation values.
 fn text() -> impl Strategy<Value = String> {

@@ -7,12 +7,12 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::json;
 
-use super::fixture::{Fixture, REVISION, key, owner, running_group};
+use super::fixture::{Fixture, REVISION, running_group};
 use super::hash;
-use crate::cache::Change;
 use crate::model::Kind;
 use crate::model::membership::retain_members;
 use crate::model::unsupported::Unsupported;
+use crate::testing::{CacheExt, key, owner};
 
 /// Counts the leaders as the controllers do, and the members as `kubectl lws` does.
 fn leaders_and_members(fixture: &Fixture) -> (usize, usize) {
@@ -135,17 +135,9 @@ fn failure_is_handled_once_the_spec_is_decodable_again() {
     let valid = (**fixture.cache.lws(&key("x")).unwrap()).clone();
     let mut invalid = valid.clone();
     invalid.unsupported = Unsupported::undecodable("spec.replicas: too large");
-    fixture
-        .cache
-        .apply_leader_worker_sets(Change::Applied(invalid));
+    fixture.cache.put(invalid);
     fixture.remove(Kind::Pod, "x-0-1");
     assert!(fixture.reconcile("x-0").writes().is_empty());
-    assert!(
-        fixture
-            .cache
-            .apply_leader_worker_sets(Change::Applied(valid))
-            .groups
-            .contains(&key("x-0"))
-    );
+    assert!(fixture.cache.put(valid).groups.contains(&key("x-0")));
     fixture.assert_writes("x-0", ["delete Pod x-0"]);
 }

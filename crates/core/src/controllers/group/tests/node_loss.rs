@@ -6,28 +6,20 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{
-    Fixture, assert_no_op, assert_waits, key, owner, time, unknown_restart_policy,
-};
-use crate::cache::{Change, Triggers};
+use super::fixture::{Fixture, assert_no_op, assert_waits, time, unknown_restart_policy};
+use crate::cache::Triggers;
 use crate::controllers::group::plan;
+use crate::model::Kind;
 use crate::model::unsupported::Unsupported;
-use crate::model::{Kind, Node, wire};
 use crate::plan::{Intent, Propagation, Reason};
-
-pub(super) fn node(name: &str, ready: &str, since: i64) -> Node {
-    let condition =
-        json!({"type": "Ready", "status": ready, "lastTransitionTime": time(since).to_string()});
-    let node = json!({"metadata": {"name": name}, "status": {"conditions": [condition]}});
-    serde_json::from_value::<wire::Node>(node).unwrap().into()
-}
+use crate::testing::{CacheExt, key, node, owner};
 
 /// Gives a node's Ready condition the status `ready` from second `since`. Returns the keys to
 /// reconcile.
 pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i64) -> Triggers {
     fixture
         .cache
-        .apply_nodes(Change::Applied(node(name, ready, since)))
+        .put(node(name).ready_status(ready, time(since)))
 }
 
 /// Builds group 0, with each pod on a node of the same name.
@@ -112,9 +104,7 @@ fn pod_that_crashes_after_the_loss_uses_no_restart_budget() {
 #[test]
 fn pod_that_is_removed_with_its_node_uses_no_restart_budget() {
     let mut fixture = with_policy();
-    fixture
-        .cache
-        .apply_nodes(Change::Deleted(node("x-0-1", "True", 0)));
+    fixture.cache.delete(node("x-0-1"));
     fixture.remove(Kind::Pod, "x-0-1");
     assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
 }

@@ -7,8 +7,8 @@ use super::fixture::Fixture;
 use super::hash;
 use super::node_loss::set_node;
 use crate::model::Kind;
-use crate::plan::fixture::{deletes_only_if_unchanged, format_step};
 use crate::plan::{Intent, Step};
+use crate::testing::{deletes_only_if_unchanged, format_step};
 
 /// A running group with `podTerminationPolicy: Parallel`.
 struct ParallelGroup {

@@ -7,10 +7,10 @@
 use lws_api::names::GROUP_READY;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, assert_no_op, key};
-use super::node_loss::{node, one_pod_per_node, set_node};
-use crate::cache::Change;
+use super::fixture::{Fixture, REVISION, assert_no_op};
+use super::node_loss::{one_pod_per_node, set_node};
 use crate::model::Kind;
+use crate::testing::{CacheExt, key, node};
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 
@@ -71,9 +71,7 @@ fn any_unready_deleted_or_unreachable_pod_closes_all_readiness_gates() {
                 "gone" => fixture.remove(Kind::Pod, pod),
                 "node lost" => drop(set_node(&mut fixture, pod, "Unknown", 0)),
                 _ => {
-                    let triggers = fixture
-                        .cache
-                        .apply_nodes(Change::Deleted(node(pod, "True", 0)));
+                    let triggers = fixture.cache.delete(node(pod));
                     assert!(triggers.groups.contains(&key("x-0")));
                 }
             }

@@ -8,9 +8,10 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::json;
 
-use super::fixture::{Fixture, assert_no_op, owner};
+use super::fixture::{Fixture, assert_no_op};
 use crate::model::Kind;
 use crate::plan::Reason;
+use crate::testing::owner;
 
 fn group(policy: &str) -> Fixture {
     Fixture::running(json!({"podTerminationPolicy": policy}))

@@ -8,11 +8,11 @@
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, owner, time};
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, time};
 use crate::cache::Change;
 use crate::model::{Kind, Meta};
 use crate::plan::Reason;
-use crate::plan::fixture::assert_requires_current;
+use crate::testing::{assert_requires_current, owner};
 
 const FOREGROUND: &str = "foregroundDeletion";
 /// The writes that remove the finalizers of group 0, from the leader last.

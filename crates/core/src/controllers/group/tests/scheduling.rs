@@ -6,10 +6,10 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, owner};
+use super::fixture::Fixture;
 use super::node_loss::start_and_lose_node;
-use crate::model::fixture::native;
 use crate::model::{Capabilities, Kind, ServedKinds};
+use crate::testing::{native, workload};
 
 const WORKLOAD: &str = "w";
 /// The PodGroup of group 0: `<Workload>.<suffix unique to the leader>-<group index>-<revision>`.
@@ -25,15 +25,13 @@ const START_GROUP: [&str; 3] = [
 fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
     let mut fixture = Fixture::new(json!({"scheduling": scheduling}));
     fixture.cache.set_capabilities(native());
-    fixture.put(
-        Kind::Workload,
-        json!({
-            "metadata": {"name": WORKLOAD, "uid": "workload", "ownerReferences": owner("LeaderWorkerSet", "x", "set")},
-            "spec": {
-                "controllerRef": {"apiGroup": "leaderworkerset.x-k8s.io", "kind": "LeaderWorkerSet", "name": "x"},
-                "podGroupTemplates": template,
-            },
-        }),
+    let controller =
+        json!({"apiGroup": "leaderworkerset.x-k8s.io", "kind": "LeaderWorkerSet", "name": "x"});
+    fixture.add(
+        workload(WORKLOAD)
+            .uid("workload")
+            .controlled_by("LeaderWorkerSet", "x", "set")
+            .spec(json!({"controllerRef": controller, "podGroupTemplates": template})),
     );
     add_gated_leader(&mut fixture, "w.x7k2p");
     fixture

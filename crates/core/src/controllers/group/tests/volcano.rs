@@ -3,16 +3,16 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
-use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_blocked, owner};
+use super::fixture::{Fixture, assert_blocked};
 use super::hash;
 use super::node_loss::start_and_lose_node;
-use crate::model::fixture::volcano;
 use crate::model::{Capabilities, Kind, ServedKinds};
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
+use crate::testing::{owner, volcano, volcano_group};
 
 /// The PodGroup of group 0: `<LeaderWorkerSet>-<group index>-<revision>`.
 const POD_GROUP: &str = "x-0-r";
@@ -32,10 +32,13 @@ fn add_annotated_leader(fixture: &mut Fixture) {
 
 /// Adds a PodGroup with the desired name.
 fn put_pod_group(fixture: &mut Fixture, owners: Value) {
-    let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0"});
-    let metadata =
-        json!({"name": POD_GROUP, "uid": "group", "labels": labels, "ownerReferences": owners});
-    fixture.put(Kind::VolcanoPodGroup, json!({"metadata": metadata}));
+    fixture.add(
+        volcano_group(POD_GROUP)
+            .uid("group")
+            .of_lws("x")
+            .in_group(0)
+            .owners(owners),
+    );
 }
 
 fn leader_owner(fixture: &Fixture) -> Value {

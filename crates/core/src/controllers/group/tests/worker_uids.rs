@@ -7,8 +7,9 @@
 use lws_api::names::annotation::{RECREATE_AFTER_START, WORKER_UIDS};
 use serde_json::{Value, json};
 
-use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits, key};
+use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits};
 use crate::model::Kind;
+use crate::testing::key;
 
 const ON_RESTART: &str = "RecreateGroupOnPodRestart";
 const AFTER_START: &str = "RecreateGroupAfterStart";

@@ -4,21 +4,21 @@
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::{controlled_by, default_lws, key_of};
-use crate::resources::tests::{demo_with, lws};
+use crate::controllers::leaderworkerset::tests::fixture::key_of;
+use crate::testing::{controller_revision, decode, default_lws, demo_with};
 
 fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revision> {
-    let owners =
-        owner.map(|uid| controlled_by("LeaderWorkerSet", "demo", uid)["ownerReferences"].take());
-    let object = json!({
-        "metadata": {"name": format!("demo-{key}-{number}"), "namespace": "ns", "uid": format!("uid-{key}-{number}"), "ownerReferences": owners,
-            "labels": {"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/template-revision-hash": key}},
-        "revision": number,
-        "data": data,
-    });
-    let object: k8s_openapi::api::apps::v1::ControllerRevision =
-        serde_json::from_value(object).unwrap();
-    Arc::new(object.into())
+    let revision = controller_revision(&format!("demo-{key}-{number}"), number)
+        .uid(&format!("uid-{key}-{number}"))
+        .of_lws("demo")
+        .revision(key)
+        .patch(json!({"data": data}));
+    match owner {
+        Some(uid) => revision
+            .controlled_by("LeaderWorkerSet", "demo", uid)
+            .shared(),
+        None => revision.shared(),
+    }
 }
 
 fn owned(key: &str, number: i64, spec: &LeaderWorkerSetSpec) -> Arc<Revision> {
@@ -100,13 +100,15 @@ fn upstream_revisions_match_their_spec() {
     let golden: Vec<Value> = serde_json::from_str(include_str!("golden.json")).unwrap();
     assert_eq!(golden.len(), 4);
     for item in golden {
-        let live =
-            lws(json!({"metadata": {"name": "demo", "uid": "demo-uid"}, "spec": item["spec"]}));
+        let live = decode::<Lws>(
+            json!({"metadata": {"name": "demo", "uid": "demo-uid"}, "spec": item["spec"]}),
+        );
         assert!(!is_changed(&item["revision"], &live), "{}", item["name"]);
         let mut other = item["spec"].clone();
         other["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"][0]["image"] =
             json!("nginx:1.28");
-        let other = lws(json!({"metadata": {"name": "demo", "uid": "demo-uid"}, "spec": other}));
+        let other =
+            decode::<Lws>(json!({"metadata": {"name": "demo", "uid": "demo-uid"}, "spec": other}));
         assert!(is_changed(&item["revision"], &other), "{}", item["name"]);
     }
 }

@@ -14,6 +14,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::testing::{GroupLetter, parse_groups};
 
 /// The replicas and rolling update configuration of a LeaderWorkerSet.
 struct Config {
@@ -116,12 +117,13 @@ impl Config {
 }
 
 fn states(groups: &str) -> GroupStates {
-    let state = |code: char| GroupState {
-        is_ready: code.is_uppercase(),
-        is_updated: code.eq_ignore_ascii_case(&'n'),
+    let state = |group: GroupLetter| GroupState {
+        is_ready: group.is_ready,
+        is_updated: group.is_updated,
     };
-    let existing = groups.chars().zip(0..).filter(|(code, _)| *code != '-');
-    existing.map(|(code, index)| (index, state(code))).collect()
+    parse_groups(groups)
+        .map(|(index, group)| (index, state(group)))
+        .collect()
 }
 
 #[test]

@@ -8,24 +8,26 @@ mod volcano;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::scheduling::v1beta1 as api;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use crate::cache::{Cache, Change};
+use crate::cache::Cache;
 use crate::controllers::leaderworkerset::adoption::Orphans;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, cached_map, change_leader_sts, default_lws, demo_with, leader, merged,
-    reconcile, reconcile_with, rejecting, two_ready_groups, without_children,
+    Reconciled, change_leader_sts, reconcile, reconcile_with, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
-use crate::model::fixture::native;
-use crate::model::{Capabilities, Lws, PodGroup, ServedKinds, VolcanoGroup, Workload};
+use crate::model::Kind;
+use crate::model::{Capabilities, Lws, PodGroup, ServedKinds};
 use crate::plan::{Intent, Reason};
 use crate::scheduling;
 use crate::scheduling::native::resources::{pod_group, workload};
 use crate::scheduling::native::templates;
 use crate::scheduling::{GangSnapshot, PodGroupScope, pod_group_name, workload_name};
+use crate::testing::{
+    self, Builder, CacheExt, NOW, cached_map, default_lws, demo_with, leader, merged, native, pod,
+    rejecting, volcano_group,
+};
 
 /// The `spec.scheduling` that makes all pods of the LeaderWorkerSet one gang.
 const LWS_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
@@ -51,20 +53,15 @@ fn templates(lws: &Lws) -> Vec<scheduling::DesiredTemplate> {
 fn add_workload(snapshot: &mut Snapshot, patch: Value) {
     let lws = &snapshot.lws;
     let key = lws.key().sibling(&workload_name(lws));
-    let mut object = workload(lws, &key, &templates(lws));
-    object["metadata"]["uid"] = json!("workload-uid");
-    json_patch::merge(&mut object, &patch);
-    let stored: Workload = serde_json::from_value::<api::Workload>(object)
-        .unwrap()
-        .into();
-    snapshot.gangs.workloads.push(Arc::new(stored));
+    let stored = Builder::from_json(workload(lws, &key, &templates(lws))).uid("workload-uid");
+    snapshot.gangs.workloads.push(stored.patch(patch).shared());
 }
 
 fn add_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
     let lws = snapshot.lws.clone();
     let stored = snapshot.gangs.workloads[0].clone();
     let template = templates(&lws).remove(0);
-    let mut object = pod_group(&scheduling::DesiredPodGroup {
+    let object = pod_group(&scheduling::DesiredPodGroup {
         lws: &lws,
         name: name.to_owned(),
         labels: vec![(label::NAME, "demo".to_owned())],
@@ -72,12 +69,11 @@ fn add_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
         workload_ref: (stored.key().name.to_string(), template.name.to_owned()),
         settings: template.settings,
     });
-    object["metadata"]["uid"] = json!(format!("{name}-uid"));
-    object["metadata"]["resourceVersion"] = json!("80");
-    json_patch::merge(&mut object, &patch);
-    let group: PodGroup = serde_json::from_value::<api::PodGroup>(object)
-        .unwrap()
-        .into();
+    let group: PodGroup = Builder::from_json(object)
+        .uid(&format!("{name}-uid"))
+        .version(80)
+        .patch(patch)
+        .build();
     let name = group.key().name.clone();
     snapshot.gangs.pod_groups.insert(name, Arc::new(group));
 }
@@ -397,14 +393,11 @@ fn with_parent_workload(scheduling: &str) -> Snapshot {
     json_patch::merge(&mut patch, &json!({"metadata": annotations}));
     let mut snapshot = without_children(demo_with(patch));
     snapshot.gangs.capabilities = native();
-    let object = json!({
-        "metadata": {"name": "train", "namespace": "ns", "uid": "train"},
-        "spec": {"podGroupTemplates": [{"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}}]},
-    });
-    let workload: Workload = serde_json::from_value::<api::Workload>(object)
-        .unwrap()
-        .into();
-    snapshot.gangs.parent = Some(Ok(Arc::new(workload)));
+    let template = json!({"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}});
+    let parent = testing::workload("train")
+        .uid("train")
+        .spec(json!({"podGroupTemplates": [template]}));
+    snapshot.gangs.parent = Some(Ok(parent.shared()));
     snapshot
 }
 
@@ -475,11 +468,11 @@ fn workload_name_is_inherited_only_from_a_restored_leader_that_is_not_terminatin
         ("demo-0-1", "1", None, false),
     ] {
         let labels = json!({label::NAME: "demo", label::WORKER_INDEX: worker_index});
-        let mut pod = leader(name, labels, true);
+        let mut pod = pod(name).labels(labels).size(3).ready().build();
         pod.meta.annotations = cached_map(json!({annotation::WORKLOAD_NAME: earlier}));
         pod.meta.deletion_timestamp = deleted;
         let (mut snapshot, mut cache) = (new_lws("{}"), Cache::default());
-        cache.apply_pods(Change::Applied(pod));
+        cache.put(pod);
         snapshot.orphans = Orphans::observe(snapshot.lws.key(), &cache);
         let created = reconcile(&snapshot).body("Workload");
         assert_eq!(
@@ -549,8 +542,7 @@ fn orphaned_workload_is_deleted_only_if_it_duplicates_the_workload_of_this_lws()
         }
         let mut cache = Cache::default();
         for object in objects {
-            let object: api::Workload = serde_json::from_value(object).unwrap();
-            cache.apply_workloads(Change::Applied(object.into()));
+            cache.put_json(Kind::Workload, object);
         }
         let steps = GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &Default::default());
         let reasons: Vec<_> = steps.iter().map(|step| step.reason).collect();
@@ -568,13 +560,14 @@ fn orphaned_volcano_pod_group_of_a_replaced_leader_is_deleted_unless_the_lws_own
             with_scheduling("{}"),
             json!({"spec": {"groupIdentity": identity}}),
         ));
-        let labels = |revision: &str| json!({label::NAME: "demo", label::GROUP_INDEX: "0", label::REVISION: revision});
-        let meta = json!({"namespace": "ns", "name": "demo-0-old", "labels": labels("old")});
         let mut cache = Cache::default();
-        cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(
-            &serde_json::from_value(meta).unwrap(),
-        )));
-        let leader = leader("demo-0", labels("new"), true);
+        cache.put(
+            volcano_group("demo-0-old")
+                .of_lws("demo")
+                .in_group(0)
+                .revision("old"),
+        );
+        let leader = leader("demo", 0).revision("new").size(3).ready().build();
         let steps =
             GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &[("0", &leader)].into());
         assert_eq!(steps[0].reason, expected, "{identity}");

@@ -4,24 +4,24 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, default_lws, describe_conditions, format_conditions,
-};
+use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 use crate::status::patch::lws_status_patch;
+use crate::testing::{
+    NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
+};
 
-/// Returns one group per letter: `O` old, `N` new, lowercase if unready, `-` missing.
+/// Returns one group per [`GroupLetter`](crate::testing::GroupLetter).
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
-    let existing = codes.chars().zip(0..).filter(|(code, _)| *code != '-');
-    existing
-        .map(|(code, index)| Group {
+    parse_groups(codes)
+        .map(|(index, group)| Group {
             index,
             matches_index: true,
             is_complete: true,
-            has_updated_leader: code.eq_ignore_ascii_case(&'n'),
+            has_updated_leader: group.is_updated,
             is_recreating: false,
-            is_ready: code.is_uppercase(),
-            is_available: code.is_uppercase(),
-            is_updated: code.eq_ignore_ascii_case(&'n'),
+            is_ready: group.is_ready,
+            is_available: group.is_ready,
+            is_updated: group.is_updated,
             is_terminating: false,
             is_exhausted: exhausted.contains(&index),
         })
@@ -30,34 +30,8 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
 
 /// Builds the status of a LeaderWorkerSet with two desired groups after a successful reconcile.
 fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> StatusUpdate {
-    let summary = summarize_groups(&groups(codes, exhausted), limits(2, 0), 2);
+    let summary = summarize_groups(&groups(codes, exhausted), limits_for(2), 2);
     build_status(lws, &summary, true, NOW)
-}
-
-fn limits(desired_replicas: u32, user_partition: u32) -> RolloutLimits {
-    RolloutLimits {
-        desired_replicas,
-        user_partition,
-        max_unavailable: 1,
-        unavailable_percent: None,
-        max_surge: 0,
-    }
-}
-
-/// Parses `Available=True Degraded=False` into conditions of generation 1.
-fn stored(conditions: &str) -> Vec<Condition> {
-    let one = |text: &str| {
-        let (kind, status) = text.split_once('=').unwrap();
-        Condition {
-            type_: kind.to_owned(),
-            status: status.to_owned(),
-            reason: format!("Old{kind}"),
-            message: format!("old {kind}"),
-            observed_generation: Some(1),
-            last_transition_time: Time("2026-01-01T00:00:00Z".parse().unwrap()),
-        }
-    };
-    conditions.split_whitespace().map(one).collect()
 }
 
 fn lws_with(conditions: Vec<Condition>) -> Lws {
@@ -73,7 +47,7 @@ fn counts_and_conditions_follow_the_groups() {
     let rolling = "Available=False Degraded=False Progressing=True UpdateInProgress=True";
     let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
     let degraded = |conditions: &str| conditions.replace("Degraded=False", "Degraded=True");
-    let lws = lws_with(stored(
+    let lws = lws_with(parse_conditions(
         "Available=True Progressing=True UpdateInProgress=True",
     ));
     // (replicas, partition), groups, exhausted index, (ready, updated, update done), conditions
@@ -93,7 +67,14 @@ fn counts_and_conditions_follow_the_groups() {
         ((2, 0), "NNn", Some(2), (2, 3, true), &degraded(available)),
     ] {
         let groups = groups(codes, exhausted.as_slice());
-        let summary = summarize_groups(&groups, limits(replicas, partition), 5);
+        let summary = summarize_groups(
+            &groups,
+            RolloutLimits {
+                user_partition: partition,
+                ..limits_for(replicas)
+            },
+            5,
+        );
         let status = build_status(&lws, &summary, true, NOW).status;
         let (ready, updated) = (status.ready_replicas, status.updated_replicas);
         assert_eq!((ready, updated, summary.is_update_done), counts, "{codes}");
@@ -104,7 +85,7 @@ fn counts_and_conditions_follow_the_groups() {
 #[test]
 fn conditions_have_the_expected_reasons_and_messages() {
     let describe = |codes: &str, exhausted: &[u32], before: &str| {
-        let object = lws_with(stored(before));
+        let object = lws_with(parse_conditions(before));
         describe_conditions(&status_for(&object, codes, exhausted).status.conditions)
     };
     let not_degraded = "Degraded False AsExpected: No replica has exhausted its restart budget";
@@ -160,7 +141,7 @@ fn transition_time_changes_only_with_the_status() {
 
 #[test]
 fn every_condition_gets_the_current_generation() {
-    let mut object = lws_with(stored(
+    let mut object = lws_with(parse_conditions(
         "WorkloadSchedulingCreated=True UpdateInProgress=False",
     ));
     object.meta.generation = 9;
@@ -192,7 +173,7 @@ fn status_is_stable_in_steady_state() {
         status: first.clone(),
         ..default_lws()
     };
-    let summary = summarize_groups(&groups("NN", &[]), limits(2, 0), 2);
+    let summary = summarize_groups(&groups("NN", &[]), limits_for(2), 2);
     let again = build_status(
         &object,
         &summary,
@@ -206,7 +187,7 @@ fn status_is_stable_in_steady_state() {
 fn groups_without_a_worker_stateful_set_count_only_as_exhausted() {
     let mut list = groups("NN", &[1]);
     list[1].is_complete = false;
-    let counts = GroupCounts::new(&list, limits(2, 0));
+    let counts = GroupCounts::new(&list, limits_for(2));
     assert_eq!(
         counts,
         GroupCounts {
@@ -225,7 +206,13 @@ fn groups_without_a_worker_stateful_set_count_only_as_exhausted() {
 
 #[test]
 fn surge_groups_and_groups_below_the_partition_need_no_update() {
-    let counts = GroupCounts::new(&groups("OONnN", &[4]), limits(4, 2));
+    let counts = GroupCounts::new(
+        &groups("OONnN", &[4]),
+        RolloutLimits {
+            user_partition: 2,
+            ..limits_for(4)
+        },
+    );
     assert_eq!(
         counts,
         GroupCounts {
@@ -262,7 +249,7 @@ fn selector_is_set_once() {
 fn failed_reconcile_keeps_the_observed_generation() {
     let mut object = default_lws();
     (object.meta.generation, object.status.observed_generation) = (5, 4);
-    let summary = summarize_groups(&[], limits(2, 0), 0);
+    let summary = summarize_groups(&[], limits_for(2), 0);
     for (is_observed, expected) in [(true, 5), (false, 4)] {
         let status = build_status(&object, &summary, is_observed, NOW).status;
         assert_eq!(status.observed_generation, expected);
@@ -304,7 +291,7 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
         ("", NOT_DEGRADED, "Degraded=False"),
         ("Available=True", DEGRADED, "Available=True Degraded=True"),
     ] {
-        let mut conditions = stored(before);
+        let mut conditions = parse_conditions(before);
         assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
         let current = match new {
             UPDATING => vec![UPDATING, PROGRESSING],
@@ -321,12 +308,29 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
 
 #[test]
 fn surge_group_does_not_make_up_for_an_unready_desired_group() {
-    let summary = summarize_groups(&groups("NnN", &[]), limits(2, 2), 3);
+    let summary = summarize_groups(
+        &groups("NnN", &[]),
+        RolloutLimits {
+            user_partition: 2,
+            ..limits_for(2)
+        },
+        3,
+    );
     assert!(!summary.conditions.contains(&AVAILABLE));
 }
 
 #[test]
 fn update_is_not_done_while_a_partition_is_set_even_without_groups() {
-    let is_done = |partition| summarize_groups(&[], limits(0, partition), 0).is_update_done;
+    let is_done = |partition| {
+        summarize_groups(
+            &[],
+            RolloutLimits {
+                user_partition: partition,
+                ..limits_for(0)
+            },
+            0,
+        )
+        .is_update_done
+    };
     assert_eq!([0, 1].map(is_done), [true, false]);
 }

@@ -2,8 +2,7 @@
 //! deleted owner of the same name. A *foreign* one is unrelated to the LeaderWorkerSet.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,24 +10,22 @@ use std::time::Duration;
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::fixture::{
-    Replicas, as_stored, cached_map, controlled_by, demo_with, merged, reconcile, running,
-    stateful_set, with_rolling_update, without_children,
-};
+use super::fixture::{Replicas, as_stored, reconcile, running, without_children};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::ownership::leader_selector;
+use crate::testing::{cached_map, controlled_by, decode, demo, demo_with, merged, stateful_set};
 
 /// Returns an LWS whose name is taken by a StatefulSet.
 fn with_sts(metadata: Value, selector: Value) -> Snapshot {
-    let mut object = json!({
-        "metadata": {"name": "demo", "namespace": "ns", "labels": {"leaderworkerset.sigs.k8s.io/name": "demo"}},
-        "spec": {"replicas": 2, "selector": {"matchLabels": selector}},
-        "status": {"replicas": 2},
-    });
-    json_patch::merge(&mut object, &json!({"metadata": metadata}));
+    let sts = stateful_set("demo")
+        .of_lws("demo")
+        .replicas(2)
+        .selector(selector)
+        .current(2)
+        .metadata(metadata);
     let edited = json!({"metadata": {"generation": 2}, "status": {"observedGeneration": 1}});
     let mut snapshot = without_children(demo_with(edited));
-    snapshot.leader_sts = Some(Arc::new(stateful_set(as_stored(object))));
+    snapshot.leader_sts = Some(Arc::new(decode(as_stored(sts.json()))));
     snapshot
 }
 
@@ -114,7 +111,7 @@ fn foreign_stateful_set_is_reported_and_left_unchanged() {
 
 #[test]
 fn invalid_percentage_blocks_all_writes() {
-    let object = with_rolling_update(2, json!({"maxUnavailable": "some"}));
+    let object = demo().replicas(2).max_unavailable("some").build();
     let result = reconcile(&without_children(object));
     assert!(result.writes().is_empty() && result.status_writes().is_empty());
     assert_eq!(

@@ -2,25 +2,23 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
-use k8s_openapi::api::apps::v1 as apps;
-use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::{LwsPlan, Snapshot, StatusPlan, plan, plan_status};
-pub(crate) use crate::model::fixture::{leader, merged};
-use crate::model::{CompactMap, Lws, Revision, Service, StatefulSet, wire};
+use crate::model::{Lws, Revision, Service, StatefulSet};
 use crate::plan::executor::{Executor, Request};
-use crate::plan::outcome::{ErrorKind, Failure, Outcome};
+use crate::plan::outcome::{Failure, Outcome};
 use crate::plan::{Intent, Reason, Step};
 use crate::resources;
 use crate::resources::leader_sts::LeaderSts;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::revision::{canonical, revision_data, revision_hash};
-pub(crate) use crate::resources::tests::demo_with;
-
-pub(crate) const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+use crate::testing::{
+    Builder, StepExt, at, decode, default_lws, format_step_with_reason, leader, parse_groups,
+    worker_sts,
+};
 
 /// The replica count of a leader StatefulSet, for `Replicas(4).partition(3)`.
 pub(crate) struct Replicas(pub u32);
@@ -32,46 +30,9 @@ impl Replicas {
     }
 }
 
-/// Returns the LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. [`demo_with`] patches it.
-pub(crate) fn default_lws() -> Lws {
-    demo_with(json!({}))
-}
-
 /// Returns the revision key of the spec: the value of the `template-revision-hash` label.
 pub(crate) fn key_of(lws: &Lws) -> String {
     revision_hash(&canonical(&revision_data(&lws.spec)))
-}
-
-/// Formats conditions as `Available=True Degraded=False`, sorted by type.
-pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
-    let mut list: Vec<_> = conditions
-        .iter()
-        .map(|c| format!("{}={}", c.type_, c.status))
-        .collect();
-    list.sort();
-    list.join(" ")
-}
-
-/// Formats each condition as `Type Status Reason: message`.
-pub(crate) fn describe_conditions(conditions: &[Condition]) -> Vec<String> {
-    let describe = |c: &Condition| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message);
-    conditions.iter().map(describe).collect()
-}
-
-/// Returns metadata that consists of a controller reference.
-pub(crate) fn controlled_by(kind: &str, name: &str, uid: &str) -> Value {
-    json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]})
-}
-
-/// Returns the default LWS with `replicas` groups and this `rollingUpdateConfiguration`.
-pub(crate) fn with_rolling_update(replicas: u32, configuration: Value) -> Lws {
-    let strategy = json!({"rollingUpdateConfiguration": configuration});
-    demo_with(json!({"spec": {"replicas": replicas, "rolloutStrategy": strategy}}))
-}
-
-/// Converts the labels or annotations of a child to their cached form.
-pub(crate) fn cached_map(map: Value) -> CompactMap {
-    CompactMap::filtered(Some(&serde_json::from_value(map).unwrap()))
 }
 
 /// Returns a snapshot of an LWS without children.
@@ -102,21 +63,23 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
 
 /// Returns a snapshot with a revision, a Service, a leader StatefulSet and groups.
 ///
-/// `current` is the StatefulSet's `(replicas, partition)`. `groups` has one letter per index: `O`
-/// old, `N` new, lowercase if unready, `-` missing.
+/// `current` is the StatefulSet's `(replicas, partition)`. `groups` is a string of
+/// [`GroupLetter`](crate::testing::GroupLetter)s.
 pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
     let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     snapshot.leader_sts = Some(Arc::new(leader_sts(&lws, &key_of(&lws), current)));
-    snapshot.service = Some(Arc::new(service(resources::service::shared_service(&lws))));
+    snapshot.service = Some(Arc::new(stored_service(
+        resources::service::shared_service(&lws),
+    )));
     snapshot.revisions = vec![revision(&lws, &key_of(&lws), 1)];
-    for (code, index) in groups.chars().zip(0..).filter(|(code, _)| *code != '-') {
-        let key = if code.eq_ignore_ascii_case(&'n') {
+    for (index, group) in parse_groups(groups) {
+        let key = if group.is_updated {
             key_of(&lws)
         } else {
             "old".to_owned()
         };
-        add_group(&mut snapshot, index, &key, code.is_uppercase());
+        add_group(&mut snapshot, index, &key, group.is_ready);
     }
     snapshot
 }
@@ -165,7 +128,7 @@ pub(crate) fn leader_sts(
     };
     let mut object = as_stored(resources::leader_sts::leader_sts(&sts));
     object["status"] = json!({"replicas": replicas, "observedGeneration": 1});
-    stateful_set(object)
+    decode(object)
 }
 
 /// Adds the metadata that the API server assigns.
@@ -179,53 +142,49 @@ pub(crate) fn as_stored(mut object: Value) -> Value {
     object
 }
 
-pub(crate) fn stateful_set(object: Value) -> StatefulSet {
-    serde_json::from_value::<wire::StatefulSet>(object)
-        .unwrap()
-        .into()
-}
-
-pub(crate) fn service(mut object: Value) -> Service {
-    object["metadata"]["uid"] = json!("service-uid");
-    object["metadata"]["resourceVersion"] = json!("60");
-    serde_json::from_value::<core::Service>(object)
-        .unwrap()
-        .into()
+/// Returns the cached form of a Service that the controller built.
+pub(crate) fn stored_service(object: Value) -> Service {
+    Builder::from_json(object)
+        .uid("service-uid")
+        .version(60)
+        .build()
 }
 
 pub(crate) fn revision(lws: &Lws, key: &str, number: i64) -> Arc<Revision> {
     let name = format!("demo-{key}-{number}");
-    let mut object =
-        resources::revision::revision(lws, &name, key, number, &revision_data(&lws.spec));
-    object["metadata"]["uid"] = json!(format!("{name}-uid"));
-    Arc::new(
-        serde_json::from_value::<apps::ControllerRevision>(object)
-            .unwrap()
-            .into(),
-    )
+    let object = resources::revision::revision(lws, &name, key, number, &revision_data(&lws.spec));
+    Builder::from_json(object)
+        .uid(&format!("{name}-uid"))
+        .shared()
 }
 
 /// Adds a leader and its worker StatefulSet.
 pub(crate) fn add_group(snapshot: &mut Snapshot, index: u32, revision_key: &str, is_ready: bool) {
-    let name = format!("demo-{index}");
-    let labels = json!({
-        "leaderworkerset.sigs.k8s.io/name": "demo",
-        "leaderworkerset.sigs.k8s.io/worker-index": "0",
-        "leaderworkerset.sigs.k8s.io/group-index": index.to_string(),
-        "leaderworkerset.sigs.k8s.io/template-revision-hash": revision_key,
-    });
-    snapshot
-        .leaders
-        .push(Arc::new(leader(&name, labels.clone(), is_ready)));
-    let workers = stateful_set(json!({
-        "metadata": {"name": name, "namespace": "ns", "uid": format!("{name}-workers"), "labels": labels, "ownerReferences":
-            [{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": format!("{name}-pod"), "controller": true}]},
-        "spec": {"replicas": 2},
-        "status": {"availableReplicas": if is_ready { 2 } else { 1 }},
-    }));
+    let leader = leader("demo", index)
+        .revision(revision_key)
+        .size(3)
+        .ready_if(is_ready);
+    snapshot.leaders.push(leader.shared());
+    let workers = worker_sts("demo", index)
+        .in_group(index)
+        .revision(revision_key)
+        .replicas(2)
+        .available(if is_ready { 2 } else { 1 })
+        .shared();
     snapshot
         .stateful_sets
-        .insert(name.as_str().into(), Arc::new(workers));
+        .insert(workers.key().name.clone(), workers);
+}
+
+/// Returns the limits of a rollout with `maxUnavailable: 1`, and without surge or partition.
+pub(crate) fn limits_for(desired_replicas: u32) -> RolloutLimits {
+    RolloutLimits {
+        desired_replicas,
+        user_partition: 0,
+        max_unavailable: 1,
+        unavailable_percent: None,
+        max_surge: 0,
+    }
 }
 
 /// The result of a complete reconcile.
@@ -239,7 +198,7 @@ impl Reconciled {
     /// Returns `verb Kind reason` for each planned write, except dry runs. The verb
     /// `upgrade-managed-fields` is the patch that prepares an object for server-side apply.
     pub fn writes(&self) -> Vec<String> {
-        self.write_steps().map(format_step).collect()
+        self.write_steps().map(format_step_with_reason).collect()
     }
 
     /// Returns the writes to objects of `kind`.
@@ -247,7 +206,7 @@ impl Reconciled {
         let matches = |step: &&Step| step.intent.target().kind.name() == kind;
         self.write_steps()
             .filter(matches)
-            .map(format_step)
+            .map(format_step_with_reason)
             .collect()
     }
 
@@ -258,7 +217,11 @@ impl Reconciled {
 
     /// Returns `verb Kind reason` for each status and cleanup write.
     pub fn status_writes(&self) -> Vec<String> {
-        self.status_plan.steps.iter().map(format_step).collect()
+        self.status_plan
+            .steps
+            .iter()
+            .map(format_step_with_reason)
+            .collect()
     }
 
     /// Returns `Type Reason message` for each event emitted before the status update.
@@ -274,11 +237,8 @@ impl Reconciled {
         let step = self
             .write_steps()
             .find(|step| step.intent.target().kind.name() == kind);
-        body(
-            &step
-                .unwrap_or_else(|| panic!("no {kind} is written"))
-                .intent,
-        )
+        step.unwrap_or_else(|| panic!("no {kind} is written"))
+            .body()
     }
 
     /// Returns the `(replicas, partition)` written to the leader StatefulSet.
@@ -306,43 +266,7 @@ impl Reconciled {
 
     /// Returns the `status` field of the status patch.
     pub fn status(&self) -> Value {
-        body(&self.status_plan.steps[0].intent)["status"].clone()
-    }
-}
-
-fn format_step(step: &Step) -> String {
-    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition, Verify};
-    let verb = match &step.intent {
-        Create {
-            upgrade_managed_fields: true,
-            ..
-        } => "create+upgrade-managed-fields",
-        Create { .. } => "create",
-        Apply {
-            upgrade_managed_fields: true,
-            ..
-        } => "upgrade-managed-fields+apply",
-        Apply { .. } => "apply",
-        DryRun { .. } => "dry-run",
-        Verify { .. } => "verify",
-        Patch { .. } => "patch",
-        SetCondition { .. } => "condition",
-        Delete { .. } => "delete",
-    };
-    format!(
-        "{verb} {} {}",
-        step.intent.target().kind.name(),
-        step.reason.as_str()
-    )
-}
-
-pub(crate) fn body(intent: &Intent) -> Value {
-    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition, Verify};
-    match intent {
-        Create { body, .. } | DryRun { body, .. } | Apply { body, .. } => (**body).clone(),
-        Patch { body, .. } => body.clone(),
-        SetCondition { condition, .. } => condition.clone(),
-        Delete { .. } | Verify { .. } => Value::Null,
+        self.status_plan.steps[0].body()["status"].clone()
     }
 }
 
@@ -365,7 +289,7 @@ pub(crate) fn reconcile_at(
     seconds: i64,
     fails: impl Fn(&Request) -> Option<Failure>,
 ) -> Reconciled {
-    let now = NOW + jiff::SignedDuration::from_secs(seconds);
+    let now = at(seconds);
     let plan = plan(snapshot, now);
     let mut executor = Executor::new(plan.plan.steps.clone());
     while let Some(request) = executor.next_request() {
@@ -414,19 +338,4 @@ fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
 
 pub(crate) fn change_leader_sts(snapshot: &mut Snapshot, change: impl FnOnce(&mut StatefulSet)) {
     change(Arc::make_mut(snapshot.leader_sts.as_mut().unwrap()));
-}
-
-pub(crate) fn failure(kind: ErrorKind, message: &str) -> Failure {
-    Failure {
-        kind,
-        message: message.to_owned(),
-        retry_after: None,
-    }
-}
-
-/// Rejects every request for an object of `kind` with the message `denied`.
-pub(crate) fn rejecting(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
-    move |request| {
-        (request.target().kind.name() == kind).then(|| failure(ErrorKind::Rejected, "denied"))
-    }
 }

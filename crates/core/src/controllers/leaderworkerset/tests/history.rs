@@ -1,8 +1,7 @@
 //! `revisionHistoryLimit`, revision numbers, change causes and undo.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
@@ -10,14 +9,14 @@ use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, add_group, body, cached_map, converged, demo_with, key_of, merged, reconcile,
-    revision, running, two_ready_groups,
+    Replicas, add_group, converged, key_of, reconcile, revision, running, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
-use crate::plan::fixture::deletes_only_if_unchanged;
-use crate::resources::tests::{demo, lws};
+use crate::testing::{
+    NOW, StepExt, cached_map, decode, deletes_only_if_unchanged, demo, demo_with,
+};
 
 fn with_size(size: i64) -> Lws {
     demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": size}}}))
@@ -68,7 +67,7 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
         ];
         let steps = reconcile(&snapshot).status_plan.steps;
         assert_eq!(
-            steps.first().map(|step| body(&step.intent)),
+            steps.first().map(|step| step.body()),
             expected.map(|number| json!({"revision": number, "metadata": metadata}))
         );
     }
@@ -114,7 +113,7 @@ fn rollback_keeps_the_key_of_an_equivalent_revision() {
 
 #[test]
 fn undo_restores_the_revision_and_keeps_other_fields() {
-    let object = |patch: &Value| merged(demo(), patch.clone());
+    let object = |patch: &Value| demo().patch(patch.clone()).json();
     let variants = [
         json!({"metadata": {"annotations": null}}),
         json!({"metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: "rack", CHANGE_CAUSE: "racks"}}}),
@@ -128,7 +127,7 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
             let mut stored = object(from);
             stored["spec"]["replicas"] = json!(7);
             stored["spec"]["leaderWorkerTemplate"]["maxGroupRestarts"] = json!(5);
-            let (live, old) = (lws(stored.clone()), lws(object(to)));
+            let (live, old) = (decode::<Lws>(stored.clone()), decode::<Lws>(object(to)));
             let history = entries(
                 &live,
                 &[revision(&live, "b", 2), revision(&old, "a", 1)],
@@ -138,7 +137,7 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
 
             let patch = undo_patch(&live, &history[0]);
             json_patch::patch(&mut stored, &patch).unwrap();
-            let undone = lws(stored.clone());
+            let undone = decode::<Lws>(stored.clone());
             assert_eq!(key_of(&undone), key_of(&old), "{from} to {to}");
             assert_eq!(
                 undone.meta.annotation(CHANGE_CAUSE),
@@ -168,8 +167,8 @@ fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
             "restartBackoff": {"baseSeconds": 5},
         },
     }});
-    let mut stored = merged(demo(), settings);
-    let live = lws(stored.clone());
+    let mut stored = demo().patch(settings).json();
+    let live = decode::<Lws>(stored.clone());
     let history = entries(&live, &[revision(&old, "a", 1)], &[]);
     let patch = undo_patch(&live, &history[0]);
     json_patch::patch(&mut stored, &patch).unwrap();
@@ -182,7 +181,7 @@ fn undo_to_restart_policy_none_removes_the_settings_that_it_forbids() {
     for field in ["maxGroupRestarts", "restartBackoff"] {
         assert_eq!(spec["leaderWorkerTemplate"][field], Value::Null, "{field}");
     }
-    assert_eq!(key_of(&lws(stored)), key_of(&old));
+    assert_eq!(key_of(&decode::<Lws>(stored)), key_of(&old));
 }
 
 #[test]

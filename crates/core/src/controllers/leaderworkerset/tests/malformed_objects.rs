@@ -1,15 +1,15 @@
 //! Reconciles of objects with arbitrary numbers, labels and annotations.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready, `-` missing.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::fixture::{Replicas, cached_map, demo_with, leader, reconcile, running};
+use super::fixture::{Replicas, reconcile, running};
+use crate::testing::{cached_map, demo_with, pod};
 
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
@@ -51,7 +51,7 @@ proptest! {
         (leader_sts.replicas, leader_sts.partition, leader_sts.status.replicas) = (replicas, partition, pods);
         leader_sts.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/replicas": replicas_annotation}));
         let labels = json!({"leaderworkerset.sigs.k8s.io/group-index": index, "leaderworkerset.sigs.k8s.io/worker-index": "0"});
-        let mut stray = leader("stray", labels, true);
+        let mut stray = pod("stray").labels(labels).size(3).ready().build();
         stray.meta.annotations = cached_map(json!({"leaderworkerset.sigs.k8s.io/size": size}));
         snapshot.leaders.push(Arc::new(stray));
         for object in snapshot.stateful_sets.values_mut() {

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::fixture::{
-    Replicas, as_stored, default_lws, demo_with, key_of, reconcile, stateful_set, two_ready_groups,
-};
+use super::fixture::{Replicas, as_stored, key_of, reconcile, two_ready_groups};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Lws;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
+use crate::testing::{decode, default_lws, demo_with};
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
 fn with_unknown_revision(stored: Value) -> Snapshot {
@@ -23,7 +22,7 @@ fn with_unknown_revision(stored: Value) -> Snapshot {
     let mut object = as_stored(stored);
     object["metadata"]["labels"][label::REVISION] = json!("unknown");
     object["spec"]["template"]["metadata"]["labels"][label::REVISION] = json!("unknown");
-    snapshot.leader_sts = Some(Arc::new(stateful_set(object)));
+    snapshot.leader_sts = Some(Arc::new(decode(object)));
     snapshot
 }
 

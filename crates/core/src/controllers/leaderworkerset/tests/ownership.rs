@@ -10,18 +10,19 @@ use std::sync::Arc;
 use lws_api::names::{REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label};
 use serde_json::{Value, json};
 
-use super::fixture::{
-    NOW, Replicas, body, cached_map, controlled_by, default_lws, demo_with, leader, leader_sts,
-    merged, reconcile, running, service, stateful_set,
-};
-use crate::cache::{Cache, Change};
+use super::fixture::{Replicas, leader_sts, reconcile, running};
+use crate::cache::Cache;
 use crate::controllers::leaderworkerset::{claims, incomplete_owners, observe, plan};
-use crate::model::fixture::ds_with;
-use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim, wire};
+use crate::model::StatefulSet;
+use crate::model::{Kind, Lws, Pod};
 use crate::plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
+use crate::testing::{
+    CacheExt, NOW, StepExt, cached_map, controlled_by, decode, default_lws, demo_with, deployment,
+    disaggregated_set, leader, merged, replica_set,
+};
 
 const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
 
@@ -42,16 +43,15 @@ fn patched_lws_with_claim(storage: &str, patch: Value) -> Lws {
 }
 
 fn leader_of(index: &str, revision: &str) -> Pod {
-    let labels = json!({
-        label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: index,
-        label::GROUP_KEY: "key", label::REVISION: revision,
-    });
     let name = format!("demo-{index}");
-    Pod {
-        hostname: name.as_str().into(),
-        subdomain: name.as_str().into(),
-        ..leader(&name, labels, true)
-    }
+    leader("demo", index)
+        .label(label::GROUP_KEY, "key")
+        .revision(revision)
+        .size(3)
+        .hostname(&name)
+        .subdomain(&name)
+        .ready()
+        .build()
 }
 
 fn workers(index: &str, revision: &str) -> Value {
@@ -76,13 +76,9 @@ fn owner(kind: &str, name: &str, controller: bool) -> Value {
 /// Caches `lws` and a leader StatefulSet of two groups, of which only group 0 has a leader.
 fn cache_with(lws: Lws) -> Cache {
     let mut cache = Cache::default();
-    cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
-    cache.apply_stateful_sets(Change::Applied(leader_sts(
-        &lws,
-        "r",
-        Replicas(2).partition(0),
-    )));
-    cache.apply_pods(Change::Applied(leader_of("0", "r")));
+    cache.put(lws.clone());
+    cache.put(leader_sts(&lws, "r", Replicas(2).partition(0)));
+    cache.put(leader_of("0", "r"));
     cache
 }
 
@@ -93,21 +89,7 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
 
 /// Adds `object` to the cache, and returns the write to it.
 fn step_in(mut cache: Cache, kind: Kind, object: &Value) -> Option<Step> {
-    let meta = serde_json::from_value(object["metadata"].clone()).unwrap();
-    match kind {
-        Kind::StatefulSet => {
-            cache.apply_stateful_sets(Change::Applied(stateful_set(object.clone())))
-        }
-        Kind::Service => cache.apply_services(Change::Applied(service(object.clone()))),
-        Kind::VolcanoPodGroup => {
-            cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(&meta)))
-        }
-        Kind::Pod => {
-            let pod: wire::Pod = serde_json::from_value(object.clone()).unwrap();
-            cache.apply_pods(Change::Applied(pod.into()))
-        }
-        _ => cache.apply_claims(Change::Applied(VolumeClaim::new(&meta))),
-    };
+    cache.put_json(kind, object.clone());
     let steps = plan(&observe(default_lws().key(), &cache).unwrap(), NOW)
         .plan
         .steps;
@@ -193,7 +175,7 @@ fn leader_without_a_worker_stateful_set_is_reported_as_lacking_one() {
     let mut snapshot = running(default_lws(), Replicas(2).partition(0), "NN");
     snapshot.stateful_sets.remove("demo-1");
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::Applied((*snapshot.stateful_sets["demo-0"]).clone()));
+    cache.put(&snapshot.stateful_sets["demo-0"]);
     let owners = incomplete_owners(&snapshot, &cache);
     let missing = |index: usize| owners.get(&snapshot.leaders[index].meta.uid).copied();
     assert_eq!([0, 1].map(missing), [None, Some(Kind::StatefulSet)]);
@@ -223,16 +205,9 @@ fn leader_whose_workers_wait_for_it_is_not_reported_as_lacking_them() {
 fn replica_set_with_too_few_leaders_is_reported_as_lacking_pods() {
     for (replicas, expected) in [(0, None), (1, Some(Kind::Pod))] {
         let (lws, mut cache) = (default_lws(), Cache::default());
-        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
-        let owner = owner("Deployment", "demo", true);
-        let object = json!({"metadata": {"name": "demo", "namespace": "ns", "uid": owner["uid"]}});
-        let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
-        cache.apply_deployments(Change::Applied(deployment.into()));
-        let object = owned_by(labeled("demo-r", "0"), json!([owner]));
-        let patch = json!({"metadata": {"uid": "demo-r-uid"}, "spec": {"replicas": replicas}});
-        let object = merged(object, patch);
-        let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
-        cache.apply_replica_sets(Change::Applied(replica_set.into()));
+        cache.put(lws.clone());
+        cache.put(deployment("demo").orphaned());
+        cache.put(replica_set("demo", "demo-r").replicas(replicas));
         let snapshot = observe(lws.key(), &cache).unwrap();
         let uid = snapshot.replica_sets.first().expect("a ReplicaSet");
         assert_eq!(incomplete_owners(&snapshot, &cache).remove(uid), expected);
@@ -295,11 +270,9 @@ fn only_claims_of_desired_groups_are_marked_for_deletion_on_scale_down() {
             labeled(&format!("data-demo-{index}-1"), index),
             json!([sts]),
         );
-        let patch = body(
-            &step_for(Kind::PersistentVolumeClaim, &claim)
-                .unwrap()
-                .intent,
-        );
+        let patch = step_for(Kind::PersistentVolumeClaim, &claim)
+            .unwrap()
+            .body();
         let annotations = &patch["metadata"]["annotations"];
         assert_eq!(annotations[annotation::DELETE_WHEN_SCALED], expected);
     }
@@ -317,10 +290,12 @@ fn child_has_no_retention_policy_while_its_parent_is_terminating_or_replaced() {
             false,
         ),
     ] {
-        let ds = ds_with("llm", json!({"roles": []}), json!({"metadata": metadata}));
+        let ds = disaggregated_set("llm")
+            .patch(json!({"metadata": metadata}))
+            .build();
         let mut cache = Cache::default();
-        cache.apply_disaggregated_sets(Change::Applied(ds));
-        cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
+        cache.put(ds);
+        cache.put(lws.clone());
         let retention = observe(lws.key(), &cache).unwrap().retention;
         assert_eq!(retention.is_some(), has_policy, "{metadata}");
     }
@@ -336,7 +311,7 @@ fn takes_a_claim_from_its_stateful_set_and_keeps_other_owners() {
     let step = step_for(Kind::PersistentVolumeClaim, &claim).unwrap();
     // Until the patch succeeds, replacing the group would delete the claim.
     assert_eq!(step.on_error, OnError::SkipToStatus);
-    let patch = body(&step.intent);
+    let patch = step.body();
     let owners = patch["metadata"]["ownerReferences"].as_array().unwrap();
     assert_eq!(
         (owners.len(), &owners[0], &owners[1]["uid"]),
@@ -354,7 +329,7 @@ fn deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_worker
         built,
         json!({"metadata": {"labels": {APPLY_SET: "a", "kapp.k14s.io/app": "not copied"}}}),
     );
-    let patch = body(&step_for(Kind::StatefulSet, &old).unwrap().intent);
+    let patch = step_for(Kind::StatefulSet, &old).unwrap().body();
     assert_eq!(patch["metadata"]["labels"], json!({APPLY_SET: null}));
     let foreign = owned_by(old, json!([owner("Job", "job", true)]));
     assert_eq!(step_for(Kind::StatefulSet, &foreign), None);
@@ -426,7 +401,7 @@ fn orphaned_workers_join_only_a_started_leader_that_they_were_created_for() {
         ("not a leader", &worker, json!({}), deleted),
     ] {
         let mut cache = cache_with(lws_with_claim("1Gi"));
-        cache.apply_pods(Change::Applied(leader.clone()));
+        cache.put(leader.clone());
         let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
         let orphan = merged(owned_by(workers("0", "r"), Value::Null), patch);
         let step = step_in(cache, Kind::StatefulSet, &orphan);
@@ -446,7 +421,7 @@ fn orphan_is_adopted_by_a_leader_of_another_name_only_with_hash_identity() {
         leader.meta.key = lws.key().sibling("demo-5");
         leader.meta.annotations = cached_map(json!({annotation::GROUP_IDENTITY: identity}));
         let mut cache = cache_with(lws);
-        cache.apply_pods(Change::Applied(leader));
+        cache.put(leader);
         let step = step_in(cache, Kind::Service, &orphan);
         assert_eq!(step.map(|step| step.reason), Some(expected), "{identity}");
     }
@@ -482,7 +457,7 @@ fn worker_stateful_set_is_named_after_its_group_or_its_leader() {
             "metadata": {"name": name, "labels": labels},
             "spec": {"selector": {"matchLabels": labels}, "template": template},
         });
-        let sts = stateful_set(merged(workers("0", "r"), patch));
+        let sts = decode(merged(workers("0", "r"), patch));
         assert_eq!(
             is_worker_sts(&sts, default_lws().key()),
             expected,
@@ -536,10 +511,10 @@ fn claim_is_deleted_only_once_nothing_wants_or_runs_its_group() {
         mut with_workers,
         mut with_leader,
     ] = [(); 4].map(|()| patched(json!({})));
-    surging.apply_stateful_sets(Change::Applied(sts(3)));
-    without_sts.apply_stateful_sets(Change::Deleted(sts(2)));
-    with_workers.apply_stateful_sets(Change::Applied(stateful_set(workers("2", "r"))));
-    with_leader.apply_pods(Change::Applied(leader_of("2", "r")));
+    surging.put(sts(3));
+    without_sts.delete(sts(2));
+    with_workers.put(decode::<StatefulSet>(workers("2", "r")));
+    with_leader.put(leader_of("2", "r"));
     let deleted = Some(Reason::ClaimScaledDown);
     for (case, cache, expected) in [
         ("scaled down", patched(json!({})), deleted),
@@ -570,7 +545,7 @@ fn written_owners(step: Step) -> Value {
         (step.reason, step.on_error),
         (Reason::ClaimDiffers, OnError::Continue)
     );
-    let metadata = &body(&step.intent)["metadata"];
+    let metadata = &step.body()["metadata"];
     json!([
         metadata["ownerReferences"][0]["uid"],
         metadata["annotations"][annotation::DELETE_WHEN_SCALED]
@@ -628,7 +603,7 @@ fn claim_is_not_taken_from_a_leader_stateful_set_that_would_take_it_back() {
         let mut sts = leader_sts(&lws, "r", Replicas(2).partition(0));
         sts.deletes_claims = deletes_claims;
         let mut cache = cache_with(lws);
-        cache.apply_stateful_sets(Change::Applied(sts));
+        cache.put(sts);
         let step = step_in(
             cache,
             Kind::PersistentVolumeClaim,
@@ -652,7 +627,7 @@ fn claims_of_a_child_follow_the_policy_of_its_role() {
         let mut cache = cache_with(patched_lws_with_claim("1Gi", json!({"metadata": metadata})));
         let role = |name: &str, policy| merged(json!({"name": name}), retention(policy, policy));
         let roles = json!({"roles": [role("a", "Retain"), role("b", "Delete")]});
-        cache.apply_disaggregated_sets(Change::Applied(ds_with("llm", roles, json!({}))));
+        cache.put(disaggregated_set("llm").spec(roles).build());
         cache
     };
     for (parent_kind, controller, expected) in [
@@ -682,8 +657,8 @@ fn claims_of_a_child_follow_the_policy_of_its_role() {
 #[test]
 fn claim_without_an_owner_is_not_deleted_with_the_lws() {
     for (controller, expected) in [(THIS_LWS, true), (None, false)] {
-        let meta = serde_json::from_value(claim("1", controller, None)["metadata"].take()).unwrap();
-        let is_deleted = claims::is_deleted_with(&lws_with_claim("1Gi"), &VolumeClaim::new(&meta));
+        let claim = decode(claim("1", controller, None));
+        let is_deleted = claims::is_deleted_with(&lws_with_claim("1Gi"), &claim);
         assert_eq!(is_deleted, expected);
     }
 }

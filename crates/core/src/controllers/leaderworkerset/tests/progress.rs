@@ -1,18 +1,16 @@
 //! `minReadySeconds` and `progressDeadlineSeconds` with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::fixture::{
-    NOW, Replicas, converged, demo_with, reconcile, running, store_status, two_ready_groups,
-};
+use super::fixture::{Replicas, converged, reconcile, running, store_status, two_ready_groups};
 use crate::controllers::leaderworkerset::Snapshot;
+use crate::testing::{NOW, demo_with};
 
 /// Makes a group become available `seconds` from now.
 fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot {

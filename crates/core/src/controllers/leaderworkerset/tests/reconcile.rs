@@ -1,8 +1,7 @@
 //! Creation of the children of a LeaderWorkerSet, and applies of its leader StatefulSet.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
@@ -11,14 +10,14 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Reconciled, Replicas, cached_map, change_leader_sts, default_lws, demo_with, failure,
-    key_of, reconcile, reconcile_with, rejecting, running, steady_state, two_ready_groups,
-    without_children,
+    Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_with, running,
+    steady_state, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::plan::Intent;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
+use crate::testing::{NOW, cached_map, default_lws, demo_with, failure, rejecting};
 
 #[test]
 fn first_reconcile_creates_all_children_in_order() {

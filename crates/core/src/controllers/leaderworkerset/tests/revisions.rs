@@ -2,8 +2,7 @@
 //! `<revision>/<group index>`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
@@ -11,12 +10,13 @@ use lws_api::names::annotation::GROUP_RESTART_COUNTS;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, body, change_leader_sts, converged, default_lws, demo_with, failure, key_of,
-    reconcile, reconcile_with, rejecting, revision, running, steady_state, two_ready_groups,
+    Replicas, change_leader_sts, converged, key_of, reconcile, reconcile_with, revision, running,
+    steady_state, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
+use crate::testing::{StepExt, default_lws, demo_with, failure, rejecting};
 
 /// After a controller failover, a stale LeaderWorkerSet in the cache looks like a rollback.
 #[test]
@@ -185,7 +185,7 @@ fn completed_rollout_removes_old_revisions_and_counts() {
         "demo-old-0"
     );
     assert_eq!(
-        body(&result.status_plan.steps[2].intent)["metadata"]["annotations"][GROUP_RESTART_COUNTS],
+        result.status_plan.steps[2].body()["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         Value::Null
     );
 }

@@ -1,22 +1,19 @@
 //! The writes and events of rollouts with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{
-    NOW, Replicas, cached_map, change_leader_sts, default_lws, demo_with, key_of, reconcile,
-    running, two_ready_groups, with_rolling_update,
-};
+use super::fixture::{Replicas, change_leader_sts, key_of, reconcile, running, two_ready_groups};
 use crate::controllers::leaderworkerset::{Snapshot, groups};
 use crate::model::CompactMap;
 use crate::plan::Intent;
 use crate::resources::string_map;
+use crate::testing::{GroupLetter, NOW, cached_map, default_lws, demo, demo_with, format_groups};
 
 #[test]
 fn template_change_starts_a_rollout() {
@@ -56,7 +53,7 @@ fn template_change_starts_a_rollout() {
 #[test]
 fn event_names_the_updated_groups() {
     let events = |unavailable: i32, current, groups: &str| {
-        let object = with_rolling_update(4, json!({"maxUnavailable": unavailable}));
+        let object = demo().replicas(4).max_unavailable(unavailable).build();
         reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
@@ -86,7 +83,7 @@ fn event_names_the_removed_groups() {
 
 #[test]
 fn raised_partition_emits_no_event() {
-    let object = with_rolling_update(4, json!({"partition": 3}));
+    let object = demo().replicas(4).partition(3).build();
     let result = reconcile(&running(object, Replicas(4).partition(1), "ONNN"));
     assert_eq!(result.written_sts(), Replicas(4).partition(3));
     assert!(result.events().is_empty());
@@ -202,17 +199,13 @@ fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
 fn rollout_view(snapshot: &Snapshot) -> String {
     let groups = groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default());
     let states = groups::states(&groups, 2);
-    let letter = |index| match states
-        .get(&index)
-        .map(|state| (state.is_updated, state.is_ready))
-    {
-        Some((true, true)) => 'N',
-        Some((true, false)) => 'n',
-        Some((false, true)) => 'O',
-        Some((false, false)) => 'o',
-        None => '-',
-    };
-    (0..2).map(letter).collect()
+    format_groups((0..2).map(|index| {
+        let state = states.get(&index)?;
+        Some(GroupLetter {
+            is_updated: state.is_updated,
+            is_ready: state.is_ready,
+        })
+    }))
 }
 
 #[test]
@@ -328,7 +321,7 @@ fn blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updat
 
 #[test]
 fn released_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one() {
-    let lws = with_rolling_update(3, json!({"maxUnavailable": 2}));
+    let lws = demo().replicas(3).max_unavailable(2).build();
     let mut snapshot = running(lws, Replicas(3).partition(1), "OOO");
     Arc::make_mut(&mut snapshot.leaders[2])
         .meta

@@ -9,17 +9,17 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, controlled_by, converged, demo_with, merged, reconcile, service, steady_state,
-    two_ready_groups,
+    Replicas, converged, reconcile, steady_state, stored_service, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
+use crate::testing::{controlled_by, demo_with, merged};
 
 /// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> Snapshot {
     let mut snapshot = steady_state();
     let object = merged(shared_service(&snapshot.lws), patch);
-    snapshot.service = Some(Arc::new(service(object)));
+    snapshot.service = Some(Arc::new(stored_service(object)));
     snapshot
 }
 

@@ -2,20 +2,18 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::json;
 
-use super::fixture::{
-    Replicas, body, default_lws, demo_with, reconcile, revision, running, steady_state,
-    two_ready_groups,
-};
+use super::fixture::{Replicas, reconcile, revision, running, steady_state, two_ready_groups};
 use super::rollouts::applied;
-use crate::cache::{Cache, Change};
+use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Kind;
 use crate::plan::Reason;
-use crate::plan::fixture::{assert_requires_current, executed};
+use crate::testing::{
+    CacheExt, StepExt, assert_requires_current, default_lws, demo_with, executed,
+};
 
 #[track_caller]
 fn assert_requires_current_spec(snapshot: &Snapshot, reason: Reason) {
@@ -59,8 +57,7 @@ fn added_disruption_budget_is_not_deleted() {
     let creation = DisruptionBudgets::for_lws(&newer, &cache)
         .unwrap()
         .plan(|_| Some(2));
-    let pdb: PodDisruptionBudget = serde_json::from_value(body(&creation[0].intent)).unwrap();
-    cache.apply_pdbs(Change::Applied(pdb.into()));
+    cache.put_json(Kind::PodDisruptionBudget, creation[0].body());
     let mut snapshot = steady_state();
     snapshot.budgets = DisruptionBudgets::for_lws(&snapshot.lws, &cache);
     assert_requires_current_spec(&snapshot, Reason::PdbObsolete);

@@ -1,9 +1,8 @@
 //! Group states and conditions with `groupIdentity: Ordinal`. An *exhausted* group is stopped
 //! because it exceeded `maxGroupRestarts`.
 //!
-//! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. A string
-//! such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision, lowercase if
-//! unready.
+//! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. A
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
@@ -11,15 +10,15 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Replicas, add_group, body, cached_map, converged, default_lws, key_of, leader, reconcile,
-    reconcile_at, reconcile_with, rejecting, running, steady_state, store_status, two_ready_groups,
-    with_rolling_update,
+    Replicas, add_group, converged, key_of, reconcile, reconcile_at, reconcile_with, running,
+    steady_state, store_status, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::groups::{self, Group};
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
+use crate::testing::{NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
 fn groups_of(snapshot: &Snapshot) -> Vec<Group> {
     groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default())
@@ -76,7 +75,9 @@ fn mislabeled_leaders_are_ignored_and_logged() {
         ("stray", "1"),
     ] {
         let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/group-index": index});
-        snapshot.leaders.push(Arc::new(leader(name, labels, false)));
+        snapshot
+            .leaders
+            .push(Arc::new(pod(name).labels(labels).size(3).unready().build()));
     }
     let states = groups::states(&groups_of(&snapshot), 2);
     assert_eq!(Vec::from_iter(states.into_keys()), [0, 1]);
@@ -100,7 +101,7 @@ fn replicas_come_from_the_write_response() {
             ..Outcome::default()
         };
         let status_plan = plan_status(&snapshot, &plan(&snapshot, NOW), &outcome, NOW);
-        body(&status_plan.steps[0].intent)["status"]["replicas"].clone()
+        status_plan.steps[0].body()["status"]["replicas"].clone()
     };
     assert_eq!(replicas(None), 2, "as of the snapshot");
     assert_eq!(replicas(Some(json!({"status": {"replicas": 7}}))), 7);
@@ -141,7 +142,7 @@ fn lws_is_reconciling_until_available_or_stalled() {
         ("oO", 0, Some(0), "Reconciling"),
         ("Nnn", 0, Some(2), "Reconciling"),
     ] {
-        let object = with_rolling_update(2, json!({"partition": partition}));
+        let object = demo().replicas(2).partition(partition).build();
         let mut snapshot = running(object, Replicas(2).partition(partition), groups);
         if let Some(index) = exhausted {
             exhaust(&mut snapshot.leaders[index]);

@@ -1,8 +1,7 @@
 //! The server-side dry run of a changed template.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
@@ -10,8 +9,8 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::fixture::{
-    Reconciled, Replicas, default_lws, demo_with, failure, key_of, reconcile, reconcile_at,
-    reconcile_with, running, store_status, two_ready_groups,
+    Reconciled, Replicas, key_of, reconcile, reconcile_at, reconcile_with, running, store_status,
+    two_ready_groups,
 };
 use crate::controllers::leaderworkerset::{CreateFailure, Snapshot};
 use crate::model::Kind;
@@ -19,6 +18,7 @@ use crate::plan::Reason;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
 use crate::status::conditions::{STALLED, find_true};
+use crate::testing::{default_lws, demo_with, failure};
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;

@@ -1,9 +1,6 @@
 use super::*;
 use crate::model::{Kind, ObjectKey, Target};
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::testing::secs;
 
 fn reference(name: &str) -> Reference {
     Reference {

@@ -1,20 +1,13 @@
 //! Lookup and use of a *parent* Workload, which belongs to one of the LeaderWorkerSet's owners.
 
-use k8s_openapi::api::scheduling::v1beta1 as api;
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Change;
-use crate::model::fixture::leader;
 use crate::model::{Ds, Level, PodGroupPolicy};
-use crate::resources::tests::demo_with;
 use crate::scheduling::native::desired::{group_pod_groups, lws_pod_group};
-
-fn owner(api_version: &str, kind: &str, name: &str, uid: &str) -> Value {
-    json!([{"apiVersion": api_version, "kind": kind, "name": name, "uid": uid, "controller": true}])
-}
+use crate::testing::{self, CacheExt, demo_with, disaggregated_set, leader, owner};
 
 /// Builds a LeaderWorkerSet with this owner that selects the template `decode`.
 fn build_lws(owner: Value) -> Lws {
@@ -25,50 +18,40 @@ fn build_lws(owner: Value) -> Lws {
 }
 
 fn ds_owner() -> Value {
-    owner(
-        "disaggregatedset.x-k8s.io/v1",
-        "DisaggregatedSet",
-        "demo-ds",
-        "ds",
-    )
+    owner("DisaggregatedSet", "demo-ds", "ds")
 }
 
 fn workload(name: &str, owner: &Value, patch: Value) -> Workload {
     let item = &owner[0];
     let group = item["apiVersion"].as_str().unwrap().split_once('/');
-    let mut object = json!({
-        "metadata": {"name": name, "namespace": "ns", "uid": name, "ownerReferences": owner},
-        "spec": {
+    let spec = json!({
             "controllerRef": {"apiGroup": group.map(|(group, _)| group), "kind": item["kind"], "name": item["name"]},
             "podGroupTemplates": [
                 {"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}, "priorityClassName": "high"},
-                {"name": "prefill", "schedulingPolicy": {"basic": {}}},
-            ],
-        },
+                {"name": "prefill", "schedulingPolicy": {"basic": {}}}],
     });
-    json_patch::merge(&mut object, &patch);
-    serde_json::from_value::<api::Workload>(object)
-        .unwrap()
-        .into()
+    testing::workload(name)
+        .uid(name)
+        .owners(owner.clone())
+        .spec(spec)
+        .patch(patch)
+        .build()
 }
 
 fn ds(owner: Value) -> Ds {
-    let object = json!({"metadata": {"name": "demo-ds", "namespace": "ns", "uid": "ds", "ownerReferences": owner}, "spec": {"roles": []}});
-    serde_json::from_value::<lws_api::disaggregatedset::DisaggregatedSet>(object)
-        .unwrap()
-        .into()
+    disaggregated_set("demo-ds").uid("ds").owners(owner).build()
 }
 
 fn cache(workloads: Vec<Workload>, all_ds: Vec<Ds>) -> Cache {
     let mut cache = Cache::default();
-    cache.apply_workloads(Change::relisted(workloads));
-    cache.apply_disaggregated_sets(Change::relisted(all_ds));
+    cache.relist(workloads);
+    cache.relist(all_ds);
     cache
 }
 
 #[test]
 fn nearest_ancestor_with_a_workload_is_used() {
-    let job = owner("batch/v1", "Job", "train", "job");
+    let job = owner("Job", "train", "job");
     let name = |lws: &Lws, cache: &Cache| {
         let found = find(lws, cache).expect("a parent template is selected");
         found
@@ -128,9 +111,12 @@ fn pod_groups_copy_the_parent_template() {
     assert_eq!(whole.settings.policy, PodGroupPolicy::Gang { min_count: 7 });
     assert_eq!(whole.workload, None);
 
-    let labels = json!({label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "r"});
-    let mut pod = leader("demo-0", labels, true);
-    pod.scheduling_group = format!("{own}.x7k2p-0-r").into();
+    let pod = leader("demo", 0)
+        .revision("r")
+        .size(3)
+        .in_pod_group(&format!("{own}.x7k2p-0-r"))
+        .ready()
+        .build();
     let scheduling = |value| serde_json::from_value::<Scheduling>(value).unwrap();
     let pod_groups_for = |value| group_pod_groups(&lws, &scheduling(value), source, &pod, 3);
     let [one] = &*pod_groups_for(json!({})).unwrap() else {

@@ -16,16 +16,18 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Reconciled, as_stored, body, controlled_by, demo_with, key_of, merged, reconcile,
-    reconcile_with, rejecting, revision, service, without_children,
+    Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
+    without_children,
 };
-use crate::model::{Deployment, Kind, Lws, Phase};
+use crate::model::{Kind, Lws, Phase};
 use crate::plan::Reason;
-use crate::plan::fixture::assert_requires_current;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
 use crate::status::conditions::find_true;
+use crate::testing::{
+    NOW, StepExt, assert_requires_current, at, controlled_by, decode, demo_with, merged, rejecting,
+};
 
 fn hash_lws(patch: Value) -> Lws {
     demo_with(merged(json!({"spec": {"groupIdentity": "Hash"}}), patch))
@@ -33,12 +35,6 @@ fn hash_lws(patch: Value) -> Lws {
 
 fn is_available(result: &Reconciled) -> bool {
     find_true(&result.conditions(), "Available").is_some()
-}
-
-fn parsed_deployment(object: Value) -> Deployment {
-    serde_json::from_value::<crate::model::wire::Deployment>(object)
-        .expect("a deployment")
-        .into()
 }
 
 fn stored_deployment(lws: &Lws) -> Value {
@@ -64,8 +60,8 @@ fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
             }
         })
         .collect();
-    snapshot.deployment = Some(Arc::new(parsed_deployment(stored_deployment(&lws))));
-    snapshot.service = Some(Arc::new(service(shared_service(&lws))));
+    snapshot.deployment = Some(Arc::new(decode(stored_deployment(&lws))));
+    snapshot.service = Some(Arc::new(stored_service(shared_service(&lws))));
     snapshot.revisions = vec![revision(&lws, &key, 1)];
     snapshot.replica_sets = [crate::model::Uid::from("rs1")].into();
     snapshot.leaders = pods.iter().filter(|pod| pod.is_leader()).cloned().collect();
@@ -78,7 +74,7 @@ fn with_deployment_metadata(patch: Value) -> Snapshot {
     let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
     let mut deployment = stored_deployment(&snapshot.lws);
     json_patch::merge(&mut deployment["metadata"], &patch);
-    snapshot.deployment = Some(Arc::new(parsed_deployment(deployment)));
+    snapshot.deployment = Some(Arc::new(decode(deployment)));
     snapshot
 }
 
@@ -240,13 +236,10 @@ fn leader_that_waits_for_a_slot_requeues_without_an_event() {
 
 #[test]
 fn leader_stays_gated_without_its_service_or_replica_set() {
-    let unique = leader_with(
-        "g",
-        &json!({
-            "metadata": {"annotations": {annotation::SUBDOMAIN_POLICY: "UniquePerReplica"}},
-            "spec": {"schedulingGates": [{"name": lws_api::names::REPLACEMENT_GATE}]},
-        }),
-    );
+    let unique = hash_leader("g")
+        .annotation(annotation::SUBDOMAIN_POLICY, "UniquePerReplica")
+        .gated()
+        .shared();
     let mut snapshot = running(hash_lws(json!({})), vec![unique]);
     let removes_gate = |snapshot: &Snapshot| {
         reconcile(snapshot)
@@ -361,7 +354,7 @@ fn fields_outside_the_revision_update_the_deployment_in_place() {
         ["apply Deployment leader_workload_differs"]
     );
     let step = &result.plan.plan.steps[0];
-    let applied = body(&step.intent);
+    let applied = step.body();
     assert_eq!(
         applied["metadata"]["labels"][label::REVISION],
         key_of(&hash_lws(json!({})))
@@ -421,7 +414,7 @@ fn rejected_spec_does_not_raise_max_unavailable() {
             written["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
             2
         );
-        snapshot.deployment = Some(Arc::new(parsed_deployment(as_stored(written))));
+        snapshot.deployment = Some(Arc::new(decode(as_stored(written))));
     }
 }
 
@@ -509,7 +502,7 @@ fn baseline_is_kept_while_old_groups_may_exist() {
         let metadata = json!({"annotations": {annotation::ROLLOUT_BASELINE: recorded}});
         let patch = json!({"metadata": metadata, "status": status});
         let deployment = merged(stored_deployment(&snapshot.lws), patch);
-        snapshot.deployment = Some(Arc::new(parsed_deployment(deployment)));
+        snapshot.deployment = Some(Arc::new(decode(deployment)));
         let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
         let baseline = metadata["annotations"][annotation::ROLLOUT_BASELINE].as_str();
         assert_eq!(baseline, expected, "{recorded:?}, {pods}, {status}");
@@ -524,13 +517,13 @@ fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
     let mut snapshot = running(lws, pods_from(pods));
     snapshot.revisions.push(revision(&snapshot.lws, "r0", 0));
     for (revision, second) in snapshot.revisions.iter_mut().zip([1, outdated_created]) {
-        Arc::make_mut(revision).meta.creation_timestamp = Some(time(second).parse().unwrap());
+        Arc::make_mut(revision).meta.creation_timestamp = Some(at(second));
     }
     // The revision of a worker StatefulSet has its group's key, but must not date that revision.
     let mut of_workers = revision(&snapshot.lws, "r0", 1);
     let meta = &mut Arc::make_mut(&mut of_workers).meta;
     meta.controller_ref.as_mut().unwrap().uid = "workers-uid".into();
-    meta.creation_timestamp = Some(time(9).parse().unwrap());
+    meta.creation_timestamp = Some(at(9));
     snapshot.revisions.insert(0, of_workers);
     let deployment = reconcile(&snapshot).body("Deployment");
     deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"].clone()
@@ -570,7 +563,7 @@ fn groups_of_a_restored_revision_raise_the_baseline() {
         pods_from("3 ready"),
     );
     let undone = hash_lws(json!({"spec": {"leaderWorkerTemplate": {"size": 4}}}));
-    snapshot.deployment = Some(Arc::new(parsed_deployment(stored_deployment(&undone))));
+    snapshot.deployment = Some(Arc::new(decode(stored_deployment(&undone))));
     snapshot
         .revisions
         .push(revision(&undone, &key_of(&undone), 2));

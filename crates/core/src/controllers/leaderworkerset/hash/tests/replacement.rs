@@ -13,7 +13,6 @@ use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::leaderworkerset::GroupReplacementPolicy::{Immediate, PostTermination};
 use lws_api::names::{annotation, label};
 use proptest::prelude::*;
-use serde_json::json;
 
 use super::*;
 use crate::controllers::leaderworkerset::hash::leaders::LeaderState;
@@ -93,19 +92,24 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
 fn workers_count_with_the_group_of_their_leader() {
     let pods = [
         terminating("d"),
-        worker("d", false),
+        hash_worker("d").shared(),
         gated_leader(),
         gated("g2", 20),
     ];
     assert_eq!(decisions(&pods, 4, PostTermination), "admit defer");
-    let pods = [admitted("a"), worker("a", true), gated_leader()];
+    let pods = [
+        admitted("a"),
+        hash_worker("a").terminating().shared(),
+        gated_leader(),
+    ];
     assert_eq!(decisions(&pods, 4, PostTermination), "admit");
 }
 
 #[test]
 fn leader_removed_from_its_replica_set_is_replaced() {
-    let detached =
-        json!({"metadata": {"ownerReferences": [], "labels": {label::POD_TEMPLATE_HASH: null}}});
+    let detached = hash_leader("c")
+        .orphaned()
+        .without_label(label::POD_TEMPLATE_HASH);
     let decision = |third: Arc<Pod>| {
         let pods = [admitted("a"), admitted("b"), third, gated_leader()];
         let input = ReplacementInput {
@@ -118,7 +122,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
         };
         decide(&input)[0].1
     };
-    assert_eq!(decision(leader_with("c", &detached)), GateDecision::Admit);
+    assert_eq!(decision(detached.shared()), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
 }
 
@@ -154,7 +158,11 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 
 #[test]
 fn gated_leader_reports_the_number_of_terminating_groups_it_waits_for() {
-    let pods = [terminating("c"), worker("d", true), gated_leader()];
+    let pods = [
+        terminating("c"),
+        hash_worker("d").terminating().shared(),
+        gated_leader(),
+    ];
     let decision = decide_by_name(&pods, REVISION, 4, PostTermination);
     assert_eq!(
         decision,
@@ -179,13 +187,10 @@ fn leaders_of_the_same_age_are_admitted_in_name_order() {
 #[test]
 fn pod_without_an_index_is_grouped_by_leader_name() {
     let without_index = |leader: &str| {
-        let mut object = object("w", "1", "", 0);
-        object["metadata"]["labels"]
-            .as_object_mut()
-            .expect("labels")
-            .remove(label::GROUP_INDEX);
-        object["metadata"]["annotations"][annotation::LEADER_NAME] = json!(leader);
-        parsed(object)
+        hash_worker("w")
+            .without_label(label::GROUP_INDEX)
+            .annotation(annotation::LEADER_NAME, leader)
+            .shared()
     };
     let pods = |leader: &str| vec![admitted("a"), without_index(leader), gated_leader()];
     assert_eq!(decisions(&pods("a"), 4, PostTermination), "admit");
@@ -203,7 +208,7 @@ fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
                 0 | 1 => gated(&name, second),
                 2 => terminating(&name),
                 3 => return exhausted(&name, second),
-                4 => return worker(&name, true),
+                4 => return hash_worker(&name).terminating().shared(),
                 _ => admitted(&name),
             };
             match replica_set {

@@ -11,6 +11,7 @@ use super::*;
 use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 use crate::model::restart_counts::RestartCounts;
 
 /// Parses counts that are written as `r1/g0=2 r1/g1=1`.
@@ -43,16 +44,6 @@ fn replacement_inherits_the_highest_count_of_a_deleted_group() {
     }
 }
 
-fn limits(desired_replicas: u32, max_surge: u32) -> RolloutLimits {
-    RolloutLimits {
-        desired_replicas,
-        user_partition: 0,
-        max_unavailable: 1,
-        unavailable_percent: None,
-        max_surge,
-    }
-}
-
 #[test]
 fn pruning_keeps_one_count_per_free_slot() {
     for (replicas, surge, states, before, after) in [
@@ -74,7 +65,15 @@ fn pruning_keeps_one_count_per_free_slot() {
         ),
     ] {
         let (mut actual, leaders) = (counts(before), pods_from(states));
-        let changed = prune(&mut actual, &leaders, REVISION, limits(replicas, surge));
+        let changed = prune(
+            &mut actual,
+            &leaders,
+            REVISION,
+            RolloutLimits {
+                max_surge: surge,
+                ..limits_for(replicas)
+            },
+        );
         assert_eq!(actual, counts(after), "{states}");
         assert_eq!(changed, before != after, "{states}");
     }
@@ -87,7 +86,7 @@ fn pruning_ignores_other_revisions_and_invalid_keys() {
         &mut actual,
         &pods_from("1 ready, 1 terminating"),
         REVISION,
-        limits(1, 0)
+        limits_for(1)
     ));
     assert_eq!(actual, counts("r1/g0=1 r0/x=9 invalid=1"));
     assert_eq!(Vec::from_iter(actual.keys_without_revision()), ["invalid"]);

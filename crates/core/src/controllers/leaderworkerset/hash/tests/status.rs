@@ -14,31 +14,26 @@ use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::hash::plan::HashStatusInput;
 use crate::controllers::leaderworkerset::hash::summarize;
 use crate::controllers::leaderworkerset::status_builder::build_status;
-use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, demo_with, describe_conditions, format_conditions, without_children,
-};
+use crate::controllers::leaderworkerset::tests::fixture::without_children;
 use crate::model::Deployment;
+use crate::testing::{NOW, demo_with, describe_conditions, format_conditions};
 
-/// Returns a Deployment of revision `r1` with the status `replicas/ready/updated`.
-fn deployment(counts: &str, is_observed: bool) -> Deployment {
-    let counts: Vec<i32> = counts.split('/').map(|n| n.parse().unwrap()).collect();
-    let object = json!({
-        "metadata": {"name": "demo", "namespace": "ns", "generation": 2, "labels": {label::REVISION: REVISION}},
-        "spec": {"selector": {}, "template": {}},
-        "status": {
-            "replicas": counts[0], "readyReplicas": counts[1], "updatedReplicas": counts[2],
-            "observedGeneration": if is_observed { 2 } else { 1 },
-        },
-    });
-    serde_json::from_value::<crate::model::wire::Deployment>(object)
-        .unwrap()
-        .into()
+/// Starts a Deployment of revision `r1` that has observed its generation, 2.
+fn deployment() -> Builder<Deployment> {
+    testing::deployment("demo")
+        .revision(REVISION)
+        .generation(2)
+        .observed_generation(2)
 }
 
-fn snapshot(desired: u32, deployment: Option<Deployment>, leaders: Vec<Arc<Pod>>) -> Snapshot {
+fn snapshot(
+    desired: u32,
+    deployment: Option<Builder<Deployment>>,
+    leaders: Vec<Arc<Pod>>,
+) -> Snapshot {
     let spec = json!({"groupIdentity": "Hash", "replicas": desired});
     Snapshot {
-        deployment: deployment.map(Arc::new),
+        deployment: deployment.map(Builder::shared),
         leaders,
         ..without_children(demo_with(json!({"spec": spec})))
     }
@@ -78,21 +73,83 @@ fn conditions_follow_the_deployment_and_its_leaders() {
     let rolling = "Degraded=False Progressing=True UpdateInProgress=True";
     let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
     let degraded = "Available=False Degraded=True Progressing=True UpdateInProgress=False";
-    // Desired replicas, `replicas/ready/updated`, generation observed, leaders, conditions.
+    // Desired replicas, Deployment, leaders, conditions.
     let rows = [
-        (2, "2/2/2", true, admitted_leaders(2), available),
-        (2, "3/2/1", true, with_old(1), rolling),
-        (2, "2/2/2", false, with_old(0), rolling),
-        (3, "2/2/2", false, admitted_leaders(2), starting),
-        (2, "0/0/0", false, vec![], starting),
-        (2, "2/1/2", true, admitted_leaders(2), starting),
-        (2, "2/1/2", true, with_exhausted(2), stopped),
-        (3, "3/1/3", true, with_exhausted(3), degraded),
-        (0, "0/0/0", true, vec![], available),
-        (2, "4/4/4", true, admitted_leaders(4), starting),
+        (
+            2,
+            deployment().current(2).ready(2).updated(2),
+            admitted_leaders(2),
+            available,
+        ),
+        (
+            2,
+            deployment().current(3).ready(2).updated(1),
+            with_old(1),
+            rolling,
+        ),
+        (
+            2,
+            deployment()
+                .current(2)
+                .ready(2)
+                .updated(2)
+                .observed_generation(1),
+            with_old(0),
+            rolling,
+        ),
+        (
+            3,
+            deployment()
+                .current(2)
+                .ready(2)
+                .updated(2)
+                .observed_generation(1),
+            admitted_leaders(2),
+            starting,
+        ),
+        (
+            2,
+            deployment()
+                .current(0)
+                .ready(0)
+                .updated(0)
+                .observed_generation(1),
+            vec![],
+            starting,
+        ),
+        (
+            2,
+            deployment().current(2).ready(1).updated(2),
+            admitted_leaders(2),
+            starting,
+        ),
+        (
+            2,
+            deployment().current(2).ready(1).updated(2),
+            with_exhausted(2),
+            stopped,
+        ),
+        (
+            3,
+            deployment().current(3).ready(1).updated(3),
+            with_exhausted(3),
+            degraded,
+        ),
+        (
+            0,
+            deployment().current(0).ready(0).updated(0),
+            vec![],
+            available,
+        ),
+        (
+            2,
+            deployment().current(4).ready(4).updated(4),
+            admitted_leaders(4),
+            starting,
+        ),
     ];
-    for (row, (desired, counts, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
-        let snapshot = snapshot(desired, Some(deployment(counts, is_observed)), leaders);
+    for (row, (desired, deployment, leaders, expected)) in rows.into_iter().enumerate() {
+        let snapshot = snapshot(desired, Some(deployment), leaders);
         let conditions = conditions(&snapshot, &[]);
         assert_eq!(format_conditions(&conditions), expected, "row {}", row + 1);
     }
@@ -100,12 +157,20 @@ fn conditions_follow_the_deployment_and_its_leaders() {
 
 #[test]
 fn conditions_that_no_longer_apply_become_false() {
-    let rolling = snapshot(2, Some(deployment("3/2/1", true)), vec![old("a"), old("b")]);
+    let rolling = snapshot(
+        2,
+        Some(deployment().current(3).ready(2).updated(1)),
+        vec![old("a"), old("b")],
+    );
     assert_eq!(
         format_conditions(&conditions(&rolling, &["Available"])),
         "Available=False Degraded=False Progressing=True UpdateInProgress=True"
     );
-    let available = snapshot(2, Some(deployment("2/2/2", true)), admitted_leaders(2));
+    let available = snapshot(
+        2,
+        Some(deployment().current(2).ready(2).updated(2)),
+        admitted_leaders(2),
+    );
     assert_eq!(
         format_conditions(&conditions(
             &available,
@@ -113,7 +178,11 @@ fn conditions_that_no_longer_apply_become_false() {
         )),
         "Available=True Degraded=False Progressing=False UpdateInProgress=False"
     );
-    let progressing = snapshot(2, Some(deployment("2/1/2", true)), admitted_leaders(2));
+    let progressing = snapshot(
+        2,
+        Some(deployment().current(2).ready(1).updated(2)),
+        admitted_leaders(2),
+    );
     assert_eq!(
         format_conditions(&conditions(&progressing, &["UpdateInProgress"])),
         "Degraded=False Progressing=True UpdateInProgress=False",
@@ -123,16 +192,16 @@ fn conditions_that_no_longer_apply_become_false() {
 
 #[test]
 fn degraded_rollout_reports_whether_it_can_progress() {
-    let describe = |counts: &str| {
+    let describe = |deployment| {
         let leaders = vec![old("a"), admitted("b"), exhausted("x", 0)];
-        let snapshot = snapshot(2, Some(deployment(counts, true)), leaders);
+        let snapshot = snapshot(2, Some(deployment), leaders);
         describe_conditions(&conditions(&snapshot, &[]))
     };
     let not_available = "Available False ReplicaRestartBudgetExceeded: Not all replicas are ready";
     let updating = "UpdateInProgress True GroupsUpdating: Rolling Upgrade is in progress";
     let degraded = "Degraded True ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas";
     assert_eq!(
-        describe("3/1/1"),
+        describe(deployment().current(3).ready(1).updated(1)),
         [
             not_available,
             "Progressing True GroupsProgressing: Replicas are progressing",
@@ -141,7 +210,7 @@ fn degraded_rollout_reports_whether_it_can_progress() {
         ]
     );
     assert_eq!(
-        describe("2/1/1"),
+        describe(deployment().current(2).ready(1).updated(1)),
         [
             not_available,
             "Progressing False ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas",
@@ -153,16 +222,14 @@ fn degraded_rollout_reports_whether_it_can_progress() {
 
 #[test]
 fn exhausted_leader_does_not_count_as_ready() {
-    let exhausted_but_ready = leader_with(
-        "x",
-        &json!({
-            "metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
-        }),
-    );
+    let exhausted_but_ready = hash_leader("x").exhausted().ready().shared();
     let mut leaders = admitted_leaders(2);
     leaders.push(exhausted_but_ready);
-    let snapshot = snapshot(3, Some(deployment("3/3/3", true)), leaders);
+    let snapshot = snapshot(
+        3,
+        Some(deployment().current(3).ready(3).updated(3)),
+        leaders,
+    );
     assert_eq!(
         format_conditions(&conditions(&snapshot, &[])),
         "Available=False Degraded=True Progressing=False UpdateInProgress=False"
@@ -172,7 +239,11 @@ fn exhausted_leader_does_not_count_as_ready() {
 #[test]
 fn counts_come_from_the_deployment() {
     let leaders = vec![old("a"), old("b"), admitted("c")];
-    let snapshot = snapshot(2, Some(deployment("3/2/1", true)), leaders);
+    let snapshot = snapshot(
+        2,
+        Some(deployment().current(3).ready(2).updated(1)),
+        leaders,
+    );
     let group_input = HashStatusInput {
         replicas: 2,
         owns_deployment: true,
@@ -191,7 +262,11 @@ fn counts_are_zero_without_an_owned_deployment() {
         owns_deployment,
     };
     let none = snapshot(2, None, Vec::new());
-    let foreign = snapshot(2, Some(deployment("2/2/2", true)), Vec::new());
+    let foreign = snapshot(
+        2,
+        Some(deployment().current(2).ready(2).updated(2)),
+        Vec::new(),
+    );
     for (snapshot, is_owned) in [(none, true), (foreign, false)] {
         let summary = summarize(&snapshot, &group_input(is_owned), REVISION, None, NOW);
         assert_eq!(
@@ -204,12 +279,29 @@ fn counts_are_zero_without_an_owned_deployment() {
 
 #[test]
 fn write_response_overrides_the_cached_deployment() {
-    let snapshot = snapshot(2, Some(deployment("2/2/2", true)), admitted_leaders(2));
+    let snapshot = snapshot(
+        2,
+        Some(deployment().current(2).ready(2).updated(2)),
+        admitted_leaders(2),
+    );
     let group_input = HashStatusInput {
         replicas: 2,
         owns_deployment: true,
     };
     assert!(summarize(&snapshot, &group_input, REVISION, None, NOW).is_update_done);
-    let written = deployment("2/2/2", false);
-    assert!(!summarize(&snapshot, &group_input, REVISION, Some(written), NOW).is_update_done);
+    let written = deployment()
+        .current(2)
+        .ready(2)
+        .updated(2)
+        .observed_generation(1);
+    assert!(
+        !summarize(
+            &snapshot,
+            &group_input,
+            REVISION,
+            Some(written.build()),
+            NOW
+        )
+        .is_update_done
+    );
 }

@@ -1,13 +1,12 @@
 //! A LeaderWorkerSet with Volcano, whose PodGroups are named `<name>-<group index>-<revision>`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one letter per group index: `O` old revision, `N` new revision,
-//! lowercase if unready.
+//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::condition;
@@ -15,12 +14,11 @@ use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, Workl
 use crate::controllers::leaderworkerset::plan_builder::PlanBuilder;
 use crate::controllers::leaderworkerset::rollout::RolloutStep;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Replicas, controlled_by, default_lws, demo_with, key_of, leader_sts, merged, reconcile,
-    revision, running, two_ready_groups, without_children,
+    Replicas, key_of, leader_sts, reconcile, revision, running, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
-use crate::model::fixture::volcano;
-use crate::model::{Capabilities, Kind, Lws, Pod, ServedKinds, VolcanoGroup, wire};
+use crate::model::{Capabilities, Kind, Lws, ServedKinds};
+use crate::testing::{NOW, controlled_by, default_lws, demo_with, leader, volcano, volcano_group};
 
 fn with_scheduling(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))
@@ -31,16 +29,16 @@ fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
     snapshot
 }
 
-fn put_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
-    let owner = controlled_by("LeaderWorkerSet", "demo", snapshot.lws.meta.uid.as_str());
-    let metadata = json!({"name": name, "namespace": "ns", "uid": format!("{name}-uid"),
-        "resourceVersion": "80", "labels": {label::NAME: "demo"}});
-    let metadata = merged(merged(metadata, owner), patch);
-    let group = VolcanoGroup::new(&serde_json::from_value(metadata).unwrap());
+fn put_pod_group(snapshot: &mut Snapshot, name: &str, metadata: Value) {
+    let group = volcano_group(name)
+        .version(80)
+        .of_lws("demo")
+        .controlled_by("LeaderWorkerSet", "demo", snapshot.lws.meta.uid.as_str())
+        .metadata(metadata);
     snapshot
         .gangs
         .volcano_groups
-        .insert(name.into(), Arc::new(group));
+        .insert(name.into(), group.shared());
 }
 
 /// Builds 2 running groups with their PodGroups.
@@ -243,15 +241,14 @@ fn obsolete_pod_group_is_deleted_once_unreferenced() {
 #[test]
 fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
     let lws = with_scheduling(json!({}));
-    let leader = |group: &str| -> Pod {
-        serde_json::from_value::<wire::Pod>(json!({
-            "metadata": {"name": "demo-x", "namespace": "ns", "uid": "leader",
-                "labels": {label::NAME: "demo", label::GROUP_INDEX: "x", label::REVISION: "r"},
-                "annotations": {annotation::VOLCANO_GROUP_NAME: group, annotation::GROUP_IDENTITY: "Hash"}},
-            "spec": {"containers": [], "schedulingGates": [{"name": REPLACEMENT_GATE}]},
-        }))
-        .unwrap()
-        .into()
+    let leader = |group: &str| {
+        leader("demo", "x")
+            .uid("leader")
+            .revision("r")
+            .annotation(annotation::VOLCANO_GROUP_NAME, group)
+            .hash_identity()
+            .gated()
+            .build()
     };
     let owned_by = |uid: &str| controlled_by("Pod", "demo-x", uid);
     let mut snapshot = with_volcano(without_children(lws));
