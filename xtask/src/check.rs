@@ -21,10 +21,11 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// The checks of the `lint` suite, quickest first.
-pub const CHECKS: [Check; 8] = [
+pub const CHECKS: [Check; 9] = [
     ("format", format),
     ("dependency features", dependency_features),
     ("documentation", docs::check),
+    ("links", links),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),
@@ -32,7 +33,7 @@ pub const CHECKS: [Check; 8] = [
     ("rustdoc", rustdoc),
 ];
 
-/// The checks of the `repository` suite, which need additional tools.
+/// The checks of the `repository` suite, which need larger tools.
 pub const REPOSITORY_CHECKS: [Check; 3] = [
     ("book", || run_tool(Tool::Mdbook, &["build", "docs"])),
     ("workflows", || run_tool(Tool::Actionlint, &[])),
@@ -75,6 +76,14 @@ fn dependency_features() -> Result<()> {
         "tests enable more features of {rebuilt:?}; enable them in e2e/Cargo.toml too"
     );
     Ok(())
+}
+
+/// Checks that relative links and their anchors resolve. External links are excluded because their
+/// result changes without a commit.
+fn links() -> Result<()> {
+    let options = ["--offline", "--include-fragments", "--no-progress"];
+    let pages = ["*.md", "docs/**/*.md", "e2e/**/*.md", "examples/**/*.md"];
+    run_tool(Tool::Lychee, &[&options[..], &pages].concat())
 }
 
 fn clippy() -> Result<()> {

@@ -114,14 +114,13 @@ fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
 
 /// Builds the manager and the plugin, and returns the path of the manager.
 fn build(progress: Progress) -> Result<PathBuf> {
-    let target = repository::target_dir()?;
     run_logged(
         &mut lws_testenv::build_binaries(),
         "building the manager and the plugin".to_owned(),
-        &target.join("demo-build.log"),
+        &repository::target_dir()?.join("demo-build.log"),
         progress,
     )?;
-    Ok(target.join("debug/lws-manager"))
+    repository::manager_path()
 }
 
 /// Runs the demo on the user's cluster and removes everything that it installed.

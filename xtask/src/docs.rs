@@ -1,5 +1,5 @@
-//! `cargo xtask docs`: generates the API reference and the diagrams, and checks the links, commands
-//! and names in the handwritten pages.
+//! `cargo xtask docs`: generates the API reference and the diagrams, and checks the commands and
+//! names in the handwritten pages.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -73,7 +73,6 @@ pub fn check() -> Result<()> {
     let pages = pages(&root)?;
     let mut errors = Vec::new();
     for file in &pages {
-        errors.extend(broken_links(file)?);
         errors.extend(commands::check(file)?);
         for name in unknown_names(&fs::read_to_string(file)?, &names) {
             errors.push(format!("{}: unknown name {name}", file.display()));
@@ -116,12 +115,12 @@ fn core_sources(root: &Path) -> Result<String> {
 
 /// Returns the pages in `docs/` that `index`, the text of `SUMMARY.md`, does not link to.
 fn missing_pages(root: &Path, pages: &[PathBuf], index: &str) -> BTreeSet<String> {
-    let names = pages.iter().filter_map(|page| {
-        let name = page.strip_prefix(root.join("docs")).ok()?;
-        Some(name.display().to_string())
-    });
-    names
-        .filter(|name| name != "SUMMARY.md" && !links(index).any(|link| link == name))
+    let docs = root.join("docs");
+    pages
+        .iter()
+        .filter_map(|page| page.strip_prefix(&docs).ok())
+        .map(|name| name.display().to_string())
+        .filter(|name| name != "SUMMARY.md" && !index.contains(&format!("]({name})")))
         .collect()
 }
 
@@ -157,53 +156,6 @@ fn collect(dir: &Path, suffix: &str, files: &mut Vec<PathBuf>) -> Result<()> {
         }
     }
     Ok(())
-}
-
-fn broken_links(page: &Path) -> Result<Vec<String>> {
-    let text = fs::read_to_string(page)?;
-    let dir = page.parent().unwrap_or(page);
-    let broken = links(&text).filter(|link| !link_resolves(page, dir, link));
-    Ok(broken
-        .map(|link| format!("{}: broken link {link}", page.display()))
-        .collect())
-}
-
-/// Returns the targets of relative links.
-fn links(text: &str) -> impl Iterator<Item = &str> {
-    let targets = text
-        .split("](")
-        .skip(1)
-        .filter_map(|rest| rest.split(')').next());
-    targets.filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
-}
-
-fn link_resolves(page: &Path, dir: &Path, link: &str) -> bool {
-    let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-    let target = if file.is_empty() {
-        page.to_path_buf()
-    } else {
-        dir.join(file)
-    };
-    if heading.is_empty() {
-        return target.exists();
-    }
-    fs::read_to_string(target).is_ok_and(|text| headings(&text).contains(heading))
-}
-
-/// Returns the anchors that GitHub generates for the headings.
-fn headings(text: &str) -> BTreeSet<String> {
-    let lines = text.lines().filter(|line| line.starts_with('#'));
-    lines
-        .map(|line| anchor(line.trim_start_matches('#').trim()))
-        .collect()
-}
-
-fn anchor(heading: &str) -> String {
-    let kept = heading.to_lowercase();
-    let kept = kept
-        .chars()
-        .filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
-    kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
 /// Returns the labels, annotations, variables, scheduling and readiness gates, and finalizers that
@@ -271,24 +223,6 @@ fn shortened(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn links_to_files_and_headings_are_found() {
-        let text = "[a](x.md) [b](https://x.io/y) ![c](p.svg) [d](y.md#a-b) [e](#here)";
-        assert_eq!(
-            links(text).collect::<Vec<_>>(),
-            ["x.md", "p.svg", "y.md#a-b", "#here"]
-        );
-    }
-
-    #[test]
-    fn headings_become_anchors() {
-        let found = headings("# A stuck rollout\ntext\n## status: what runs, and why\n");
-        assert!(
-            found.contains("a-stuck-rollout") && found.contains("status-what-runs-and-why"),
-            "{found:?}"
-        );
-    }
 
     #[test]
     fn reports_undocumented_names() {

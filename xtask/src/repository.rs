@@ -72,18 +72,23 @@ pub fn command_line(command: &Command) -> String {
 
 /// Builds the manager and returns the path of its binary.
 pub fn build_manager() -> Result<PathBuf> {
-    build_binaries().map(|dir| dir.join("lws-manager"))
+    run(&mut lws_testenv::build_binaries())?;
+    manager_path()
 }
 
 /// Builds the kubectl plugin and returns the path of its binary.
 pub fn build_plugin() -> Result<PathBuf> {
-    build_binaries().map(|dir| dir.join("kubectl-lws"))
+    run(&mut lws_testenv::build_binaries())?;
+    binary_path("kubectl-lws")
 }
 
-/// Builds the manager and the plugin, and returns their directory.
-fn build_binaries() -> Result<PathBuf> {
-    run(&mut lws_testenv::build_binaries())?;
-    Ok(target_dir()?.join("debug"))
+/// Returns the path to which [`lws_testenv::build_binaries`] writes the manager.
+pub fn manager_path() -> Result<PathBuf> {
+    binary_path("lws-manager")
+}
+
+fn binary_path(name: &str) -> Result<PathBuf> {
+    Ok(target_dir()?.join("debug").join(name))
 }
 
 /// Returns Cargo's target directory, assuming that this binary is in `<target>/<profile>`.

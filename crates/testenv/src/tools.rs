@@ -65,6 +65,8 @@ pub enum Tool {
     CertManager,
     /// mdBook, which builds the documentation.
     Mdbook,
+    /// lychee, which checks the links in the documentation.
+    Lychee,
     /// The linter for GitHub workflows.
     Actionlint,
     /// The linter for dependencies.
@@ -101,6 +103,7 @@ impl Tool {
             Self::Kueue => "kueue",
             Self::CertManager => "cert-manager",
             Self::Mdbook => "mdbook",
+            Self::Lychee => "lychee",
             Self::Actionlint => "actionlint",
             Self::CargoDeny => "cargo-deny",
         }
@@ -110,7 +113,7 @@ impl Tool {
     fn package(self, version: Kubernetes) -> Option<Package> {
         Package::pinned(match (self, version) {
             (Self::Helm, _) => "kubernetes-helm",
-            (Self::Mdbook | Self::Actionlint | Self::CargoDeny, _) => self.name(),
+            (Self::Mdbook | Self::Lychee | Self::Actionlint | Self::CargoDeny, _) => self.name(),
             (Self::Etcd, PREBUILT) => "etcd",
             (Self::Kubectl, PREBUILT) => "kubernetes-client",
             (Self::ApiServer | Self::ControllerManager | Self::Scheduler, PREBUILT) => {
@@ -151,7 +154,7 @@ impl Tool {
             }
             Self::Etcd => Module::new("etcd", "go.etcd.io/etcd/server/v3", "."),
             Self::NodeNetwork => Module::new("node-network", "github.com/coredns/coredns", "."),
-            Self::Mdbook | Self::Actionlint | Self::CargoDeny => bail!(
+            Self::Mdbook | Self::Lychee | Self::Actionlint | Self::CargoDeny => bail!(
                 "{} is not prebuilt for this platform; add it to KUBEBUILDER_ASSETS",
                 self.name()
             ),
