@@ -31,7 +31,6 @@ mod operations {
     mod real_node;
     mod steady_state;
     mod stored_objects;
-    #[cfg(target_os = "linux")]
     mod tenant_isolation;
     mod unrelated_objects;
     mod upgrade;

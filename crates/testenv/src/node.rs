@@ -56,7 +56,7 @@ const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// Fails unless this process is root on Linux and can create namespaces and cgroups.
 pub fn can_run_containers() -> Result<()> {
     ensure!(
-        cfg!(target_os = "linux") && rustix::process::geteuid().is_root(),
+        rustix::process::geteuid().is_root(),
         "a real node needs root on Linux"
     );
     let mut isolated = Command::new(UNSHARE);

@@ -1,9 +1,6 @@
 //! Runs commands, and manages background processes that outlive their parent.
 
-#[cfg(target_os = "linux")]
-mod linux;
-#[cfg(any(test, not(target_os = "linux")))]
-mod portable;
+mod identity;
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -18,11 +15,8 @@ use anyhow::{Context, Error, Result, anyhow, ensure};
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde::{Deserialize, Serialize};
 
+use self::identity::{Handle, StartTime};
 use crate::files;
-#[cfg(target_os = "linux")]
-use linux::{Handle, StartTime};
-#[cfg(not(target_os = "linux"))]
-use portable::{Handle, StartTime};
 
 /// The maximum size of a log excerpt in an error.
 const TAIL_BYTES: u64 = 4_000;
@@ -120,7 +114,6 @@ pub struct ResourceUsage {
 
 impl ResourceUsage {
     /// Reads the usage from `/proc`. Fails if the process has exited.
-    #[cfg(target_os = "linux")]
     pub fn read(pid: u32) -> Result<Self> {
         let process = procfs::process::Process::new(pid.try_into()?)?;
         let (stat, status) = (process.stat()?, process.status()?);
@@ -130,12 +123,6 @@ impl ResourceUsage {
             rss_mib: float(status.vmrss.context("the process has exited")?)? / 1024.0,
             peak_rss_mib: float(status.vmhwm.context("the process has exited")?)? / 1024.0,
         })
-    }
-
-    /// Fails, because this platform has no `/proc`.
-    #[cfg(not(target_os = "linux"))]
-    pub fn read(_pid: u32) -> Result<Self> {
-        Err(anyhow!("measuring CPU and memory requires Linux"))
     }
 }
 
@@ -232,7 +219,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[cfg(target_os = "linux")]
     fn reads_resource_usage() {
         let usage = ResourceUsage::read(std::process::id()).unwrap();
         assert!((1.0..=usage.peak_rss_mib).contains(&usage.rss_mib));
@@ -270,7 +256,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_os = "linux")]
     fn reused_pid_is_not_signaled() {
         let process = spawn_sleep();
         let (mut earlier, mut other_boot) = (process.clone(), process.clone());

@@ -54,7 +54,7 @@ impl Vllm {
     /// Fails before any download unless this process is root on x86-64 Linux.
     pub fn prepare(progress: Progress) -> Result<PathBuf> {
         ensure!(
-            cfg!(all(target_os = "linux", target_arch = "x86_64"))
+            cfg!(target_arch = "x86_64")
                 && rustix::process::geteuid().is_root(),
             "running vLLM on a local node needs root on x86-64 Linux"
         );

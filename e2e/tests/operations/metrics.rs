@@ -34,9 +34,8 @@ fn labels(samples: &Samples, name: &str) -> Option<Vec<String>> {
 fn mismatched_families(samples: &Samples) -> Vec<(String, Option<Vec<String>>)> {
     let mut mismatched = Vec::new();
     for (name, expected) in documented_metrics() {
-        let is_supported = cfg!(target_os = "linux") || !name.starts_with("process_");
         let actual = labels(samples, &name);
-        if is_supported && actual.as_ref().is_none_or(|actual| *actual != expected) {
+        if actual.as_ref().is_none_or(|actual| *actual != expected) {
             mismatched.push((name, actual));
         }
     }

@@ -66,7 +66,6 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    ensure!(cfg!(target_os = "linux"), "the benchmark requires Linux");
     let benchmark = configure(&arguments)?;
     let start = Instant::now();
     let runs: Result<Vec<_>> = (0..arguments.runs).map(|_| benchmark.run()).collect();

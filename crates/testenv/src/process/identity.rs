@@ -21,8 +21,11 @@ impl StartTime {
     pub(super) fn read(pid: Pid) -> Option<Self> {
         let process = procfs::process::Process::new(pid.as_raw_nonzero().get()).ok()?;
         let stat = process.stat().ok()?;
+        if matches!(stat.state, 'Z' | 'X') {
+            return None;
+        }
         let boot = procfs::sys::kernel::random::boot_id().ok()?;
-        (!matches!(stat.state, 'Z' | 'X')).then(|| Self {
+        Some(Self {
             started: stat.starttime,
             boot: boot.trim().to_owned(),
         })
