@@ -9229,14 +9229,6 @@ spec:
                 description: Determines when a lower replica count takes effect during
                   a rollout.
                 properties:
-                  duringRollout:
-                    description: 'Deprecated, and not part of upstream v1.0.0: use
-                      scaleDownDuringRollout. AdvanceRollout overrides that field
-                      with Immediate. RolloutCoupled has no effect.'
-                    enum:
-                    - RolloutCoupled
-                    - AdvanceRollout
-                    type: string
                   scaleDownDuringRollout:
                     default: Deferred
                     description: Deferred (default) removes updated groups that exceed

@@ -35,10 +35,10 @@ pub(crate) enum Webhook {
     MutateStatefulSet,
     #[strum(serialize = "/mutate--v1-pod")]
     MutatePod,
-    /// Allows everything. Webhook configurations of older releases still call it.
+    /// Allows everything. Upstream's webhook configuration calls it during a migration.
     #[strum(serialize = "/validate--v1-pod")]
     ValidatePod,
-    /// Returns objects unchanged. CRDs of older releases still call it.
+    /// Returns objects unchanged. Upstream's CRDs name it as their conversion webhook.
     #[strum(serialize = "/convert")]
     Convert,
 }

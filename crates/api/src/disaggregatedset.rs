@@ -154,12 +154,7 @@ impl DisaggregatedSetSpec {
     pub fn scale_down_policy(&self) -> ScaleDownPolicy {
         self.scaling_policy
             .as_ref()
-            .and_then(|policy| match policy.during_rollout {
-                // The API server always defaults `scaleDownDuringRollout`, so the deprecated field
-                // has to take precedence.
-                Some(DuringRollout::AdvanceRollout) => Some(ScaleDownPolicy::Immediate),
-                Some(DuringRollout::RolloutCoupled) | None => policy.scale_down_during_rollout,
-            })
+            .and_then(|policy| policy.scale_down_during_rollout)
             .unwrap_or_default()
     }
 
@@ -332,23 +327,6 @@ pub struct ScalingPolicy {
     )]
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
-    /// Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout
-    /// overrides that field with Immediate. RolloutCoupled has no effect.
-    #[serde(
-        deserialize_with = "empty_as_absent",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub during_rollout: Option<DuringRollout>,
-}
-
-/// The deprecated spelling of [`ScaleDownPolicy`], which stored objects may still have.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[schemars(transform = remove_description)]
-pub enum DuringRollout {
-    /// Has no effect.
-    RolloutCoupled,
-    /// Means [`ScaleDownPolicy::Immediate`].
-    AdvanceRollout,
 }
 
 /// The timing of a scale-down during a rollout.
@@ -519,20 +497,6 @@ mod tests {
             (ScalingMode::Static, false)
         );
         assert_eq!(SubRole::default().replicas(), 1);
-    }
-
-    #[test]
-    fn deprecated_advance_rollout_takes_precedence() {
-        for (deprecated, current, expected) in [
-            ("AdvanceRollout", "Deferred", ScaleDownPolicy::Immediate),
-            ("RolloutCoupled", "Deferred", ScaleDownPolicy::Deferred),
-            ("RolloutCoupled", "Immediate", ScaleDownPolicy::Immediate),
-        ] {
-            let policy = json!({"duringRollout": deprecated, "scaleDownDuringRollout": current});
-            let spec: DisaggregatedSetSpec =
-                serde_json::from_value(json!({"scalingPolicy": policy})).unwrap();
-            assert_eq!(spec.scale_down_policy(), expected, "{policy}");
-        }
     }
 
     #[test]

@@ -504,9 +504,8 @@ pub enum GroupReplacementPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum PodTerminationPolicy {
-    /// Workers after the leader is gone. Release 0.1.0 stored this value as `Default`.
+    /// Workers after the leader is gone.
     #[default]
-    #[serde(alias = "Default")]
     Sequential,
     /// Leader and workers together.
     Parallel,

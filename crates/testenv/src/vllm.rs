@@ -54,8 +54,7 @@ impl Vllm {
     /// Fails before any download unless this process is root on x86-64 Linux.
     pub fn prepare(progress: Progress) -> Result<PathBuf> {
         ensure!(
-            cfg!(target_arch = "x86_64")
-                && rustix::process::geteuid().is_root(),
+            cfg!(target_arch = "x86_64") && rustix::process::geteuid().is_root(),
             "running vLLM on a local node needs root on x86-64 Linux"
         );
         prepare_real_node(progress)?;

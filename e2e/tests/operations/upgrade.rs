@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::upstream_takeover::{preserved_state, restore};
 
-/// The objects of each release, as recorded by `record_golden_objects`.
-const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.1.0.jsonl"))];
+/// The releases whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
+const RELEASES: [&str; 1] = ["0.2.0"];
 /// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
@@ -55,30 +55,17 @@ async fn record_golden_objects() -> Result<()> {
     .await
 }
 
-/// Sets the allowed values of `podTerminationPolicy` in the CRDs.
-async fn allow_termination_policies(ctx: &TestContext, values: &[&str]) -> Result<()> {
-    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
-    for (crd, role) in [
-        ("crd/leaderworkersets.leaderworkerset.x-k8s.io", ""),
-        (
-            "crd/disaggregatedsets.disaggregatedset.x-k8s.io",
-            "/properties/roles/items/properties/spec",
-        ),
-    ] {
-        let path = format!("{spec}{role}/properties/podTerminationPolicy/enum");
-        ctx.set_field(crd, &path, json!(values)).await?;
-    }
-    Ok(())
+fn recorded_objects(release: &str) -> Result<String> {
+    let path = format!("{}/golden/lws-{release}.jsonl", env!("CARGO_MANIFEST_DIR"));
+    fs::read_to_string(&path).with_context(|| format!("failed to read {path}"))
 }
 
 #[tokio::test]
 async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
-    for (release, recorded) in RELEASES {
+    for release in RELEASES {
+        let recorded = recorded_objects(release)?;
         on_own_cluster_in(NAMESPACE, "release", async |ctx| {
-            // Release 0.1.0 stored a value that the current CRDs no longer accept.
-            allow_termination_policies(ctx, &["Default", "Sequential", "Parallel"]).await?;
-            restore(ctx, recorded).await?;
-            allow_termination_policies(ctx, &["Sequential", "Parallel"]).await?;
+            restore(ctx, &recorded).await?;
             let (before, since) = (preserved_state(ctx), ctx.history_position());
             // Three sets of four pods, eight pods in subgroups, and the DisaggregatedSet.
             assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
@@ -87,11 +74,9 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             wait_for_all_available(ctx).await?;
             ctx.wait_for_steady_state().await?;
             assert_eq!(preserved_state(ctx), before, "{release}");
-            // Objects with the old value stay editable, and the webhook rewrites it.
-            let set = ctx
-                .dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
+            // The stored objects pass the current validation, so they stay editable.
+            ctx.dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
                 .await?;
-            assert_eq!(set.str_at("/spec/podTerminationPolicy"), "Sequential");
             let scale = r#"[{"op":"add","path":"/spec/roles/0/spec/replicas","value":5}]"#;
             let patch = format!("patch dset {DS_NAME} --dry-run=server --type=json -p={scale}");
             ctx.kubectl_line(&patch).await?;
@@ -110,11 +95,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
                     created.push((change.kind, name));
                 }
             }
-            // Release 0.1.0 kept no revision history for DisaggregatedSets.
-            assert!(
-                matches!(created[..], [(Kind::Revision, name)] if name.starts_with(DS_NAME)),
-                "{release}: created {created:?}"
-            );
+            assert!(created.is_empty(), "{release}: created {created:?}");
             for set in LWS_NAMES {
                 assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
             }

@@ -75,7 +75,6 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     }
     rollout::check_timings(&spec, &roles, &mut errors);
     check_slices(&spec, &roles, &mut errors);
-    warnings::check_scaling_policy(&spec, &mut errors);
     for view in &roles {
         names::check_length(&name, spec.slices(), view, &mut errors);
         warnings::check_role(&name, view, &mut errors);

@@ -30,7 +30,7 @@ fn reports_only_the_fields_and_values_that_decoding_drops() {
     let template = json!({"workerTemplate": {"spec": {"future": 1}}});
     let spec = json!({
         "future": {}, "groupIdentity": "", "leaderWorkerTemplate": template,
-        "podTerminationPolicy": "Default", "startupPolicy": "Future",
+        "podTerminationPolicy": "Sequential", "startupPolicy": "Future",
     });
     let found = find::<DisaggregatedSetSpec>(&json!({"roles": [{"name": "a", "spec": spec}]}));
     let list = r#": spec.roles[0].spec.future, spec.roles[0].spec.startupPolicy="Future""#;

@@ -42,7 +42,7 @@ impl Level {
         self.into()
     }
 
-    /// Parses the `workload-aware-scheduling` annotation. Older releases wrote `true` for
+    /// Parses the `workload-aware-scheduling` annotation. Older upstream releases wrote `true` for
     /// `replica`.
     pub(crate) fn from_annotation(mode: &str) -> Option<Self> {
         match mode {

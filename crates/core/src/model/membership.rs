@@ -91,8 +91,8 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
 
 /// Returns whether `pod` has one of the names that the workers of `leader` get.
 pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, pod: &Pod) -> bool {
-    // A StatefulSet that kubernetes-sigs/lws or an earlier release created may have more replicas
-    // than the leader's `size` annotation implies.
+    // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
+    // `size` annotation implies.
     let replicas = worker_sts
         .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
         .and_then(|sts| u32::try_from(sts.replicas).ok());

@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::{
     LeaderWorkerSet, LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy,
 };
-use lws_api::names::{ds_annotation, ds_env, ds_label};
+use lws_api::names::{ds_annotation, ds_label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
@@ -176,13 +176,6 @@ fn rolling_update(
         max_surge: Some(IntOrString::Int(int32(surge))),
         max_unavailable: Some(IntOrString::Int(int32(unavailable))),
     }
-}
-
-/// Returns whether the pod webhook sets this variable. Version 0.1.0 of this controller wrote such
-/// variables into the templates instead.
-pub fn is_injected(variable: &Value) -> bool {
-    let name = variable.get("name").and_then(Value::as_str);
-    name.is_some_and(|name| ds_env::ALL.contains(&name))
 }
 
 #[cfg(test)]

@@ -236,7 +236,6 @@ mod tests {
             json!({"spec": {"groupReplacementPolicy": "Immediate"}}),
             group(json!({"maxGroupRestarts": 3})),
             group(json!({"restartBackoff": {"baseSeconds": 1}})),
-            json!({"spec": {"podTerminationPolicy": "Default"}}),
             json!({"spec": {"podTerminationPolicy": "Sequential"}}),
             json!({"spec": {"replicas": 7}}),
             json!({"scaling": {"mode": "External"}}),

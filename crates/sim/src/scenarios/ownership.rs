@@ -49,7 +49,7 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
     } else {
         after_scaling
     };
-    // Upstream and earlier releases let the worker StatefulSet own its claims. Restore that state
+    // Upstream lets the worker StatefulSet own its claims. Restore that state
     // and fail the group, which deletes the StatefulSet.
     let upstream_policy =
         json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});

@@ -1,21 +1,11 @@
-//! Warns of settings that are allowed but deprecated or ignored.
+//! Warns of settings that are allowed but ignored.
 
 use std::collections::BTreeSet;
 
-use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_api::names::ds_label;
 
 use super::role::RoleView;
 use crate::model::ErrorList;
-
-pub(super) fn check_scaling_policy(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
-    let policy = spec.scaling_policy.as_ref();
-    if policy.is_some_and(|policy| policy.during_rollout.is_some()) {
-        let warning = "spec.scalingPolicy.duringRollout is deprecated: remove it, and set \
-                       scaleDownDuringRollout to Deferred or Immediate";
-        errors.warn(warning.to_owned());
-    }
-}
 
 pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) {
     let (name, replicas) = (&view.role.name, view.spec.replicas());

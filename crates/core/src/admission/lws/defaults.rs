@@ -5,8 +5,8 @@
 //! that runs after this webhook.
 
 use lws_api::leaderworkerset::{
-    LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig, PodTerminationPolicy, RestartBackoff,
-    RestartPolicy, RollingUpdateConfiguration, RolloutStrategy, RolloutStrategyType,
+    LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig, RestartBackoff, RestartPolicy,
+    RollingUpdateConfiguration, RolloutStrategy, RolloutStrategyType,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -35,10 +35,6 @@ pub fn default(object: &mut Value) {
         ..Default::default()
     };
     fill(spec, &defaults, Some(""));
-    replace_deprecated(
-        spec.get_mut("podTerminationPolicy"),
-        PodTerminationPolicy::Sequential,
-    );
     if let Some(template) = spec.get_mut("leaderWorkerTemplate") {
         default_restarts(template);
     }
@@ -57,7 +53,12 @@ fn default_restarts(template: &mut Value) {
         ..Default::default()
     };
     fill(template, &defaults, Some(""));
-    replace_deprecated(template.get_mut("restartPolicy"), RestartPolicy::None);
+    // `Default` is the deprecated name of `None`.
+    if let Some(policy) = template.get_mut("restartPolicy")
+        && *policy == "Default"
+    {
+        *policy = json!(RestartPolicy::None);
+    }
     // An empty `restartBackoff` enables the backoff, so an absent one stays absent.
     if let Some(backoff) = template.get_mut("restartBackoff") {
         let empty = RestartBackoff::default();
@@ -96,12 +97,5 @@ fn fill(target: &mut Value, defaults: &(impl Serialize + Default), unset: Option
         if field.is_null() || (default.is_string() && unset.is_some_and(|unset| *field == unset)) {
             *field = default;
         }
-    }
-}
-
-/// Replaces the deprecated enum value `Default` with its current name.
-fn replace_deprecated(field: Option<&mut Value>, current: impl Serialize) {
-    if let Some(field) = field.filter(|field| **field == "Default") {
-        *field = json!(current);
     }
 }

@@ -20,7 +20,7 @@ pub(super) enum Recreation<'a> {
     LeaderTerminated,
     /// A pod is on a lost node.
     NodeLost(LostPod<'a>),
-    /// The workers join another gang than their leader, as those of earlier versions did.
+    /// The workers join another gang than their leader, as those of older upstream releases did.
     SplitGang,
 }
 

@@ -85,9 +85,9 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
 
 /// Returns the `placementPolicy` of a revision.
 ///
-/// Revisions written by upstream v1.0.0 or by version 0.1.0 of this controller do not record it. It
-/// is then read from `leader`, the annotations of a leader or leader template of that revision, so
-/// that an upgrade restarts nothing. Without them, the live placement is assumed.
+/// Revisions written by upstream v1.0.0 do not record it. It is then read from `leader`, the
+/// annotations of a leader or leader template of that revision, so that a migration restarts
+/// nothing. Without them, the live placement is assumed.
 pub fn placement_of(
     lws: &Lws,
     revision: &Revision,
@@ -122,7 +122,7 @@ pub fn placement_of(
 
 /// Returns whether a revision is annotated to show that its data includes `placementPolicy` if one
 /// was set. See [`placement_of`].
-pub(super) fn records_placement(revision: &Revision) -> bool {
+fn records_placement(revision: &Revision) -> bool {
     revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true"
 }
 

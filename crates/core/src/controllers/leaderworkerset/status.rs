@@ -23,7 +23,6 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, Precondition, Reason, Step};
-use crate::resources::revision::canonical;
 use crate::status::history;
 use crate::status::patch::lws_status_patch;
 
@@ -177,19 +176,7 @@ fn can_delete_old_revisions(
 fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
     let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
     let current = revision::by_key(revisions, &lws.uid, revision_key)?;
-    let promotion = history::promote(revisions, current, lws)?;
-    if !is_patchable(current) {
-        return None;
-    }
-    Some(promotion)
-}
-
-/// Returns whether a patch leaves the immutable data of a revision unchanged. The API server
-/// escapes `<`, `>` and `&` when it applies one, and version 0.1.0 of this controller stored them
-/// unescaped.
-fn is_patchable(revision: &Revision) -> bool {
-    revision::records_placement(revision)
-        || canonical(&revision.data).len() == revision.data.to_string().len()
+    history::promote(revisions, current, lws)
 }
 
 /// Returns the unused revisions beyond `revisionHistoryLimit`.

@@ -238,8 +238,8 @@ pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     Some(PodGroupRef { level, workload })
 }
 
-/// Detects a worker StatefulSet that an earlier release created without the random suffix of the
-/// leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
+/// Detects a worker StatefulSet that an older upstream release created without the random suffix of
+/// the leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = workers
         .template_annotations

@@ -26,7 +26,7 @@ fn applies_each_default_and_adds_no_optional_field() {
         json!({}),
         json!({"leaderWorkerTemplate": {"restartPolicy": ""}}),
         json!({"groupReplacementPolicy": ""}),
-        json!({"podTerminationPolicy": "Default"}),
+        json!({"podTerminationPolicy": ""}),
         json!({"rolloutStrategy": {}}),
         json!({"networkConfig": {}}),
         json!({"networkConfig": {"subdomainPolicy": null}}),

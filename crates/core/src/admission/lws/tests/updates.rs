@@ -63,7 +63,7 @@ fn accepts_changes_of_mutable_fields() {
         (
             "termination empty",
             no_termination_policy,
-            with_image(policy("Default"), "other"),
+            with_image(policy("Sequential"), "other"),
         ),
     ] {
         assert_eq!(update(&old, &new), [""; 0], "{case}");
@@ -234,7 +234,6 @@ fn termination_policy_is_immutable() {
         ("Sequential", "Parallel", true),
         ("Parallel", "Sequential", true),
         ("", "Parallel", true),
-        ("Default", "Sequential", false),
         ("Future", "Future", false),
         ("Future", "Sequential", false),
     ] {

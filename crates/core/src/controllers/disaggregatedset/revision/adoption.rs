@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::{CompactMap, Ds};
-use crate::resources::child_lws::{APP_LABEL, default_app, is_injected};
+use crate::resources::child_lws::{APP_LABEL, default_app};
 use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
 use crate::revision::normalize;
@@ -146,7 +146,7 @@ fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
         .collect()
 }
 
-/// Removes the labels, environment variables and affinity that the controller injects.
+/// Removes the labels and affinity that the controller injects, and empty `env` lists.
 fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
         affinity::remove_from(template, &ds.key().name, slice);
@@ -161,24 +161,17 @@ fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: 
         }
         for list in ["/spec/containers", "/spec/initContainers"] {
             let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-            containers
-                .into_iter()
-                .flatten()
-                .for_each(remove_injected_env);
+            containers.into_iter().flatten().for_each(remove_empty_env);
         }
     }
     spec
 }
 
-fn remove_injected_env(container: &mut Value) {
-    let Some(container) = container.as_object_mut() else {
-        return;
-    };
-    if let Some(Value::Array(env)) = container.get_mut("env") {
-        env.retain(|variable| !is_injected(variable));
-        if env.is_empty() {
-            container.remove("env");
-        }
+fn remove_empty_env(container: &mut Value) {
+    if let Some(container) = container.as_object_mut()
+        && matches!(container.get("env"), Some(Value::Array(env)) if env.is_empty())
+    {
+        container.remove("env");
     }
 }
 

@@ -57,7 +57,7 @@ fn deleted_worker_recreates_its_group_once() {
 
 #[test]
 fn deleting_the_leader_is_not_a_failure() {
-    for policy in ["Default", "Parallel"] {
+    for policy in ["Sequential", "Parallel"] {
         let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
         fixture.terminate(Kind::Pod, "x-0");
         let result = fixture.reconcile("x-0");

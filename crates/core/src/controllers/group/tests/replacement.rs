@@ -34,8 +34,8 @@ fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
 }
 
 #[test]
-fn default_policy_leaves_workers_to_the_garbage_collector() {
-    let mut fixture = group("Default");
+fn sequential_policy_leaves_workers_to_the_garbage_collector() {
+    let mut fixture = group("Sequential");
     annotate_policy(&mut fixture, "Parallel");
     fixture.terminate(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -51,8 +51,8 @@ fn sts_of_another_leader_is_not_deleted() {
 
 #[test]
 fn termination_annotation_of_the_leader_applies_once_the_lws_is_gone() {
-    for (value, parallel) in [("Parallel", true), ("Default", false), ("", false)] {
-        let mut fixture = group("Default");
+    for (value, parallel) in [("Parallel", true), ("Sequential", false), ("", false)] {
+        let mut fixture = group("Sequential");
         annotate_policy(&mut fixture, value);
         fixture.terminate(Kind::Pod, "x-0");
         fixture.remove(Kind::LeaderWorkerSet, "x");
@@ -65,9 +65,9 @@ fn termination_annotation_of_the_leader_applies_once_the_lws_is_gone() {
 fn parallel_policy_in_spec_or_annotation_applies_while_the_lws_terminates() {
     for (policy, value, parallel) in [
         ("Parallel", "", true),
-        ("Default", "Parallel", true),
+        ("Sequential", "Parallel", true),
         ("Parallel", "Parallel", true),
-        ("Default", "", false),
+        ("Sequential", "", false),
     ] {
         let mut fixture = group(policy);
         annotate_policy(&mut fixture, value);

@@ -39,10 +39,9 @@ impl PlanBuilder<'_> {
     }
 }
 
-/// Removes what the upstream controller (kubernetes-sigs/lws) or an earlier version of this one
-/// copied from the LWS: the claim retention policy, and the labels and annotations by which
-/// deployment tools such as Argo CD track their objects. The pod template is unchanged, so no pod
-/// restarts.
+/// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim
+/// retention policy, and the labels and annotations by which deployment tools such as Argo CD track
+/// their objects. The pod template is unchanged, so no pod restarts.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
         let copied = sts

@@ -73,19 +73,15 @@ fn current_revision_gets_the_highest_number_and_the_change_cause() {
     }
 }
 
-/// Version 0.1.0 stored `&` unescaped, so a patch would change the immutable data. Its revisions
-/// lack the annotation that records placement.
+/// Upstream's revisions lack the annotation that records placement. Their data is in Go's encoding,
+/// which escapes `&`, so a patch leaves it unchanged.
 #[test]
-fn revision_is_not_renumbered_if_its_data_may_be_unescaped() {
-    for (command, is_legacy, is_renumbered) in [
-        ("a && b", false, true),
-        ("a", true, true),
-        ("a && b", true, false),
-    ] {
+fn revision_is_renumbered_whichever_controller_wrote_it() {
+    for (command, is_from_upstream) in [("a && b", false), ("a", true), ("a && b", true)] {
         let worker = json!({"spec": {"containers": [{"name": "worker", "args": [command]}]}});
         let lws = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": worker}}}));
         let mut snapshot = converged(two_ready_groups(lws));
-        if is_legacy {
+        if is_from_upstream {
             Arc::make_mut(&mut snapshot.revisions[0]).meta.annotations = cached_map(json!({}));
         }
         snapshot.revisions.push(revision(&with_size(9), "old", 4));
@@ -93,7 +89,7 @@ fn revision_is_not_renumbered_if_its_data_may_be_unescaped() {
         let is_patched = steps
             .iter()
             .any(|step| step.reason == Reason::RevisionDiffers);
-        assert_eq!(is_patched, is_renumbered, "{command} {is_legacy}");
+        assert!(is_patched, "{command} {is_from_upstream}");
     }
 }
 
