@@ -22,7 +22,7 @@ const CLAIM_TEMPLATE_SCHEMA: &str = include_str!("../schema/claim-template.json"
 pub struct PublishedCrd {
     /// File name, `<group>_<plural>.yaml`.
     pub file: String,
-    /// The CustomResourceDefinition.
+    /// The CustomResourceDefinition as JSON with sorted keys, so that its serialization is stable.
     pub definition: Value,
 }
 
@@ -129,7 +129,9 @@ fn complete_root(schema: &mut Value, root: Root) {
         json!({"type": "string", "description": "Kind of this object."}),
     );
     properties.insert("metadata".into(), json!({"type": "object"}));
-    if let (Some(status), true) = (properties.get_mut("status"), root.defaults_status) {
+    if root.defaults_status
+        && let Some(status) = properties.get_mut("status")
+    {
         default_observed_generation(status);
     }
 }
@@ -162,13 +164,10 @@ fn normalize(schema: &mut Value, embedded: &EmbeddedSchemas) {
             normalize(inner, embedded);
         }
     }
-    for inner in object
-        .get_mut("properties")
-        .and_then(Value::as_object_mut)
-        .into_iter()
-        .flat_map(Map::values_mut)
-    {
-        normalize(inner, embedded);
+    if let Some(Value::Object(properties)) = object.get_mut("properties") {
+        for inner in properties.values_mut() {
+            normalize(inner, embedded);
+        }
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! As in [`crate::leaderworkerset`], optional fields have accessors that apply their defaults. A
 //! role embeds a LeaderWorkerSet spec, but not its immutability rules: a rollout creates new
-//! LeaderWorkerSets instead of updating the old ones. A group is one leader pod with its workers. A
-//! field marked as an extension does not exist in upstream, the kubernetes-sigs/lws project.
+//! LeaderWorkerSets instead of updating the old ones.
 
 use std::collections::BTreeMap;
 
@@ -140,14 +139,18 @@ impl DisaggregatedSetSpec {
 
     /// Returns the highest `revisionHistoryLimit` of any role, because a revision covers all roles.
     pub fn effective_history_limit(&self) -> Option<i32> {
-        let limits = self.roles.iter().filter_map(|role| {
-            let overridden = role
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.revision_history_limit);
-            overridden.or(self.revision_history_limit)
-        });
-        limits.max()
+        self.roles
+            .iter()
+            .filter_map(|role| self.history_limit_for(role))
+            .max()
+    }
+
+    fn history_limit_for(&self, role: &Role) -> Option<i32> {
+        let overridden = role
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.revision_history_limit);
+        overridden.or(self.revision_history_limit)
     }
 
     /// Returns when a scale-down takes effect during a rollout.

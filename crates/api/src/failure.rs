@@ -1,5 +1,5 @@
 //! The failure policy of a LeaderWorkerSet and the failures in its status. Both are extensions,
-//! which kubernetes-sigs/lws does not have. The restart budget of a group is `maxGroupRestarts`.
+//! which kubernetes-sigs/lws does not have.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;

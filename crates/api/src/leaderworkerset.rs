@@ -2,8 +2,7 @@
 //!
 //! Read optional fields through their accessors, which apply the defaults: a stored object may have
 //! bypassed the defaulting webhook or predate a field. Empty and unknown enum values decode as
-//! absent. A field marked as an extension does not exist in upstream, the kubernetes-sigs/lws
-//! project.
+//! absent.
 //!
 //! ```
 //! use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
@@ -200,19 +199,15 @@ impl LeaderWorkerSetSpec {
     /// readiness gate. With `groupIdentity: Hash` leaders always have it, and a leader without
     /// workers does not need it.
     pub fn adds_leader_gate(&self) -> bool {
-        let gates = self
-            .leader_worker_template
-            .leader_template()
-            .spec_field("readinessGates");
-        let gates = gates
-            .and_then(|gates| gates.as_array())
-            .into_iter()
-            .flatten();
-        let mut conditions = gates.filter_map(|gate| gate.get("conditionType"));
-        self.disruption_policy.is_some()
-            && self.group_identity() == GroupIdentity::Ordinal
-            && self.size() > 1
-            && !conditions.any(|condition| condition == crate::names::GROUP_READY)
+        if self.disruption_policy.is_none()
+            || self.group_identity() != GroupIdentity::Ordinal
+            || self.size() <= 1
+        {
+            return false;
+        }
+        // A gate that the user's own template has is no change.
+        let leader = self.leader_worker_template.leader_template();
+        !leader.has_readiness_gate(crate::names::GROUP_READY)
     }
 
     /// Returns the desired number of groups, by default 1.
@@ -297,13 +292,14 @@ impl LeaderWorkerSetSpec {
         annotations: Option<&BTreeMap<String, String>>,
     ) -> Self {
         let annotation = |key: &str| annotations?.get(key).map(String::as_str);
-        let has_subgroups = self.leader_worker_template.sub_group_policy.is_some();
-        self.placement_policy = GroupPlacement::exclusive(
-            self.group_topology().or(annotation(EXCLUSIVE_TOPOLOGY)),
+        let group = self.group_topology().or(annotation(EXCLUSIVE_TOPOLOGY));
+        let subgroup = if self.leader_worker_template.sub_group_policy.is_some() {
             self.subgroup_topology()
                 .or(annotation(SUBGROUP_EXCLUSIVE_TOPOLOGY))
-                .filter(|_| has_subgroups),
-        );
+        } else {
+            None
+        };
+        self.placement_policy = GroupPlacement::exclusive(group, subgroup);
         self
     }
 

@@ -1,10 +1,6 @@
 //! Well-known labels, annotations, environment variables, gates and finalizers.
 //!
-//! Ordinal and Hash are the values of `spec.groupIdentity`. The leader workload is the StatefulSet
-//! (Ordinal) or Deployment (Hash) that creates the leader pods. A group is exhausted once it has
-//! used its restart budget, `maxGroupRestarts`. An extension does not exist in upstream, the
-//! kubernetes-sigs/lws project. Roles, sub-roles and slices are defined in
-//! [`crate::disaggregatedset`].
+//! `docs/reference/names.md` lists them for users.
 
 /// API group of LeaderWorkerSet.
 pub const GROUP: &str = "leaderworkerset.x-k8s.io";
@@ -37,7 +33,7 @@ pub mod label {
     pub const GROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/group-key";
     /// Hash of the ControllerRevision that the object was created from.
     pub const REVISION: &str = "leaderworkerset.sigs.k8s.io/template-revision-hash";
-    /// `leader` or `worker`, on StatefulSets and Deployments but not on their pods.
+    /// A value of [`super::role`], on StatefulSets and Deployments but not on their pods.
     pub const ROLE: &str = "leaderworkerset.sigs.k8s.io/role";
     /// `lws`, `replica` or `role`, on `scheduling.k8s.io` PodGroups: one covers the whole
     /// LeaderWorkerSet, one group, or the leader or the workers of one group.
@@ -103,7 +99,8 @@ pub mod annotation {
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
     /// UID of the leader that [`WORKER_UIDS`] was written to.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
-    /// `true` on the leader of a group whose restart budget is exhausted.
+    /// `true` on the leader of an exhausted group: one that is stopped because it exceeded its
+    /// restart budget, `maxGroupRestarts`.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
     /// `true`, set by the user on the leader of an exhausted group to recreate it.
@@ -213,7 +210,7 @@ pub mod ds_env {
     pub const ROLE: &str = "DISAGGREGATEDSET_ROLE";
     /// Index of the slice.
     pub const SLICE: &str = "DISAGGREGATEDSET_SLICE";
-    /// Revision.
+    /// Revision of the role templates, 8 hex digits.
     pub const REVISION: &str = "DISAGGREGATEDSET_REVISION";
     /// All variables, in injection order.
     pub const ALL: [&str; 4] = [NAME, ROLE, SLICE, REVISION];
@@ -230,9 +227,10 @@ pub const TPU_RESOURCE: &str = "google.com/tpu";
 
 /// Values of the label [`label::ROLE`].
 pub mod role {
-    /// Leader workload.
+    /// On the leader workload, which creates the leader pods: a StatefulSet with
+    /// `groupIdentity: Ordinal`, and a Deployment with `groupIdentity: Hash`.
     pub const LEADER: &str = "leader";
-    /// Worker StatefulSet.
+    /// On the StatefulSet that creates the workers of one group.
     pub const WORKER: &str = "worker";
 }
 

@@ -1,5 +1,4 @@
-//! `spec.placementPolicy` of a LeaderWorkerSet, which kubernetes-sigs/lws added after v1.0.0. A
-//! group is a leader pod with its workers, and a subgroup is a fixed-size part of a group.
+//! `spec.placementPolicy` of a LeaderWorkerSet, which kubernetes-sigs/lws added after v1.0.0.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -65,7 +64,9 @@ impl GroupPlacement {
     /// Returns the canonical policy for two topology keys, or `None` if both are absent or empty.
     pub fn exclusive(group: Option<&str>, subgroup: Option<&str>) -> Option<Self> {
         let [group, subgroup] = [group, subgroup].map(|key| key.filter(|key| !key.is_empty()));
-        group.or(subgroup)?;
+        if group.is_none() && subgroup.is_none() {
+            return None;
+        }
         Some(Self {
             type_: Some(match group {
                 Some(_) => GroupPlacementType::ExclusiveTopology,
@@ -92,5 +93,8 @@ impl GroupPlacement {
 }
 
 fn exclusive_key(type_: Option<GroupPlacementType>, key: Option<&str>) -> Option<&str> {
-    key.filter(|_| type_ == Some(GroupPlacementType::ExclusiveTopology))
+    match type_ {
+        Some(GroupPlacementType::ExclusiveTopology) => key,
+        Some(GroupPlacementType::None) | None => None,
+    }
 }

@@ -29,21 +29,28 @@ pub fn select(
     };
     let host = unbracketed(server.host().unwrap_or_default()).to_lowercase();
     let port = server.port_u16().unwrap_or(default_port);
-    let no_proxy = variable(&env, "NO_PROXY")
-        .unwrap_or_default()
-        .to_lowercase();
-    let is_direct = host == "localhost"
-        || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-        || no_proxy
-            .split(',')
-            .any(|entry| matches(entry.trim(), &host, port));
-    match variable(&env, name).filter(|_| !is_direct) {
+    if is_direct(&host, port, &variable(&env, "NO_PROXY").unwrap_or_default()) {
+        return Ok(None);
+    }
+    match variable(&env, name) {
         None => Ok(None),
         Some(url) if url.contains("://") => {
             url.replacen("socks5h:", "socks5:", 1).parse().map(Some)
         }
         Some(address) => format!("http://{address}").parse().map(Some),
     }
+}
+
+/// Returns whether the server is reached without a proxy. As in Go, that is always true of
+/// loopback.
+fn is_direct(host: &str, port: u16, no_proxy: &str) -> bool {
+    if host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()) {
+        return true;
+    }
+    no_proxy
+        .to_lowercase()
+        .split(',')
+        .any(|entry| matches(entry.trim(), host, port))
 }
 
 /// Returns the `proxy-url` of the cluster that `context` uses.
@@ -93,7 +100,10 @@ fn sanitized_no_proxy(env: impl Fn(&str) -> Option<String>) -> Option<String> {
     if valid.contains(&"*") {
         return Some("*".to_owned());
     }
-    (!invalid.is_empty()).then(|| valid.join(","))
+    if invalid.is_empty() {
+        return None;
+    }
+    Some(valid.join(","))
 }
 
 /// Returns the first non-empty value of the uppercase and lowercase forms of a variable.
@@ -112,9 +122,12 @@ fn matches(entry: &str, host: &str, port: u16) -> bool {
         return ip.is_ok_and(|ip| network.contains(&ip));
     }
     let name = unbracketed(entry.strip_suffix(&format!(":{port}")).unwrap_or(entry));
+    if entry == "*" || name == host {
+        return true;
+    }
+    // A domain covers its subdomains, but never an IP address that happens to end like it.
     let domain = name.trim_start_matches(['*', '.']);
-    let is_subdomain = ip.is_err() && !domain.is_empty() && host.ends_with(&format!(".{domain}"));
-    entry == "*" || name == host || is_subdomain
+    ip.is_err() && !domain.is_empty() && host.ends_with(&format!(".{domain}"))
 }
 
 fn unbracketed(host: &str) -> &str {

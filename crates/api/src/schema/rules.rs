@@ -189,6 +189,9 @@ pub(crate) fn placement() -> Vec<Rule> {
 
 /// Builds a ratcheting rule from the CEL expression `holds`. An object that already violates it can
 /// still be updated, as long as the expression `unchanged` is true.
+///
+/// The API server's own ratcheting applies only if the whole node with the rule is unchanged. These
+/// rules are on the root, so an invalid stored object could not even be scaled.
 fn ratcheting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
     rule(message, field, format!("{holds} || ({unchanged})")).optional_old_self(true)
 }
