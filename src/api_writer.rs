@@ -19,7 +19,7 @@ use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
-use crate::fence::Fence;
+use crate::fence::{Fence, Fenced};
 use crate::limiter::Limiter;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,20 +33,8 @@ pub struct ApiWriter {
     fence: Fence,
 }
 
-/// Returns the verb for logs and error messages.
-fn verb(request: &Request) -> &'static str {
-    match request {
-        Request::Create { .. } => "create",
-        Request::DryRun { .. } => "dry-run",
-        Request::Read { .. } => "get",
-        Request::Apply { .. } => "apply",
-        Request::Patch { .. } | Request::MergeStatus { .. } => "patch",
-        Request::Delete { .. } => "delete",
-    }
-}
-
 impl ApiWriter {
-    /// Creates a writer.
+    /// Creates a writer whose requests wait for `limiter` and whose writes must pass `fence`.
     pub fn new(client: Client, limiter: Limiter, fence: Fence) -> Self {
         Self {
             client,
@@ -66,17 +54,7 @@ impl ApiWriter {
     async fn send(&self, request: &Request) -> Result<Value, Failure> {
         self.limiter.acquire(&request.target().key.namespace).await;
         let now = Instant::now();
-        let deadline = if request.is_write() {
-            let expiry = self
-                .fence
-                .admit(now)
-                .map_err(|_| unknown_outcome("cannot write without holding the Lease"))?;
-            expiry.map_or(now + WRITE_TIMEOUT, |expiry| {
-                expiry.min(now + WRITE_TIMEOUT)
-            })
-        } else {
-            now + READ_TIMEOUT
-        };
+        let deadline = self.deadline(request, now)?;
         let encoded = encode::encode(request).map_err(|error| Failure {
             kind: ErrorKind::Rejected,
             ..unknown_outcome(error)
@@ -90,6 +68,20 @@ impl ApiWriter {
                 request.target().key,
                 (deadline - now).as_secs()
             ))),
+        }
+    }
+
+    /// Returns when a request that starts at `now` is abandoned. Fails for a write without the
+    /// Lease.
+    fn deadline(&self, request: &Request, now: Instant) -> Result<Instant, Failure> {
+        if !request.is_write() {
+            return Ok(now + READ_TIMEOUT);
+        }
+        match self.fence.admit(now) {
+            // Once the Lease has expired, another replica may be writing.
+            Ok(Some(expiry)) => Ok(expiry.min(now + WRITE_TIMEOUT)),
+            Ok(None) => Ok(now + WRITE_TIMEOUT),
+            Err(Fenced) => Err(unknown_outcome("cannot write without holding the Lease")),
         }
     }
 
@@ -110,6 +102,18 @@ impl ApiWriter {
         }
         let delay = retry_after(&head.headers);
         Err(classify::failure(request, head.status, delay, &bytes))
+    }
+}
+
+/// Returns the verb for logs and error messages.
+fn verb(request: &Request) -> &'static str {
+    match request {
+        Request::Create { .. } => "create",
+        Request::DryRun { .. } => "dry-run",
+        Request::Read { .. } => "get",
+        Request::Apply { .. } => "apply",
+        Request::Patch { .. } | Request::MergeStatus { .. } => "patch",
+        Request::Delete { .. } => "delete",
     }
 }
 

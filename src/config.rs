@@ -29,19 +29,19 @@ pub struct Configuration {
     pub api_version: String,
     /// Always [`KIND`].
     pub kind: String,
-    /// Admission server.
+    /// Address and certificate directory of the admission server.
     pub webhook: Webhook,
-    /// Leader election.
+    /// Name and timings of the Lease that selects the reconciling replica.
     pub leader_election: LeaderElection,
-    /// Metrics server.
+    /// Address of the HTTPS server for Prometheus.
     pub metrics: Metrics,
-    /// Probe server.
+    /// Address and paths of the liveness and readiness probes.
     pub health: Health,
     /// TLS of the admission and metrics servers.
     pub tls: Tls,
     /// Built-in certificate generation and rotation.
     pub internal_cert_management: InternalCertManagement,
-    /// Gang scheduling.
+    /// The gang scheduler to integrate with. `None` disables gang scheduling.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang_scheduling_management: Option<GangSchedulingManagement>,
     /// Feature gates by name.
@@ -50,11 +50,11 @@ pub struct Configuration {
     pub client_connection: ClientConnection,
 }
 
-/// Admission server.
+/// The `webhook` section, which configures the admission server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Validate)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Webhook {
-    /// Listen port.
+    /// TCP port, by default 9443.
     #[validate(range(min = 1, max = 65535))]
     pub port: i64,
     /// Listen address. Empty means all addresses.
@@ -63,7 +63,7 @@ pub struct Webhook {
     pub cert_dir: String,
 }
 
-/// Leader election.
+/// The `leaderElection` section, with the fields of Kubernetes' `LeaderElectionConfiguration`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct LeaderElection {
@@ -83,7 +83,7 @@ pub struct LeaderElection {
     pub resource_namespace: String,
 }
 
-/// Metrics server.
+/// The `metrics` section. The server always uses HTTPS and authorizes each scrape.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Metrics {
@@ -91,7 +91,7 @@ pub struct Metrics {
     pub bind_address: String,
 }
 
-/// Probe server.
+/// The `health` section, which configures the plain HTTP server for probes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Health {
@@ -103,7 +103,8 @@ pub struct Health {
     pub liveness_endpoint_name: String,
 }
 
-/// TLS options.
+/// The `tls` section, with Go's names for versions and cipher suites. Empty fields keep the
+/// defaults of rustls.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Tls {
@@ -129,7 +130,7 @@ pub struct InternalCertManagement {
     pub webhook_secret_name: Option<String>,
 }
 
-/// Gang scheduling.
+/// The `gangSchedulingManagement` section. If it is present, it must name a provider.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct GangSchedulingManagement {
@@ -142,7 +143,7 @@ pub struct GangSchedulingManagement {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct ClientConnection {
-    /// Requests per second.
+    /// Requests per second. 0 means 5, and a negative value disables the limit.
     pub qps: f32,
     /// Maximum burst of requests above `qps`.
     pub burst: i32,
@@ -235,9 +236,9 @@ pub enum ConfigError {
     /// The file cannot be read.
     #[error("could not read {path}: {source}")]
     Read {
-        /// The file path.
+        /// The value of `--config`.
         path: String,
-        /// The I/O error.
+        /// The error from opening or reading the file, which must be UTF-8.
         source: std::io::Error,
     },
     /// The file cannot be decoded.

@@ -68,7 +68,7 @@ pub struct Context {
     pub runtime: Arc<SharedRuntime>,
     /// The client for planned requests.
     pub writer: ApiWriter,
-    /// The event recorder.
+    /// The queue for the events of finished reconciles, which are posted in the background.
     pub recorder: EventRecorder,
     /// The errors that keep pods and other child objects from being created.
     pub create_failures: CreateFailures,
@@ -127,11 +127,9 @@ impl Context {
         }
         // Poll while an object is missing, because a rejected create causes no watch event.
         if !incomplete.is_empty() && completed.all_steps_succeeded {
-            let delay = completed
-                .result
-                .requeue_after
-                .get_or_insert(create_failures::GRACE_PERIOD);
-            *delay = create_failures::GRACE_PERIOD.min(*delay);
+            let poll = create_failures::GRACE_PERIOD;
+            let planned = completed.result.requeue_after;
+            completed.result.requeue_after = Some(planned.map_or(poll, |delay| delay.min(poll)));
         }
         ReconcileOutcome::Completed(completed.into())
     }
@@ -142,12 +140,14 @@ fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
     let meta = match planned {
         Planned::LeaderWorkerSet(snapshot, _) => &snapshot.lws.meta,
         Planned::DisaggregatedSet(snapshot, _) => &snapshot.ds.meta,
-        Planned::Group(snapshot, _) => match snapshot.leader.iter().chain(&snapshot.workers).next()
-        {
-            Some(pod) if !planned.plan().is_idle() => &pod.meta,
-            // Most group reconciles have nothing to do or log, so skip the cost of a span.
-            _ => return Span::none(),
-        },
+        // Most group reconciles have nothing to do or log, so skip the cost of a span.
+        Planned::Group(..) if planned.plan().is_idle() => return Span::none(),
+        Planned::Group(snapshot, _) => {
+            let Some(pod) = snapshot.leader.as_ref().or(snapshot.workers.first()) else {
+                return Span::none();
+            };
+            &pod.meta
+        }
     };
     tracing::info_span!(
         target: "lws::reconcile",

@@ -39,7 +39,7 @@ const POST_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(16);
 
-/// The event recorder. Clones share one queue.
+/// A handle that queues events for posting. Clones share one queue.
 #[derive(Clone)]
 pub struct EventRecorder(Arc<Shared>);
 
@@ -133,7 +133,7 @@ pub struct EventSink {
 }
 
 impl EventSink {
-    /// Creates an event client.
+    /// Creates a client with a new random suffix for event names.
     pub fn new(client: Client) -> Self {
         let nonce: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
         Self {
@@ -214,10 +214,15 @@ impl EventSink {
     fn event(&self, entry: &CorrelatedEvent) -> KubeEvent {
         let now = Timestamp::now();
         let observed_at = MicroTime(now.checked_sub(entry.age).unwrap_or(now));
-        let series = (entry.count > 1).then(|| EventSeries {
-            count: i32::try_from(entry.count).unwrap_or(i32::MAX),
-            last_observed_time: observed_at.clone(),
-        });
+        // The API requires a series to have at least two occurrences.
+        let series = if entry.count > 1 {
+            Some(EventSeries {
+                count: i32::try_from(entry.count).unwrap_or(i32::MAX),
+                last_observed_time: observed_at.clone(),
+            })
+        } else {
+            None
+        };
         let target = &entry.event.regarding.target;
         let controller = reporting_controller(target.kind);
         KubeEvent {

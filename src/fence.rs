@@ -54,7 +54,8 @@ impl Fence {
         *self.0.lock() = State::Closed;
     }
 
-    /// Admits a write that starts at `now`, and returns its deadline.
+    /// Admits a write that starts at `now`, and returns its deadline. There is none without leader
+    /// election.
     ///
     /// # Errors
     /// Returns [`Fenced`] if this replica does not hold a valid Lease.

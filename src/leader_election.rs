@@ -1,5 +1,5 @@
 //! Runs leader election. [`Elector`] makes the decisions, and this module sends the Lease requests.
-//! Each renewal extends the [`Fence`], the deadline after which this replica stops writing.
+//! Each renewal extends the deadline of the [`Fence`].
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -121,7 +121,9 @@ impl Election {
                 result = self.execute(decision, &mut events) => result?,
             }
             self.metrics.is_leader.set(self.elector.is_leader().into());
-            if let Some(on_elected) = on_elected.take_if(|_| self.elector.is_leader()) {
+            if self.elector.is_leader()
+                && let Some(on_elected) = on_elected.take()
+            {
                 tracing::info!(target: "setup", identity = self.identity, "became leader");
                 on_elected();
                 tokio::spawn(self.post_event("became leader"));

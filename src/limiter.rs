@@ -49,7 +49,13 @@ impl Limiter {
     /// Creates a limiter. As in client-go, a `qps` of 0 means 5, a `burst` of 0 means 10, and a
     /// negative `qps` disables the limit.
     pub fn new(qps: f32, burst: i32) -> Self {
-        let per_second = if qps == 0.0 { 5.0 } else { f64::from(qps) };
+        let per_second = if qps > 0.0 {
+            Some(f64::from(qps))
+        } else if qps == 0.0 {
+            Some(5.0)
+        } else {
+            None
+        };
         let burst = if burst == 0 {
             10.0
         } else {
@@ -61,7 +67,7 @@ impl Limiter {
             last_logged: None,
         };
         Self {
-            per_second: (per_second > 0.0).then_some(per_second),
+            per_second,
             burst,
             bucket: Mutex::new(bucket),
             namespaces: NamespaceLocks::default(),
@@ -78,6 +84,10 @@ impl Limiter {
         }
     }
 
+    /// Takes one token and returns how long the request must wait for it.
+    ///
+    /// The token is taken even if the bucket is empty, so each waiting request has its own start
+    /// time. At 10 requests per second, three requests to an empty bucket wait 0.1, 0.2 and 0.3 s.
     fn reserve(&self, now: Instant) -> Duration {
         let Some(per_second) = self.per_second else {
             return Duration::ZERO;

@@ -42,8 +42,7 @@ const WORKER_THREADS: usize = 1;
 /// Leaves room for deeply nested templates, which are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval at which a replica without the Lease discards old tombstones, the cached last states of
-/// deleted pods.
+/// Interval at which a replica without the Lease discards the old tombstones in its cache.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Time that a graceful shutdown waits for running reconciles. The next two timeouts are for
 /// posting the queued events and for releasing the Lease.
@@ -70,9 +69,9 @@ pub enum ManagerError {
     /// The probe server failed.
     #[error("could not serve probes on {address}")]
     Probes {
-        /// The bind address.
+        /// The value of `health.healthProbeBindAddress`.
         address: String,
-        /// The underlying error.
+        /// The error from binding the address.
         source: std::io::Error,
     },
     /// The `tls` configuration is invalid.
@@ -198,6 +197,9 @@ struct Manager {
 }
 
 impl Manager {
+    /// Starts every component. Probes come first, so that the kubelet does not restart a manager
+    /// that is still listing. Watches and webhooks run on every replica, and only reconciles wait
+    /// for the Lease.
     async fn start(
         configuration: &Configuration,
         clients: &Clients,
@@ -248,14 +250,18 @@ impl Manager {
         spawn_on(controllers, &fatal_errors, maintenance);
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
-        let webhooks = has_webhooks.then(|| Webhooks {
-            // The range was checked when the configuration was loaded.
-            listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
-            tls,
-            source: cert_source(configuration),
-            runtime: runtime.clone(),
-            capabilities: discovery.capabilities(),
-        });
+        let webhooks = if has_webhooks {
+            Some(Webhooks {
+                // The range was checked when the configuration was loaded.
+                listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
+                tls,
+                source: cert_source(configuration),
+                runtime: runtime.clone(),
+                capabilities: discovery.capabilities(),
+            })
+        } else {
+            None
+        };
         let client = clients.serving.clone();
         let webhooks = serve_webhooks(webhooks, client, health.clone(), metrics.clone(), closed());
         let webhooks = spawn(&fatal_errors, webhooks);

@@ -27,7 +27,7 @@ pub enum Watched {
     Written(Kind),
     /// The ReplicaSets of leader Deployments.
     ReplicaSet,
-    /// Nodes.
+    /// All Nodes, for their topology labels and to detect their loss.
     Node,
     /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
     /// if its ClusterRole does not allow it.
@@ -108,6 +108,9 @@ impl SharedRuntime {
     }
 
     /// Calls `update` with the runtime and the current time.
+    ///
+    /// Most watch events enqueue nothing, so [`Self::get`] is woken only if a key can be dequeued
+    /// or the time until which it sleeps has changed.
     pub fn update(&self, update: impl FnOnce(&mut Runtime, Duration)) {
         let mut runtime = self.runtime.write();
         let (now, deadline) = (self.now(), runtime.next_deadline());

@@ -2,7 +2,7 @@
 //!
 //! Its kinds are watched only once they are served. The controllers learn of a newly served API
 //! after the initial LISTs, so that they never plan from an empty cache. The result is a
-//! [`Capabilities`]: the gang scheduling features that the configuration and the cluster enable.
+//! [`Capabilities`].
 
 use std::sync::Arc;
 use std::time::Duration;

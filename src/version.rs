@@ -1,6 +1,6 @@
 //! Build information, which release builds set through compile-time environment variables.
 
-/// Release version.
+/// Release version with a leading `v`, or a placeholder in a development build.
 pub const GIT_VERSION: &str = match option_env!("LWS_GIT_VERSION") {
     Some(version) => version,
     None => "v0.0.0-main",

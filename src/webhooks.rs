@@ -33,9 +33,9 @@ pub enum WebhookError {
     /// The port could not be bound.
     #[error("failed to listen on {address}")]
     Listen {
-        /// The host and port.
+        /// `webhook.host` and `webhook.port`, as `host:port`.
         address: String,
-        /// The I/O error.
+        /// The error from binding the address.
         source: std::io::Error,
     },
     /// The TLS options are unusable.
@@ -121,6 +121,8 @@ impl Webhooks {
     }
 }
 
+/// Probes the webhook server indefinitely. A failed probe is repeated quickly, so that a starting
+/// manager becomes ready as soon as it has a certificate.
 async fn update_readiness(probe: Probe, health: &Health) {
     let mut failures = 0_u32;
     loop {

@@ -24,11 +24,14 @@ pub(super) fn failure(
     } else {
         status.message
     };
-    let default_delay = (kind == ErrorKind::Throttled).then_some(DEFAULT_RETRY_AFTER);
+    let retry_after = match retry_after {
+        None if kind == ErrorKind::Throttled => Some(DEFAULT_RETRY_AFTER),
+        given => given,
+    };
     Failure {
         kind,
         message,
-        retry_after: retry_after.or(default_delay),
+        retry_after,
     }
 }
 

@@ -37,8 +37,9 @@ pub(super) fn decode(text: &str) -> Result<Configuration, DecodeError> {
     check_kind_and_version(&document)?;
     drop_nulls(&mut document);
     // serde accepts a list for a struct, and would read `webhook: [1]` as port 1.
-    let mut sections = document.as_object().into_iter().flatten();
-    if let Some((name, _)) = sections.find(|(_, section)| section.is_array()) {
+    if let Some(sections) = document.as_object()
+        && let Some((name, _)) = sections.iter().find(|(_, section)| section.is_array())
+    {
         return Err(DecodeError::List(name.clone()));
     }
     serde_path_to_error::deserialize(document).map_err(DecodeError::Field)

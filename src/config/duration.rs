@@ -24,20 +24,28 @@ impl FromStr for GoDuration {
     type Err = InvalidDuration;
 
     fn from_str(value: &str) -> Result<Self, Self::Err> {
-        // kube's parser panics on overflow and on a negative component such as `1h-5m`.
-        let is_safe = (1..=MAX_LEN).contains(&value.len())
-            && !value.contains(['-', '+'])
-            && value
-                .split(char::is_alphabetic)
-                .all(|number| number.find('.').unwrap_or(number.len()) <= MAX_DIGITS);
-        is_safe
-            .then(|| value.parse::<kube::core::Duration>().ok())
-            .flatten()
-            .map(|duration| Self(duration.into()))
-            // Go's durations are 64-bit nanosecond counts.
-            .filter(|duration| i64::try_from(duration.0.as_nanos()).is_ok())
-            .ok_or_else(|| InvalidDuration(value.to_owned()))
+        let invalid = || InvalidDuration(value.to_owned());
+        if !is_safe_to_parse(value) {
+            return Err(invalid());
+        }
+        let parsed: kube::core::Duration = value.parse().map_err(|_| invalid())?;
+        let duration = Duration::from(parsed);
+        // Go's durations are 64-bit nanosecond counts.
+        if i64::try_from(duration.as_nanos()).is_err() {
+            return Err(invalid());
+        }
+        Ok(Self(duration))
     }
+}
+
+/// Returns whether `value` avoids the inputs on which kube's parser panics: an overflow, and a
+/// negative component such as `1h-5m`.
+fn is_safe_to_parse(value: &str) -> bool {
+    (1..=MAX_LEN).contains(&value.len())
+        && !value.contains(['-', '+'])
+        && value
+            .split(char::is_alphabetic)
+            .all(|number| number.find('.').unwrap_or(number.len()) <= MAX_DIGITS)
 }
 
 impl TryFrom<String> for GoDuration {

@@ -20,8 +20,9 @@ pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
             certificates.validate(),
         ));
     }
-    let gang = configuration.gang_scheduling_management.as_ref();
-    field_errors.extend(gang.and_then(provider_error));
+    if let Some(gang) = &configuration.gang_scheduling_management {
+        field_errors.extend(provider_error(gang));
+    }
     field_errors.extend(gates::field_errors(&configuration.feature_gates));
     field_errors.extend(qps_error(&configuration.client_connection));
     field_errors
@@ -30,13 +31,14 @@ pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
 /// Rejects a `qps` that overflowed `f32`. It would be logged as YAML that cannot be loaded again.
 fn qps_error(client: &ClientConnection) -> Option<FieldError> {
     let qps = client.qps;
-    (!qps.is_finite()).then(|| {
-        FieldError::new(
-            "clientConnection.qps",
-            FieldErrorType::Invalid,
-            format!("{qps}: must fit in 32 bits"),
-        )
-    })
+    if qps.is_finite() {
+        return None;
+    }
+    Some(FieldError::new(
+        "clientConnection.qps",
+        FieldErrorType::Invalid,
+        format!("{qps}: must fit in 32 bits"),
+    ))
 }
 
 /// Validates the gang scheduling provider. As in upstream, the error path omits the section name.

@@ -47,6 +47,13 @@ struct Lookup {
     refresh: Option<AbortOnDropHandle<()>>,
 }
 
+impl Lookup {
+    /// Returns whether the backoff has passed and no request is in flight.
+    fn is_due(&self, now: Instant) -> bool {
+        self.next_refresh <= now && self.refresh.as_ref().is_none_or(|task| task.is_finished())
+    }
+}
+
 impl CreateFailures {
     /// Creates an empty cache of events, which is filled through `client`.
     pub fn new(client: Client, runtime: Arc<SharedRuntime>) -> Self {
@@ -82,12 +89,7 @@ impl CreateFailures {
             // clear the `ReplicaFailure` condition.
             let messages = list(self.client.clone(), &lws.key().namespace).await;
             *lookup.messages.lock() = messages;
-        } else if lookup.next_refresh <= now
-            && lookup
-                .refresh
-                .as_ref()
-                .is_none_or(|task| task.is_finished())
-        {
+        } else if lookup.is_due(now) {
             lookup.next_refresh = now + lookup.backoff;
             lookup.backoff = MAX_BACKOFF.min(lookup.backoff * 2);
             self.refresh(lws.key().clone(), &mut lookup);
@@ -148,9 +150,11 @@ async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
     });
     // If a leader pod lacks its worker StatefulSet, the event is on the LeaderWorkerSet and names
     // that pod as the related object.
-    let messages = events.into_iter().filter_map(|event| {
-        let owner = event.related.unwrap_or(event.involved_object).uid?;
-        Some((owner.as_str().into(), event.message?))
-    });
-    messages.collect()
+    events
+        .into_iter()
+        .filter_map(|event| {
+            let owner = event.related.unwrap_or(event.involved_object).uid?;
+            Some((owner.as_str().into(), event.message?))
+        })
+        .collect()
 }

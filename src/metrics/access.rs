@@ -79,8 +79,10 @@ impl Authorizer {
         method: &str,
         path: &str,
     ) -> Result<(), AuthError> {
-        let token = token.filter(|token| !token.is_empty());
-        let user = self.user(token.ok_or(AuthError::Unauthorized)?).await?;
+        let user = match token {
+            None | Some("") => return Err(AuthError::Unauthorized),
+            Some(token) => self.user(token).await?,
+        };
         let name = user.username.clone().unwrap_or_default();
         let verb = method.to_lowercase();
         if self.is_allowed(user, &verb, path).await? {
@@ -107,7 +109,10 @@ impl Authorizer {
             .await
             .ok_or(AuthError::AuthenticationFailed)?;
         let status = review.status.unwrap_or_default();
-        let user = status.user.filter(|_| status.authenticated == Some(true));
+        let user = match status.authenticated {
+            Some(true) => status.user,
+            Some(false) | None => None,
+        };
         cache_insert(&self.users, token.to_owned(), user.clone(), TOKEN_TTL);
         user.ok_or(AuthError::Unauthorized)
     }
@@ -150,7 +155,10 @@ fn cache_get<K: std::hash::Hash + Eq, V: Clone>(
 ) -> Option<V> {
     let cache = cache.lock();
     let (value, until) = cache.get(key)?;
-    (*until > Instant::now()).then(|| value.clone())
+    if *until <= Instant::now() {
+        return None;
+    }
+    Some(value.clone())
 }
 
 /// Evicts expired entries, then caches a value unless the cache is full.

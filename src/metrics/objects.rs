@@ -39,7 +39,6 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
         "Whether the rollout of a slice is blocked",
         &["namespace", "name", "slice"],
     )?;
-    // A slice is an independent copy of all roles of a DisaggregatedSet.
     for (ds, slices) in progress.blocked() {
         for (slice, is_blocked) in slices {
             let slice = slice.to_string();

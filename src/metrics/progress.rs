@@ -16,8 +16,7 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 use super::buckets;
 
-/// Maximum number of slices per DisaggregatedSet that get a series. A slice is an independent copy
-/// of all its roles.
+/// Maximum number of slices per DisaggregatedSet that get a series.
 const MAX_SLICES: u32 = 256;
 
 /// A counter of the actions taken on the failed groups of one LeaderWorkerSet.
@@ -166,16 +165,13 @@ impl Progress {
     ) {
         let mut state = self.state.lock();
         let rollout_key = (kind, key.clone());
-        match rolling.filter(|condition| condition.status == "True") {
-            Some(condition) => {
-                let since = condition.last_transition_time.0;
-                state.rolling.entry(rollout_key).or_insert(since);
-            }
-            None => {
-                if let Some(since) = state.rolling.remove(&rollout_key) {
-                    self.record_rollout(kind, "completed", since, now);
-                }
-            }
+        if let Some(condition) = rolling
+            && condition.status == "True"
+        {
+            let since = condition.last_transition_time.0;
+            state.rolling.entry(rollout_key).or_insert(since);
+        } else if let Some(since) = state.rolling.remove(&rollout_key) {
+            self.record_rollout(kind, "completed", since, now);
         }
     }
 
@@ -206,11 +202,11 @@ impl Progress {
         };
         let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|sts| sts.is_ready());
         let mut state = self.state.lock();
-        let previous = state
-            .groups
-            .get(key)
-            .filter(|(uid, _)| *uid == leader.meta.uid);
-        let was_ready = previous.map(|(_, was_ready)| *was_ready);
+        // `None` if this leader is observed for the first time.
+        let was_ready = match state.groups.get(key) {
+            Some((uid, was_ready)) if *uid == leader.meta.uid => Some(*was_ready),
+            Some(_) | None => None,
+        };
         if was_ready == Some(false)
             && is_ready
             && let Some(created) = leader.meta.creation_timestamp
@@ -218,10 +214,10 @@ impl Progress {
             let duration = now.duration_since(created).as_secs_f64();
             self.startups.observe(duration.max(0.0));
         }
-        let is_ready = is_ready || was_ready == Some(true);
+        let has_been_ready = is_ready || was_ready == Some(true);
         state
             .groups
-            .insert(key.clone(), (leader.meta.uid.clone(), is_ready));
+            .insert(key.clone(), (leader.meta.uid.clone(), has_been_ready));
     }
 
     /// Discards the state of a deleted group.
@@ -255,7 +251,8 @@ impl Progress {
             };
             let mut state = self.state.lock();
             let action = (precondition.uid.clone(), step.reason);
-            if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
+            let last_counted = state.counted.insert(target.key.clone(), action.clone());
+            if last_counted != Some(action) {
                 let counters = state.counters.entry(lws.clone()).or_default();
                 *counters.entry(counter).or_default() += 1;
             }

@@ -30,9 +30,9 @@ pub enum MetricsError {
     /// `metrics.bindAddress` could not be bound.
     #[error("could not serve metrics on {address}")]
     Listen {
-        /// The bind address.
+        /// The value of `metrics.bindAddress`.
         address: String,
-        /// The I/O error.
+        /// The error from binding the address.
         source: std::io::Error,
     },
     /// The TLS options are unusable.
@@ -160,7 +160,10 @@ async fn handle(
 fn bearer(headers: &HeaderMap) -> Option<&str> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = value.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+    if !scheme.eq_ignore_ascii_case("bearer") {
+        return None;
+    }
+    Some(token.trim())
 }
 
 fn accepts_gzip(headers: &HeaderMap) -> bool {
@@ -180,14 +183,12 @@ fn text_response(text: String, gzip: bool) -> Response {
         header::CONTENT_TYPE,
         HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"),
     );
-    match gzip.then(|| compressed(text.as_bytes())) {
-        Some(Ok(bytes)) => {
-            let encoding = (header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-            ([content_type, encoding], bytes).into_response()
-        }
-        // An uncompressed response is always acceptable.
-        Some(Err(_)) | None => ([content_type], text).into_response(),
+    // If compression fails, an uncompressed response is still acceptable.
+    if gzip && let Ok(bytes) = compressed(text.as_bytes()) {
+        let encoding = (header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        return ([content_type, encoding], bytes).into_response();
     }
+    ([content_type], text).into_response()
 }
 
 fn compressed(bytes: &[u8]) -> std::io::Result<Vec<u8>> {

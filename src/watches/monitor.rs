@@ -128,9 +128,11 @@ impl Monitor {
         };
         self.metrics.errors.inc();
         self.metrics.failing.set(1);
-        if let Some(message) = response
-            && self.error_responses.fetch_add(1, Ordering::Relaxed) >= REPORT_AFTER - 1
-        {
+        let Some(message) = response else {
+            return;
+        };
+        let earlier_errors = self.error_responses.fetch_add(1, Ordering::Relaxed);
+        if earlier_errors >= REPORT_AFTER - 1 {
             self.emit(
                 EventType::Warning,
                 WATCH_FAILED,
