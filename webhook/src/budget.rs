@@ -70,9 +70,10 @@ impl Budget {
         amount: usize,
         evicted: &CancellationToken,
     ) -> Option<Reservation> {
-        let permits = u32::try_from(amount)
-            .ok()
-            .filter(|_| amount <= self.capacity)?;
+        if amount > self.capacity {
+            return None;
+        }
+        let permits = u32::try_from(amount).ok()?;
         let id = {
             let mut reservations = self.reservations.lock();
             let id = reservations.tick();
@@ -114,7 +115,9 @@ impl Reservations {
     /// Selects the entry to evict: the least recently used one of the address, and then the
     /// namespace, that has reserved the most.
     ///
-    /// The address comes first because a direct client can claim any namespace.
+    /// The address comes first because a direct client can claim any namespace. For example, if the
+    /// API server holds 6 MiB for namespace `a` and 2 MiB for `b`, and another client holds 7 MiB,
+    /// the least recently used request of `a` is evicted.
     fn victim(&self) -> Option<u64> {
         let mut usage = BTreeMap::<_, usize>::new();
         for Entry { owner, amount, .. } in self.entries.values() {

@@ -38,13 +38,13 @@ pub trait CertObserver: Sync {
 /// The contents of the certificate Secret, in PEM format. Missing keys are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertBundle {
-    /// `ca.crt`.
+    /// `ca.crt`, the self-signed CA that is injected into the webhook configurations.
     pub ca: Vec<u8>,
-    /// `ca.key`.
+    /// `ca.key`, which is kept so that the server certificate can be renewed under the same CA.
     pub ca_key: Vec<u8>,
-    /// `tls.crt`.
+    /// `tls.crt`, the serving certificate.
     pub server: Vec<u8>,
-    /// `tls.key`.
+    /// `tls.key`, the private key of the serving certificate.
     pub server_key: Vec<u8>,
 }
 

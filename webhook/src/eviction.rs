@@ -153,12 +153,21 @@ impl Evictions {
         if !self.token.accepts(token) {
             return Err(StatusCode::FORBIDDEN);
         }
-        let review = timeout(RESPONSE_TIMEOUT, self.read(body)).await;
-        let review = review.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
+        let Ok(Some(review)) = timeout(RESPONSE_TIMEOUT, self.read(body)).await else {
+            return Err(StatusCode::BAD_REQUEST);
+        };
         let mut options = review.object.delete_options.unwrap_or_default();
-        let is_dry_run =
-            review.dry_run == Some(true) || options.dry_run.iter().flatten().next().is_some();
-        options.dry_run = is_dry_run.then(|| vec!["All".to_owned()]);
+        // A client can request a dry run in the query or in the Eviction's own options.
+        let is_dry_run = review.dry_run == Some(true)
+            || options
+                .dry_run
+                .as_ref()
+                .is_some_and(|modes| !modes.is_empty());
+        options.dry_run = if is_dry_run {
+            Some(vec!["All".to_owned()])
+        } else {
+            None
+        };
         let request = EvictionRequest {
             pod: ObjectKey::new(&review.namespace, &review.name),
             preconditions: options.preconditions.take().unwrap_or_default(),
@@ -191,12 +200,18 @@ impl Evictions {
 
     async fn decide(self: &Arc<Self>, request: &EvictionRequest) -> EvictionDecision {
         let (this, request) = (self.clone(), request.clone());
-        let decision = tokio::task::spawn_blocking(move || (this.decide)(&request)).await;
-        decision
-            .inspect_err(|_| self.metrics.record_panic())
-            .unwrap_or(EvictionDecision::Allow)
+        match tokio::task::spawn_blocking(move || (this.decide)(&request)).await {
+            Ok(decision) => decision,
+            // A bug here must not block every node drain in the cluster.
+            Err(_) => {
+                self.metrics.record_panic();
+                EvictionDecision::Allow
+            }
+        }
     }
 
+    /// Sends the API requests that `decision` needs. `Err` is the outcome of one that did not
+    /// succeed, and is reported to the client like any other.
     async fn execute(
         self: Arc<Self>,
         mut decision: EvictionDecision,
@@ -255,11 +270,12 @@ impl Evictions {
             let mut in_flight = self.in_flight.lock();
             let in_namespace = in_flight
                 .iter()
-                .filter(|key| key.namespace == pod.namespace);
-            if in_namespace.count() >= MAX_REQUESTS_PER_NAMESPACE || !in_flight.insert(pod.clone())
-            {
+                .filter(|key| key.namespace == pod.namespace)
+                .count();
+            if in_namespace >= MAX_REQUESTS_PER_NAMESPACE || in_flight.contains(pod) {
                 return Err(Outcome::Waiting);
             }
+            in_flight.insert(pod.clone());
         }
         let response = timeout(API_TIMEOUT, request).await;
         self.in_flight.lock().remove(pod);

@@ -58,8 +58,7 @@ impl Webhook {
         }
     }
 
-    /// Returns the response body for a request body. This is CPU-bound. `capabilities` are the gang
-    /// scheduling features that are available.
+    /// Returns the response body for a request body. This is CPU-bound.
     pub(crate) fn handle(
         self,
         body: &[u8],
@@ -68,12 +67,13 @@ impl Webhook {
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
         if size.largest_object > MAX_OBJECT_BYTES || size.total > MAX_REVIEW_BYTES {
-            return allow_if_terminating(body).map(encode).ok_or_else(|| {
-                too_large(
-                    "parsing it would take more than 12 MiB; use fewer containers, environment \
-                     variables or other list entries",
-                )
-            });
+            if let Some(response) = allow_if_terminating(body) {
+                return Ok(encode(response));
+            }
+            return Err(too_large(
+                "parsing it would take more than 12 MiB; use fewer containers, environment \
+                 variables or other list entries",
+            ));
         }
         let mut review =
             decode::parse(str::from_utf8(body).map_err(malformed)?).map_err(malformed)?;
@@ -130,7 +130,10 @@ impl Webhook {
         let patch = match self {
             Self::MutateLws => lws::mutate(object),
             Self::MutateStatefulSet => {
-                match old.map_or(Ok(None), |old| stateful_set::admit_update(object, old)) {
+                let Some(old) = old else {
+                    return Ok(response);
+                };
+                match stateful_set::admit_update(object, old) {
                     Ok(patch) => patch,
                     Err(denial) => return Ok(deny(response, "spec.template", denial)),
                 }
@@ -211,7 +214,10 @@ fn allow_if_terminating(body: &[u8]) -> Option<AdmissionResponse> {
 
     let Review { request } = serde_json::from_slice(body).ok()?;
     let is_terminating = request.old_object.metadata.deletion_timestamp.is_some();
-    is_terminating.then(|| status_response(request.uid, Status::success()))
+    if !is_terminating {
+        return None;
+    }
+    Some(status_response(request.uid, Status::success()))
 }
 
 fn convert(review: &Value) -> Vec<u8> {
@@ -274,7 +280,9 @@ pub(crate) fn random() -> Result<u128, Box<Status>> {
 fn truncate(message: &str) -> String {
     let mut chars = message.chars();
     let mut truncated: String = chars.by_ref().take(MAX_MESSAGE_CHARS).collect();
-    truncated.extend(chars.next().map(|_| " [truncated]"));
+    if chars.next().is_some() {
+        truncated.push_str(" [truncated]");
+    }
     truncated
 }
 

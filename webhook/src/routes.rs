@@ -45,8 +45,7 @@ impl Admission {
     /// The connection limit for a server with these endpoints.
     pub const MAX_CONNECTIONS: usize = 512;
 
-    /// Creates the endpoints. Each request uses the latest value of `capabilities`, the gang
-    /// scheduling features that are available.
+    /// Creates the endpoints. Each request uses the latest value of `capabilities`.
     pub fn new(capabilities: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
         Self {
             capabilities,
@@ -59,7 +58,8 @@ impl Admission {
     /// Returns the routes, which must be served by a [`Server`](crate::Server).
     pub fn into_router(self) -> Router {
         let admission = Arc::new(self);
-        Webhook::iter().fold(Router::new(), |router, webhook| {
+        let mut router = Router::new();
+        for webhook in Webhook::iter() {
             let admission = admission.clone();
             admission.metrics.init_series(webhook.path());
             let handler = move |Extension(peer): Extension<Peer>,
@@ -70,8 +70,9 @@ impl Admission {
                 in_flight.finish(response.status());
                 response
             };
-            router.route(webhook.path(), post(handler))
-        })
+            router = router.route(webhook.path(), post(handler));
+        }
+        router
     }
 
     async fn respond(
@@ -111,6 +112,8 @@ impl Admission {
         json_response(encode(status_response(uid, status)).into())
     }
 
+    /// Buffers the body, waits for a worker and runs the handler. Until it has a worker, the
+    /// request can be evicted from the [`Budget`] by another one, and then fails as overloaded.
     async fn process(
         &self,
         webhook: Webhook,

@@ -103,14 +103,11 @@ struct Parsed {
 }
 
 fn parse(version: &str, cipher_suites: &[String]) -> Result<Parsed, String> {
-    let is_1_3_only = min_version(version);
-    let suites = suites(cipher_suites);
-    let (is_1_3_only, (suites, mut warnings)) = match (is_1_3_only, suites) {
-        (Ok(version), Ok(suites)) => (version, suites),
-        (version, suites) => {
-            let errors = [version.err(), suites.err()];
-            return Err(errors.into_iter().flatten().collect::<Vec<_>>().join(", "));
-        }
+    let (is_1_3_only, (suites, mut warnings)) = match (min_version(version), suites(cipher_suites))
+    {
+        (Ok(is_1_3_only), Ok(suites)) => (is_1_3_only, suites),
+        (Err(error), Ok(_)) | (Ok(_), Err(error)) => return Err(error),
+        (Err(first), Err(second)) => return Err(format!("{first}, {second}")),
     };
     if !cipher_suites.is_empty() {
         if is_1_3_only {

@@ -29,10 +29,13 @@ pub(super) fn desired_bundle(
     lifetimes: &Lifetimes,
 ) -> Vec<u8> {
     let is_new = overlap_end(ca, lifetimes).is_some_and(|end| now < end);
-    let injected = if is_new { injected } else { &[] };
+    let mut candidates: Vec<_> = certificates(served.unwrap_or_default()).collect();
+    if is_new {
+        candidates.extend(certificates(injected));
+    }
     let current = der(ca);
     let mut others: Vec<CertificateDer<'_>> = Vec::new();
-    for earlier in certificates(served.unwrap_or_default()).chain(certificates(injected)) {
+    for earlier in candidates {
         if Some(&earlier) != current.as_ref()
             && !others.contains(&earlier)
             && is_valid_lws_ca(&earlier, now)

@@ -58,7 +58,10 @@ pub(super) fn with_bundle(
         let config = webhook.get_mut("clientConfig")?.as_object_mut()?;
         config.insert("caBundle".to_owned(), json!(ByteString(bundle)));
     }
-    (changed.data != configuration.data).then_some(changed)
+    if changed.data == configuration.data {
+        return None;
+    }
+    Some(changed)
 }
 
 fn is_terminating(configuration: &DynamicObject) -> bool {
@@ -66,8 +69,12 @@ fn is_terminating(configuration: &DynamicObject) -> bool {
 }
 
 fn webhooks(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
-    let webhooks = configuration.data.get("webhooks").and_then(Value::as_array);
-    webhooks.into_iter().flatten()
+    configuration
+        .data
+        .get("webhooks")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
 }
 
 /// Returns the DNS name of the Service that a webhook calls.
@@ -78,8 +85,9 @@ fn service_dns_name(webhook: &Value) -> Option<String> {
 }
 
 fn current_bundle(webhook: &Value) -> Vec<u8> {
-    let bundle = webhook.pointer("/clientConfig/caBundle").cloned();
-    bundle
+    webhook
+        .pointer("/clientConfig/caBundle")
+        .cloned()
         .and_then(|bundle| serde_json::from_value::<ByteString>(bundle).ok())
         .unwrap_or_default()
         .0

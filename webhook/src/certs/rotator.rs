@@ -180,7 +180,10 @@ impl<'a> CertRotator<'a> {
             if self.secret.is_synced && self.configurations().all(|watched| watched.is_synced) {
                 requeue_at = self.reconcile().await?;
             }
-            is_starting &= self.injected.is_none();
+            // The deadline applies only until the first injection.
+            if self.injected.is_some() {
+                is_starting = false;
+            }
             if is_starting {
                 if Instant::now() >= deadline {
                     return Err(CertificateError::NotInjected);
@@ -237,18 +240,27 @@ impl<'a> CertRotator<'a> {
         self.log_other_installation();
         self.inject_ca_bundle(&certs, now).await?;
         self.record_injection(&certs);
+        Ok(self.next_reconcile(&certs, now))
+    }
+
+    /// Returns the time of the next periodic check, or of an earlier step of a CA rotation.
+    fn next_reconcile(&self, certs: &CertBundle, now: Timestamp) -> Instant {
         let lifetimes = &self.config.lifetimes;
-        let next = Instant::now() + lifetimes.check_interval;
-        // Requeue earlier to start serving a new certificate or to remove the old CA.
-        let propagated = self.propagated_at().filter(|at| *at > Instant::now());
-        let overlap = overlap_end(&certs.ca, lifetimes)
-            .filter(|end| *end > now)
-            .and_then(|end| Duration::try_from(end.duration_since(now)).ok())
-            .map(|remaining| Instant::now() + remaining + Duration::from_secs(1));
-        Ok([propagated, overlap]
-            .into_iter()
-            .flatten()
-            .fold(next, Instant::min))
+        let mut next = Instant::now() + lifetimes.check_interval;
+        // The new certificate can be served once its CA has reached the API servers.
+        if let Some(propagated_at) = self.propagated_at()
+            && propagated_at > Instant::now()
+        {
+            next = next.min(propagated_at);
+        }
+        // The old CA is removed from the bundle when the overlap has ended.
+        if let Some(end) = overlap_end(&certs.ca, lifetimes)
+            && end > now
+            && let Ok(remaining) = Duration::try_from(end.duration_since(now))
+        {
+            next = next.min(Instant::now() + remaining + Duration::from_secs(1));
+        }
+        next
     }
 
     /// Reissues certificates as needed and returns the Secret's contents. After a conflict, it
@@ -287,9 +299,13 @@ impl<'a> CertRotator<'a> {
     /// expires or the new CA has propagated to the API servers.
     fn serve(&mut self, certs: &CertBundle, now: Timestamp) -> Result<(), ReconcileError> {
         if let Some(served) = &self.served {
-            let is_valid = expiry(&served.server).is_some_and(|end| end > now);
+            if served == certs {
+                return Ok(());
+            }
+            // An API server that does not trust the new CA yet would fail every webhook call. That
+            // is no reason to wait if the current certificate has expired, because it fails too.
             let is_trusted = served.ca == certs.ca || self.is_propagated(certs);
-            if served == certs || (is_valid && !is_trusted) {
+            if !is_trusted && expiry(&served.server).is_some_and(|end| end > now) {
                 return Ok(());
             }
         }
@@ -380,8 +396,9 @@ impl<'a> CertRotator<'a> {
     }
 
     fn is_injected_everywhere(&self, ca: &[u8]) -> bool {
-        let mut existing = self.configurations().flat_map(|watched| &watched.object);
-        existing.all(|configuration| is_injected(configuration, ca))
+        self.configurations()
+            .filter_map(|watched| watched.object.as_ref())
+            .all(|configuration| is_injected(configuration, ca))
     }
 
     /// Reports whether all webhooks trust the served certificate.
@@ -391,9 +408,10 @@ impl<'a> CertRotator<'a> {
             .as_ref()
             .is_some_and(|served| self.is_injected_everywhere(&served.ca));
         self.observer.set_ca_injected(is_injected);
-        if !std::mem::replace(&mut self.is_injected, is_injected) && is_injected {
+        if is_injected && !self.is_injected {
             tracing::info!(target: "setup", "certs ready");
         }
+        self.is_injected = is_injected;
     }
 }
 

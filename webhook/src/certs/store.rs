@@ -19,9 +19,9 @@ pub enum CertificateError {
     /// A file cannot be read.
     #[error("failed to read {path}")]
     Read {
-        /// The file.
+        /// `tls.crt` or `tls.key` in the certificate directory.
         path: PathBuf,
-        /// The I/O error.
+        /// The cause, usually that the Secret is not mounted yet.
         source: std::io::Error,
     },
     /// The certificate is missing or malformed.

@@ -18,7 +18,10 @@ pub(super) fn der(pem: &[u8]) -> Option<CertificateDer<'static>> {
 /// Parses a certificate, rejecting trailing data.
 pub(super) fn certificate<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
     let (remaining, certificate) = X509Certificate::from_der(der).ok()?;
-    remaining.is_empty().then_some(certificate)
+    if !remaining.is_empty() {
+        return None;
+    }
+    Some(certificate)
 }
 
 /// Returns when the first certificate in `pem` expires.
@@ -63,15 +66,21 @@ pub(super) fn is_key_of(key: &[u8], certificate: &X509Certificate<'_>) -> bool {
 
 /// Returns whether a certificate is valid for a server with this DNS name.
 pub(super) fn matches_server_name(certificate: &X509Certificate<'_>, name: &str) -> bool {
-    let names = certificate.subject_alternative_name().ok().flatten();
-    let is_named = names.is_some_and(|names| {
-        names
-            .value
-            .general_names
-            .contains(&GeneralName::DNSName(name))
-    });
-    let usage = certificate.extended_key_usage().ok().flatten();
-    is_named && usage.is_none_or(|usage| usage.value.server_auth || usage.value.any)
+    let Ok(Some(names)) = certificate.subject_alternative_name() else {
+        return false;
+    };
+    if !names
+        .value
+        .general_names
+        .contains(&GeneralName::DNSName(name))
+    {
+        return false;
+    }
+    match certificate.extended_key_usage() {
+        Ok(Some(usage)) => usage.value.server_auth || usage.value.any,
+        // Only the extension restricts what a certificate may be used for.
+        Ok(None) | Err(_) => true,
+    }
 }
 
 /// Returns whether `ca` signed the certificate.

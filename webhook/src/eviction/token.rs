@@ -49,11 +49,16 @@ impl Token {
             let events = watcher(api.clone(), config.clone()).default_backoff();
             let mut versions = pin!(events.applied_objects());
             while let Some(version) = versions.next().await {
-                if let Err(error) = &version {
-                    warn!(%error, name, "failed to watch the webhook configuration");
-                }
-                let update = version.ok().and_then(|version| self.observe(version));
-                let Some(update) = update else { continue };
+                let version = match version {
+                    Ok(version) => version,
+                    Err(error) => {
+                        warn!(%error, name, "failed to watch the webhook configuration");
+                        continue;
+                    }
+                };
+                let Some(update) = self.observe(version) else {
+                    continue;
+                };
                 match api.replace(name, &PostParams::default(), &update).await {
                     Ok(_) => {}
                     // Another client updated it first, and the watch will deliver that version.
@@ -94,10 +99,12 @@ impl Token {
     }
 }
 
+/// Parses a token of exactly 32 hex digits.
 fn parse(token: &str) -> Option<u128> {
-    u128::from_str_radix(token, 16)
-        .ok()
-        .filter(|_| token.len() == 32)
+    if token.len() != 32 {
+        return None;
+    }
+    u128::from_str_radix(token, 16).ok()
 }
 
 #[cfg(test)]
