@@ -59,8 +59,9 @@ pub fn lines(command: Command, args: Vec<OsString>) -> Result<String> {
 
 /// Extracts the connection flags from an incomplete command line.
 fn parse_connection(command: Command, args: &[OsString]) -> Connection {
-    let matches = command.ignore_errors(true).try_get_matches_from(args);
-    matches
+    command
+        .ignore_errors(true)
+        .try_get_matches_from(args)
         .and_then(|matches| Connection::from_arg_matches(&matches))
         .unwrap_or_default()
 }
@@ -106,9 +107,12 @@ fn namespaces(connection: &Connection) -> Vec<CompletionCandidate> {
 }
 
 fn contexts() -> Vec<CompletionCandidate> {
-    let contexts = Kubeconfig::read().unwrap_or_default().contexts;
-    let names = contexts.into_iter().map(|context| context.name);
-    names.map(CompletionCandidate::new).collect()
+    let kubeconfig = Kubeconfig::read().unwrap_or_default();
+    kubeconfig
+        .contexts
+        .into_iter()
+        .map(|context| CompletionCandidate::new(context.name))
+        .collect()
 }
 
 /// Lists object names. Errors are ignored, because printing them would garble the prompt.
@@ -125,7 +129,8 @@ where
         let objects = api(cluster).list(&ListParams::default()).await?;
         anyhow::Ok(objects.items)
     };
-    let listed = tokio::time::timeout(LIST_TIMEOUT, listed).await;
-    let objects = listed.into_iter().flatten().flatten();
-    objects.map(|object| object.name_any()).collect()
+    match tokio::time::timeout(LIST_TIMEOUT, listed).await {
+        Ok(Ok(objects)) => objects.iter().map(|object| object.name_any()).collect(),
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
 }

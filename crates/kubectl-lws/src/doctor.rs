@@ -40,7 +40,7 @@ pub struct Arguments {
     output: Format,
 }
 
-/// Runs the command.
+/// Prints one row per check. The exit code is 1 if any check is broken.
 pub async fn run(
     connection: &Connection,
     arguments: &Arguments,

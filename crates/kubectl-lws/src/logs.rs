@@ -52,7 +52,7 @@ pub struct Arguments {
     max_log_requests: usize,
 }
 
-/// Runs the command.
+/// Prints the selected logs. The exit code is 1 if any of them was unreadable.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let name = arguments.name.resolve(&cluster).await?;
@@ -109,17 +109,22 @@ impl Logs<'_> {
                 cluster.list(&selector).await?
             }
         };
-        selector.extend(arguments.selector.iter().map(|labels| format!(",{labels}")));
+        if let Some(labels) = &arguments.selector {
+            selector = format!("{selector},{labels}");
+        }
         let mut pods = cluster
             .list::<Pod>(&selector)
             .await
             .context("cannot list pods")?;
-        let members = owners.iter().flat_map(|lws| {
+        // Anyone can copy the labels, so each pod must also fit a group of its LeaderWorkerSet.
+        let mut members = Vec::new();
+        for lws in &owners {
             let is_labeled =
                 |pod: &mut Pod| pod.labels().get(label::NAME) == lws.metadata.name.as_ref();
-            objects::members(lws, pods.extract_if(.., is_labeled).collect())
-        });
-        Ok(members.collect())
+            let labeled = pods.extract_if(.., is_labeled).collect();
+            members.extend(objects::members(lws, labeled));
+        }
+        Ok(members)
     }
 
     /// Streams the logs of the selected containers, including those that start or restart later.
@@ -179,11 +184,16 @@ impl Logs<'_> {
         let Self {
             cluster, arguments, ..
         } = self;
+        let tail_lines = if with_tail && arguments.tail >= 0 {
+            Some(arguments.tail)
+        } else {
+            None
+        };
         let params = LogParams {
             container: Some(source.container.clone()),
             follow: arguments.follow,
             previous: arguments.filter.previous,
-            tail_lines: (with_tail && arguments.tail >= 0).then_some(arguments.tail),
+            tail_lines,
             timestamps: arguments.timestamps,
             ..LogParams::default()
         };

@@ -94,14 +94,17 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
         Err(_) => serde_saphyr::from_multiple_with_options(text, options)?,
     };
     documents.iter_mut().for_each(normalize_numbers);
-    let objects = documents.into_iter().flat_map(|mut document| {
-        let items = document.get_mut("items").and_then(Value::as_array_mut);
-        items.map(std::mem::take).unwrap_or_else(|| vec![document])
-    });
-    objects
-        .map(to_manifest)
-        .filter_map(Result::transpose)
-        .collect()
+    let mut manifests = Vec::new();
+    for mut document in documents {
+        let objects = match document.get_mut("items") {
+            Some(Value::Array(items)) => std::mem::take(items),
+            _ => vec![document],
+        };
+        for object in objects {
+            manifests.extend(to_manifest(object)?);
+        }
+    }
+    Ok(manifests)
 }
 
 /// Turns whole numbers such as `2.0` and `1e3` into integers, as kubectl sends them.
@@ -121,6 +124,7 @@ fn normalize_numbers(value: &mut Value) {
     }
 }
 
+/// Returns `None` for an object of another kind, and fails on an unsupported version.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
     let text = |field_name: &str| {
         object

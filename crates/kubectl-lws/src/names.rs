@@ -47,8 +47,10 @@ fn parse_kind(text: &str) -> Result<Kind, String> {
         _ => return Err(unknown()),
     };
     let group = group.strip_prefix("v1.").unwrap_or(group);
-    let is_match = group.is_empty() || group == kind.resource().group;
-    is_match.then_some(kind).ok_or_else(unknown)
+    if !group.is_empty() && group != kind.resource().group {
+        return Err(unknown());
+    }
+    Ok(kind)
 }
 
 /// Rewrites kubectl's form `KIND NAME...` as `KIND/NAME...`, and leaves other arguments unchanged.
@@ -225,8 +227,10 @@ pub async fn list_if_accessible(
 /// Returns the DisaggregatedSet that owns an object.
 pub fn parent(object: &impl Resource) -> Option<ObjectName> {
     let kind = Kind::DisaggregatedSet;
-    let mut owners = object.owner_references().iter();
-    let owner = owners.find(|owner| owner.kind == kind.to_string())?;
+    let owner = object
+        .owner_references()
+        .iter()
+        .find(|owner| owner.kind == kind.to_string())?;
     Some(ObjectName::new(kind, &owner.name))
 }
 

@@ -72,18 +72,29 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
 /// Returns whether the command line argument `group` selects the pod's group: by index, by leader
 /// pod name or, with `groupIdentity: Hash`, by a prefix of the hash that replaces the index.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
-    let index = pod.labels().get(label::GROUP_INDEX);
-    let is_key = group.len() >= SHORT_KEY_LEN;
-    let leader = pod.annotations().get(annotation::LEADER_NAME);
-    let leader = leader.or(pod.metadata.name.as_ref());
-    leader.is_some_and(|leader| leader == group)
-        || index.is_some_and(|index| index == group || is_key && index.starts_with(group))
+    // A worker names its leader in an annotation. A leader has none.
+    let leader = pod
+        .annotations()
+        .get(annotation::LEADER_NAME)
+        .or(pod.metadata.name.as_ref());
+    if leader.is_some_and(|leader| leader == group) {
+        return true;
+    }
+    let Some(index) = pod.labels().get(label::GROUP_INDEX) else {
+        return false;
+    };
+    // A short argument must match exactly, so that `1` does not select group 10.
+    if group.len() < SHORT_KEY_LEN {
+        return index == group;
+    }
+    index.starts_with(group)
 }
 
 /// Returns when an event last occurred, whichever of the two event APIs recorded it.
 pub fn last_observed(event: &Event) -> Option<Timestamp> {
-    let series = event.series.as_ref();
-    series
+    event
+        .series
+        .as_ref()
         .and_then(|series| Some(series.last_observed_time.as_ref()?.0))
         .or(event.last_timestamp.as_ref().map(|time| time.0))
         .or(event.event_time.as_ref().map(|time| time.0))

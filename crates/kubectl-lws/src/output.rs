@@ -245,8 +245,9 @@ pub fn warn(error: &anyhow::Error) {
 
 /// Returns whether the reader of stdout has exited, as `head` does.
 pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
-    let error = error.downcast_ref::<std::io::Error>();
-    error.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+    error
+        .downcast_ref::<std::io::Error>()
+        .is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
 }
 
 /// Returns the exit code 1 if the command failed, and 0 otherwise.

@@ -48,7 +48,7 @@ pub struct Arguments {
     output: Format,
 }
 
-/// Runs the command.
+/// Prints a preview of each manifest. The exit code is 1 if any of them would be denied.
 pub async fn run(
     connection: &Connection,
     arguments: &Arguments,

@@ -1,7 +1,6 @@
 //! `kubectl lws recover`: recreates groups that exhausted their restart budget.
 //!
-//! A group that fails more than `maxGroupRestarts` times is stopped, and its pods are kept for
-//! inspection. The command only annotates its leader pod. The controller recreates the group.
+//! The command only annotates the leader pod. The controller recreates the group.
 
 use std::process::ExitCode;
 
@@ -33,46 +32,7 @@ pub struct Arguments {
     group: Option<String>,
 }
 
-/// Selects the leader pods to annotate.
-///
-/// # Errors
-/// Fails if `group` does not exist or has not exhausted its restart budget.
-pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
-    let is_exhausted = |leader: &&Pod| {
-        leader
-            .annotations()
-            .get(annotation::RESTART_BUDGET_EXHAUSTED)
-            .is_some_and(|value| value == "true")
-    };
-    let Some(group) = group else {
-        return Ok(leaders.iter().filter(is_exhausted).collect());
-    };
-    let is_match = |leader: &&Pod| objects::is_in_group(leader, group);
-    let Some(leader) = leaders.iter().find(is_match) else {
-        return Err(format!("group {group} not found"));
-    };
-    if !is_exhausted(&leader) {
-        let name = leader.name_any();
-        return Err(format!(
-            "the restart budget of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
-        ));
-    }
-    Ok(vec![leader])
-}
-
-fn group_index(leader: &Pod) -> &str {
-    leader
-        .labels()
-        .get(label::GROUP_INDEX)
-        .map_or("", String::as_str)
-}
-
-/// Builds the patch. The UID makes it fail on a replacement pod with the same name.
-fn recovery_patch(leader: &Pod) -> Value {
-    json!({"metadata": {"uid": leader.metadata.uid, "annotations": {annotation::RECOVER: "true"}}})
-}
-
-/// Runs the command.
+/// Requests the recovery of the named group, or of all exhausted groups.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
     let Arguments { name, group } = arguments;
     let cluster = connection.connect().await?;
@@ -112,6 +72,45 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
         ))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Selects the leader pods to annotate.
+///
+/// # Errors
+/// Fails if `group` does not exist or has not exhausted its restart budget.
+pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
+    let is_exhausted = |leader: &&Pod| {
+        leader
+            .annotations()
+            .get(annotation::RESTART_BUDGET_EXHAUSTED)
+            .is_some_and(|value| value == "true")
+    };
+    let Some(group) = group else {
+        return Ok(leaders.iter().filter(is_exhausted).collect());
+    };
+    let is_match = |leader: &&Pod| objects::is_in_group(leader, group);
+    let Some(leader) = leaders.iter().find(is_match) else {
+        return Err(format!("group {group} not found"));
+    };
+    if !is_exhausted(&leader) {
+        let name = leader.name_any();
+        return Err(format!(
+            "the restart budget of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
+        ));
+    }
+    Ok(vec![leader])
+}
+
+fn group_index(leader: &Pod) -> &str {
+    leader
+        .labels()
+        .get(label::GROUP_INDEX)
+        .map_or("", String::as_str)
+}
+
+/// Builds the patch. The UID makes it fail on a replacement pod with the same name.
+fn recovery_patch(leader: &Pod) -> Value {
+    json!({"metadata": {"uid": leader.metadata.uid, "annotations": {annotation::RECOVER: "true"}}})
 }
 
 #[cfg(test)]

@@ -99,14 +99,65 @@ If no rollout is in progress, sets it to replicas, so that the next change creat
     },
 }
 
+/// Runs a subcommand on each selected object.
+pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> Result<ExitCode> {
+    let cluster = &connection.connect().await?;
+    let lws_only = [Kind::LeaderWorkerSet];
+    match command {
+        Command::Status {
+            selection,
+            watch,
+            timeout,
+        } => {
+            let names = selection.resolve(cluster, &Kind::ALL).await?;
+            follow(cluster, &names, *watch, *timeout).await?;
+        }
+        Command::History(arguments) => history::run(cluster, arguments, colors).await?,
+        Command::Undo {
+            selection,
+            to_revision,
+        } => {
+            let plan =
+                async |name: &ObjectName| history::fetch(cluster, name).await?.undo(*to_revision);
+            update(cluster, selection, &Kind::ALL, "roll back", plan).await?;
+        }
+        Command::Restart { selection } => {
+            let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
+            update(cluster, selection, &Kind::ALL, "restart", plan).await?;
+        }
+        Command::Pause { selection } => {
+            let plan = async |name: &ObjectName| {
+                let object = get_pausable_lws(cluster, name).await?;
+                let leader_sts = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
+                let leader_sts = leader_sts.map(objects::with_warning);
+                plan_partition(&object, pause(&object, leader_sts.as_ref()), "paused")
+            };
+            update(cluster, selection, &lws_only, "pause", plan).await?;
+        }
+        Command::Resume {
+            selection,
+            partition,
+        } => {
+            let plan = async |name: &ObjectName| {
+                let object = get_pausable_lws(cluster, name).await?;
+                plan_partition(&object, resume(&object, *partition), "resumed")
+            };
+            update(cluster, selection, &lws_only, "resume", plan).await?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
 /// Parses a timeout. As in kubectl, zero needs no unit and means no limit.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let span = text.parse::<jiff::SignedDuration>().ok();
-    let span = span.and_then(|span| Duration::try_from(span).ok());
-    if text == "0" || span == Some(Duration::ZERO) {
+    if text == "0" {
         return Ok(Duration::MAX);
     }
-    span.ok_or_else(|| "expected a duration such as 90s or 10m".to_owned())
+    match text.parse::<jiff::SignedDuration>().map(Duration::try_from) {
+        Ok(Ok(Duration::ZERO)) => Ok(Duration::MAX),
+        Ok(Ok(timeout)) => Ok(timeout),
+        Ok(Err(_)) | Err(_) => Err("expected a duration such as 90s or 10m".to_owned()),
+    }
 }
 
 /// The state of a rollout, with the message to print.
@@ -125,18 +176,25 @@ fn failed_or_stale(
     observed_generation: i64,
 ) -> Option<Progress> {
     let name = object.name_any();
-    let message = |kind| {
-        let condition = find_true(conditions, kind)?;
-        let is_current = condition.observed_generation == object.meta().generation;
-        is_current.then(|| format!("{name}: {}", condition.message))
-    };
-    // The controller retries a failed creation, so only the Stalled condition is an error.
-    let create_failure = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
-    let stale = (observed_generation < object.meta().generation.unwrap_or_default())
-        .then(|| format!("Waiting for the controller to observe the update of {name}"));
-    message(STALLED)
-        .map(Progress::Stalled)
-        .or(create_failure.or(stale).map(Progress::Waiting))
+    let generation = object.meta().generation;
+    // A condition of an earlier generation may be about a spec that has been fixed since.
+    let current =
+        |kind| find_true(conditions, kind).filter(|found| found.observed_generation == generation);
+    if let Some(stalled) = current(STALLED) {
+        return Some(Progress::Stalled(format!("{name}: {}", stalled.message)));
+    }
+    // The controller retries a failed creation, so it is a reason to wait and not an error.
+    if let Some(failure) = current(REPLICA_FAILURE)
+        && !is_true(conditions, "Available")
+    {
+        return Some(Progress::Waiting(format!("{name}: {}", failure.message)));
+    }
+    if observed_generation < generation.unwrap_or_default() {
+        return Some(Progress::Waiting(format!(
+            "Waiting for the controller to observe the update of {name}"
+        )));
+    }
+    None
 }
 
 /// Returns the index below which groups are not updated.
@@ -213,8 +271,11 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
         .map(|role| describe_role(object, role))
         .collect();
     let is_complete = entries.iter().all(|role| {
-        [role.replicas, role.ready_replicas, role.updated_replicas].map(Some)
-            == [role.desired_replicas; 3]
+        role.desired_replicas.is_some_and(|desired| {
+            role.replicas == desired
+                && role.ready_replicas == desired
+                && role.updated_replicas == desired
+        })
     });
     let roles = roles.join("; ");
     if is_complete && is_true(&status.conditions, "Available") {
@@ -236,8 +297,8 @@ fn describe_role(ds: &DisaggregatedSet, role: &ReplicaStatus) -> String {
         role.desired_replicas
             .map_or_else(|| "?".to_owned(), |count| count.to_string()),
     );
-    let mut specs = ds.spec.roles.iter();
-    let spec = specs.find(|spec| role.name.split('/').next() == Some(&spec.name));
+    let role_name = role.name.split('/').next().unwrap_or_default();
+    let spec = ds.spec.roles.iter().find(|spec| spec.name == role_name);
     if let Some(1..) = spec.and_then(|spec| ds.spec.min_ready_seconds_for(spec)) {
         text += &format!(", {} available", role.available_replicas.min(limit));
     }
@@ -253,6 +314,11 @@ fn is_true(conditions: &[Condition], kind: &str) -> bool {
 }
 
 /// Returns the partition that pauses the rollout, or the reason why it cannot be paused.
+///
+/// The controller lowers the partition of the leader StatefulSet as a rollout advances, but never
+/// below the one in the spec. Copying it to the spec therefore holds the rollout where it is: with
+/// 5 groups of which 3 and 4 are updated, the result is 3. Without a rollout, the result is
+/// `replicas`, which holds the next one at its start.
 pub fn pause(object: &LeaderWorkerSet, leader_sts: Option<&StatefulSet>) -> Result<i32, String> {
     let name = object.name_any();
     if object.spec.group_identity() == GroupIdentity::Hash {
@@ -368,55 +434,6 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
 fn template_restart_patch(now: Timestamp) -> Value {
     let time = format!("{now:.0}");
     json!({"metadata": {"annotations": {RESTARTED_AT: time}}})
-}
-
-/// Runs a command.
-pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> Result<ExitCode> {
-    let cluster = &connection.connect().await?;
-    let lws_only = [Kind::LeaderWorkerSet];
-    match command {
-        Command::Status {
-            selection,
-            watch,
-            timeout,
-        } => {
-            let names = selection.resolve(cluster, &Kind::ALL).await?;
-            follow(cluster, &names, *watch, *timeout).await?;
-        }
-        Command::History(arguments) => history::run(cluster, arguments, colors).await?,
-        Command::Undo {
-            selection,
-            to_revision,
-        } => {
-            let plan =
-                async |name: &ObjectName| history::fetch(cluster, name).await?.undo(*to_revision);
-            update(cluster, selection, &Kind::ALL, "roll back", plan).await?;
-        }
-        Command::Restart { selection } => {
-            let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
-            update(cluster, selection, &Kind::ALL, "restart", plan).await?;
-        }
-        Command::Pause { selection } => {
-            let plan = async |name: &ObjectName| {
-                let object = get_pausable_lws(cluster, name).await?;
-                let leader_sts = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
-                let leader_sts = leader_sts.map(objects::with_warning);
-                plan_partition(&object, pause(&object, leader_sts.as_ref()), "paused")
-            };
-            update(cluster, selection, &lws_only, "pause", plan).await?;
-        }
-        Command::Resume {
-            selection,
-            partition,
-        } => {
-            let plan = async |name: &ObjectName| {
-                let object = get_pausable_lws(cluster, name).await?;
-                plan_partition(&object, resume(&object, *partition), "resumed")
-            };
-            update(cluster, selection, &lws_only, "resume", plan).await?;
-        }
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Reads a LeaderWorkerSet. Fails if a DisaggregatedSet manages its rollout.

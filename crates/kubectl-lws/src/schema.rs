@@ -82,12 +82,15 @@ pub fn defaulted(kind: Kind, object: &Value) -> Result<Value> {
 }
 
 fn apply_defaults(schema: &Value, value: &mut Value) {
-    for item in value.as_array_mut().into_iter().flatten() {
-        apply_defaults(&schema["items"], item);
+    if let Value::Array(items) = value {
+        for item in items {
+            apply_defaults(&schema["items"], item);
+        }
     }
     let Value::Object(fields) = value else {
         return;
     };
+    // A null counts as absent and gets the default. An unknown field is kept, to be reported.
     fields.retain(|name, field| !field.is_null() || field_schema(schema, name).is_none());
     for (name, property) in non_null_fields(&schema["properties"]) {
         if let Some(default) = property.get("default") {
@@ -136,7 +139,9 @@ impl Validator {
                 for (index, entry) in entries.iter().enumerate() {
                     let path = format!("{path}[{index}]");
                     self.check_value(&path, &schema["items"], entry);
-                    if let Some(key) = list_key(schema, entry).and_then(|key| keys.replace(key)) {
+                    if let Some(key) = list_key(schema, entry)
+                        && !keys.insert(key.clone())
+                    {
                         self.errors
                             .push(FieldError::new(path, Duplicate, "").with_value(key));
                     }
@@ -241,8 +246,10 @@ fn field_or_null<'a>(value: &'a Value, name: &str) -> &'a Value {
 
 /// Returns the fields that are not null.
 fn non_null_fields(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let fields = value.as_object().into_iter().flat_map(Map::iter);
-    fields
+    value
+        .as_object()
+        .into_iter()
+        .flat_map(Map::iter)
         .filter(|(_, value)| !value.is_null())
         .map(|(name, value)| (name.as_str(), value))
 }
@@ -288,10 +295,7 @@ fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
     match value {
         Value::Array(items) => size(items.len(), "minItems", "maxItems", "items"),
         Value::String(text) => size(text.chars().count(), "minLength", "maxLength", "characters")
-            .or_else(|| {
-                let pattern = Regex::new(schema["pattern"].as_str()?).ok()?;
-                (!pattern.is_match(text)).then(|| format!("match '{pattern}'"))
-            }),
+            .or_else(|| unmet_pattern(schema, text)),
         _ => match (value.as_i64()?, bound("minimum"), bound("maximum")) {
             (number, Some(min), _) if number < min => {
                 Some(format!("be greater than or equal to {min}"))
@@ -305,6 +309,14 @@ fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
             _ => None,
         },
     }
+}
+
+fn unmet_pattern(schema: &Value, text: &str) -> Option<String> {
+    let pattern = Regex::new(schema["pattern"].as_str()?).ok()?;
+    if pattern.is_match(text) {
+        return None;
+    }
+    Some(format!("match '{pattern}'"))
 }
 
 fn openapi_type(value: &Value) -> &'static str {

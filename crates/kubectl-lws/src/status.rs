@@ -51,7 +51,7 @@ pub struct Arguments {
     output: Format,
 }
 
-/// Runs the command.
+/// Prints the status once or, with `--watch`, again whenever its text changes.
 pub async fn run(
     connection: &Connection,
     arguments: &Arguments,

@@ -82,65 +82,7 @@ pub struct ValidationResult {
     pub warnings: Vec<String>,
 }
 
-/// Validates a manifest as a create, or as an update of `old`.
-///
-/// # Errors
-/// Fails if the embedded CRDs cannot be loaded.
-pub fn validate(
-    manifest: &Manifest,
-    old: Option<&Value>,
-    assumed: AssumedConfig,
-) -> Result<ValidationResult> {
-    let capabilities = assumed.capabilities();
-    let object = schema::defaulted(manifest.kind, &with_defaults(manifest))?;
-    let old = old
-        .map(|old| schema::defaulted(manifest.kind, old))
-        .transpose()?;
-    let old = old.as_ref();
-    let errors = match manifest.kind {
-        Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &capabilities),
-        Kind::DisaggregatedSet => {
-            admission::disaggregatedset::validate(&object, old, &capabilities)
-        }
-    };
-    let metadata = admission::lws::validate_metadata(&object);
-    let webhook_errors = [&errors, &metadata]
-        .into_iter()
-        .find(|list| !list.is_empty());
-    // CEL rules come last, because most of them repeat a webhook check that has a better message.
-    let denial = match schema::structural_errors(manifest.kind, &object)?
-        .or(webhook_errors.map(ToString::to_string))
-    {
-        None => schema::violated_rules(manifest.kind, &object, old)?,
-        denial => denial,
-    };
-    Ok(ValidationResult {
-        kind: manifest.kind,
-        name: manifest.name().to_owned(),
-        denial,
-        warnings: errors.warnings().to_vec(),
-    })
-}
-
-/// Applies the webhook's defaults, and sets a missing namespace as kubectl would.
-pub fn with_defaults(manifest: &Manifest) -> Value {
-    let mut object = manifest.object.clone();
-    let metadata = object
-        .pointer_mut("/metadata")
-        .and_then(Value::as_object_mut);
-    if let Some(metadata) = metadata {
-        metadata
-            .entry("namespace")
-            .or_insert_with(|| "default".into());
-    }
-    match manifest.kind {
-        Kind::LeaderWorkerSet => admission::lws::default(&mut object),
-        Kind::DisaggregatedSet => {}
-    }
-    object
-}
-
-/// Runs the command.
+/// Prints the result for each manifest. The exit code is 1 if any of them is invalid.
 pub fn run(arguments: &Arguments) -> Result<ExitCode> {
     let manifests = manifest::read(&arguments.filename)?;
     let results = manifests
@@ -153,6 +95,61 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode> {
     output::print(&text)?;
     let is_denied = results.iter().any(|result| result.denial.is_some());
     Ok(output::exit_code(is_denied))
+}
+
+/// Validates a manifest as a create, or as an update of `old`.
+///
+/// # Errors
+/// Fails if the embedded CRDs cannot be loaded.
+pub fn validate(
+    manifest: &Manifest,
+    old: Option<&Value>,
+    assumed: AssumedConfig,
+) -> Result<ValidationResult> {
+    let capabilities = assumed.capabilities();
+    let object = schema::defaulted(manifest.kind, &with_defaults(manifest))?;
+    let defaulted_old = old
+        .map(|old| schema::defaulted(manifest.kind, old))
+        .transpose()?;
+    let old = defaulted_old.as_ref();
+    let errors = match manifest.kind {
+        Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &capabilities),
+        Kind::DisaggregatedSet => {
+            admission::disaggregatedset::validate(&object, old, &capabilities)
+        }
+    };
+    let metadata = admission::lws::validate_metadata(&object);
+    let denial = if let Some(message) = schema::structural_errors(manifest.kind, &object)? {
+        Some(message)
+    } else if !errors.is_empty() {
+        Some(errors.to_string())
+    } else if !metadata.is_empty() {
+        Some(metadata.to_string())
+    } else {
+        // CEL rules come last, because most repeat a webhook check that has a better message.
+        schema::violated_rules(manifest.kind, &object, old)?
+    };
+    Ok(ValidationResult {
+        kind: manifest.kind,
+        name: manifest.name().to_owned(),
+        denial,
+        warnings: errors.warnings().to_vec(),
+    })
+}
+
+/// Applies the webhook's defaults, and sets a missing namespace as kubectl would.
+pub fn with_defaults(manifest: &Manifest) -> Value {
+    let mut object = manifest.object.clone();
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+        metadata
+            .entry("namespace")
+            .or_insert_with(|| "default".into());
+    }
+    match manifest.kind {
+        Kind::LeaderWorkerSet => admission::lws::default(&mut object),
+        Kind::DisaggregatedSet => {}
+    }
+    object
 }
 
 /// Formats a result as human-readable text.

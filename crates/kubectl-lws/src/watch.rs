@@ -32,15 +32,20 @@ pub fn objects<K>(api: Api<K>, config: watcher::Config, description: String) -> 
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let events = watcher(api, config).default_backoff();
-    let changes = events.filter_map(move |event| {
-        ready(match event {
-            Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => None,
-            Ok(_) => Some(Ok(())),
-            Err(error) => check_error(&error, &description).err().map(Err),
+    watcher(api, config)
+        .default_backoff()
+        .filter_map(move |event| {
+            ready(match event {
+                // A list counts as one change, when it is complete.
+                Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => None,
+                Ok(_) => Some(Ok(())),
+                Err(error) => match check_error(&error, &description) {
+                    Ok(()) => None,
+                    Err(permanent) => Some(Err(permanent)),
+                },
+            })
         })
-    });
-    changes.boxed()
+        .boxed()
 }
 
 /// Watches a LeaderWorkerSet or DisaggregatedSet and its pods.
@@ -48,8 +53,8 @@ pub fn object_and_pods(cluster: &Cluster, name: &ObjectName) -> Changes {
     let by_name = watcher::Config::default().fields(&format!("metadata.name={}", name.name));
     let by_label = watcher::Config::default().labels(&name.selector());
     let object = objects(cluster.dynamic_api(name.kind), by_name, name.to_string());
-    let pods = cluster.api::<PartialObjectMeta<Pod>>();
-    let pods = objects(pods, by_label, format!("the pods of {name}"));
+    let pod_api = cluster.api::<PartialObjectMeta<Pod>>();
+    let pods = objects(pod_api, by_label, format!("the pods of {name}"));
     stream::select(object, pods).boxed()
 }
 
@@ -78,7 +83,9 @@ pub async fn on_change(
 fn is_transient(error: &anyhow::Error) -> bool {
     match error.downcast_ref() {
         Some(kube::Error::Api(status)) => status.code == 429 || status.code >= 500,
-        other => other.is_some(),
+        // The API server was not reached, or its response was cut off.
+        Some(_) => true,
+        None => false,
     }
 }
 

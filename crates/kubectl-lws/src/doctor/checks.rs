@@ -100,8 +100,9 @@ impl Check {
 /// Runs all checks.
 pub fn checks(installation: &Installation) -> Vec<Check> {
     let mut checks = vec![version(installation)];
-    let crds = CRDS.iter().zip(&installation.crds);
-    checks.extend(crds.map(|(name, lookup)| crd(name, lookup)));
+    for (name, lookup) in CRDS.iter().zip(&installation.crds) {
+        checks.push(crd(name, lookup));
+    }
     checks.extend(webhooks(installation));
     checks.push(check_dry_run("LWS webhook", &installation.lws_dry_run));
     checks.push(check_dry_run("pod webhook", &installation.pod_dry_run));
@@ -147,12 +148,20 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
         }
         Ok(Some(crd)) => crd,
     };
-    let conditions = crd.status.iter().flat_map(|status| &status.conditions);
+    let conditions = crd
+        .status
+        .as_ref()
+        .and_then(|status| status.conditions.as_deref());
     let is_established = conditions
-        .flatten()
+        .unwrap_or_default()
+        .iter()
         .any(|condition| condition.type_ == "Established" && condition.status == "True");
-    let mut versions = crd.spec.versions.iter();
-    if is_established && versions.any(|version| version.name == "v1" && version.served) {
+    let serves_v1 = crd
+        .spec
+        .versions
+        .iter()
+        .any(|version| version.name == "v1" && version.served);
+    if is_established && serves_v1 {
         return Check::good(area, name);
     }
     Check::broken(area, format!("{name} does not serve v1"))
@@ -162,16 +171,23 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
 fn webhooks(installation: &Installation) -> Vec<Check> {
     let mutating = installation.mutating.as_ref().map(|found| {
         let hooks = found.as_ref()?.webhooks.iter().flatten();
-        let hooks = hooks.map(|hook| (hook.name.as_str(), &hook.client_config));
-        Some(Vec::from_iter(hooks))
+        Some(
+            hooks
+                .map(|hook| (hook.name.as_str(), &hook.client_config))
+                .collect::<Hooks<'_>>(),
+        )
     });
     let validating = installation.validating.as_ref().map(|found| {
         let hooks = found.as_ref()?.webhooks.iter().flatten();
-        let hooks = hooks.map(|hook| (hook.name.as_str(), &hook.client_config));
-        Some(Vec::from_iter(hooks))
+        Some(
+            hooks
+                .map(|hook| (hook.name.as_str(), &hook.client_config))
+                .collect::<Hooks<'_>>(),
+        )
     });
-    let found = WEBHOOKS.iter().zip([mutating, validating]);
-    found
+    WEBHOOKS
+        .iter()
+        .zip([mutating, validating])
         .map(|((name, hooks), found)| webhook_configuration(name, hooks, found, installation.now))
         .collect()
 }

@@ -48,7 +48,7 @@ pub fn uses_volcano(map: &ConfigMap) -> bool {
 }
 
 fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {
-    let file = map.data.iter().flat_map(|data| data.values()).next();
+    let file = map.data.as_ref().and_then(|data| data.values().next());
     serde_saphyr::from_str(file.map_or("", String::as_str))
 }
 
@@ -69,8 +69,11 @@ fn is_feature_gate_enabled(configuration: &Value) -> bool {
 
 /// Checks that all `kinds` of the group version `api` are among `served_kinds`.
 fn check_api((api, kinds): (&str, &[&str]), served_kinds: &[String], advice: &str) -> Check {
-    let is_missing = |kind: &&&str| !served_kinds.iter().any(|served| served == **kind);
-    let missing: Vec<&str> = kinds.iter().filter(is_missing).copied().collect();
+    let missing: Vec<&str> = kinds
+        .iter()
+        .copied()
+        .filter(|kind| !served_kinds.iter().any(|served| served == kind))
+        .collect();
     if missing.is_empty() {
         return Check::good(AREA, format!("enabled, using {api}"));
     }

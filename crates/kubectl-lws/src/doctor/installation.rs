@@ -185,17 +185,21 @@ async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
 
 /// Returns whether the pod has the `LWS_LEADER_ADDRESS` variable, which the webhook injects.
 fn has_leader_address(pod: &Pod) -> bool {
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let mut variables = containers.flat_map(|container| container.env.iter().flatten());
-    variables.any(|variable| variable.name == env::LEADER_ADDRESS)
+    let Some(spec) = &pod.spec else {
+        return false;
+    };
+    spec.containers
+        .iter()
+        .flat_map(|container| container.env.iter().flatten())
+        .any(|variable| variable.name == env::LEADER_ADDRESS)
 }
 
 /// Returns the kinds that the API server serves in the group version `api`.
 async fn served_kinds(client: &Client, api: &str) -> Vec<String> {
-    let served = client.list_api_group_resources(api).await;
-    served
-        .map(|list| list.resources.into_iter().map(|kind| kind.kind).collect())
-        .unwrap_or_default()
+    match client.list_api_group_resources(api).await {
+        Ok(list) => list.resources.into_iter().map(|kind| kind.kind).collect(),
+        Err(_) => Vec::new(),
+    }
 }
 
 /// Checks each required permission of the manager's ServiceAccount with a SubjectAccessReview.

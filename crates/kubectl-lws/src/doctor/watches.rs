@@ -45,11 +45,13 @@ fn evaluate(mut events: Vec<Event>, now: Timestamp) -> Vec<Check> {
     if latest.is_empty() {
         return vec![Check::good(AREA, "no manager reports a failing watch")];
     }
-    let checks = latest.into_iter().map(|((manager, _), event)| {
-        let message = event.message.unwrap_or_default();
-        Check::broken(AREA, format!("{manager}: {message}")).advise(ADVICE)
-    });
-    checks.collect()
+    latest
+        .into_iter()
+        .map(|((manager, _), event)| {
+            let message = event.message.unwrap_or_default();
+            Check::broken(AREA, format!("{manager}: {message}")).advise(ADVICE)
+        })
+        .collect()
 }
 
 #[cfg(test)]

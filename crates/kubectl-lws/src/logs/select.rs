@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, bail, ensure};
-use k8s_openapi::api::core::v1::{ContainerState, Pod};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod};
 use kube::ResourceExt;
 use lws_api::names::label;
 
@@ -60,10 +60,8 @@ impl Filter {
                 .map(|key| pod.labels().get(key).map(|value| (value.len(), value)))
         });
         let names: BTreeSet<&str> = pods.iter().flat_map(|pod| containers(pod)).collect();
-        if let Some(name) = self
-            .container
-            .as_deref()
-            .filter(|name| !names.contains(name))
+        if let Some(name) = self.container.as_deref()
+            && !names.contains(name)
         {
             bail!(
                 "container {name} not found; choose from {}",
@@ -73,8 +71,11 @@ impl Filter {
         let mut sources = Vec::new();
         for pod in pods {
             let chosen = self.container.as_deref().or_else(|| default_container(pod));
-            let names = containers(pod).filter(|name| self.all_containers || Some(*name) == chosen);
-            sources.extend(names.filter_map(|name| self.source(pod, name)));
+            for name in containers(pod) {
+                if self.all_containers || Some(name) == chosen {
+                    sources.extend(self.source(pod, name));
+                }
+            }
         }
         ensure!(
             !sources.is_empty(),
@@ -85,19 +86,19 @@ impl Filter {
 
     /// Returns `None` if the previous instance is requested and there is none.
     fn source(&self, pod: &Pod, container: &str) -> Option<Source> {
-        let lists = pod
-            .status
-            .iter()
-            .flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
-        let status = lists
-            .flatten()
-            .flatten()
-            .find(|status| status.name == container);
+        let status = container_status(pod, container);
         let has_run =
             |state: &ContainerState| state.running.is_some() || state.terminated.is_some();
-        let has_current = status.is_some_and(|status| status.state.iter().any(has_run));
-        let has_previous = status.is_some_and(|status| status.last_state.iter().any(has_run));
-        (has_previous || !self.previous).then(|| Source {
+        let has_current = status
+            .and_then(|status| status.state.as_ref())
+            .is_some_and(has_run);
+        let has_previous = status
+            .and_then(|status| status.last_state.as_ref())
+            .is_some_and(has_run);
+        if self.previous && !has_previous {
+            return None;
+        }
+        Some(Source {
             pod: pod.name_any(),
             container: container.to_owned(),
             // During CrashLoopBackOff, the kubelet serves the log of the last instance.
@@ -108,16 +109,27 @@ impl Filter {
     }
 }
 
-fn containers(pod: &Pod) -> impl Iterator<Item = &str> {
-    let all = pod.spec.iter().flat_map(|spec| {
-        spec.init_containers
-            .iter()
-            .flatten()
-            .chain(&spec.containers)
-    });
-    all.map(|container| container.name.as_str())
+fn container_status<'a>(pod: &'a Pod, container: &str) -> Option<&'a ContainerStatus> {
+    let status = pod.status.as_ref()?;
+    let init = status.init_container_statuses.iter().flatten();
+    init.chain(status.container_statuses.iter().flatten())
+        .find(|status| status.name == container)
 }
 
+/// Returns the names of the init containers, followed by those of the other containers.
+fn containers(pod: &Pod) -> impl Iterator<Item = &str> {
+    pod.spec
+        .iter()
+        .flat_map(|spec| {
+            spec.init_containers
+                .iter()
+                .flatten()
+                .chain(&spec.containers)
+        })
+        .map(|container| container.name.as_str())
+}
+
+/// Returns the container that kubectl would choose: the annotated one if it exists, or the first.
 fn default_container(pod: &Pod) -> Option<&str> {
     let annotated = pod.annotations().get(DEFAULT_CONTAINER).map(String::as_str);
     let first = pod.spec.as_ref()?.containers.first()?.name.as_str();

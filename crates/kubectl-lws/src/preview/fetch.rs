@@ -45,7 +45,7 @@ pub enum Running {
     Nothing,
     /// The observed groups of a LeaderWorkerSet, combined with its new spec.
     Groups(Box<Snapshot>),
-    /// The LeaderWorkerSets in all slices (independent copies of the roles) of a DisaggregatedSet.
+    /// The LeaderWorkerSets in all slices of a DisaggregatedSet.
     Slices {
         children: Children,
         /// The replicas in each DisaggregatedSetRoleScaler, by the role or sub-role that it scales.
@@ -131,10 +131,12 @@ fn uses_server_side_apply(old: &ObjectMeta) -> bool {
 /// Builds the merge patch of client-side apply: the manifest, plus a null for each field that was
 /// removed since the last apply.
 fn client_side_patch(manifest: &Manifest, old: &ObjectMeta) -> Value {
-    let annotations = old.annotations.as_ref();
-    let last = annotations.and_then(|annotations| annotations.get(LAST_APPLIED));
-    let last = last.and_then(|text| serde_json::from_str(text).ok());
-    let mut last: Value = last.unwrap_or_default();
+    let mut last: Value = old
+        .annotations
+        .as_ref()
+        .and_then(|annotations| annotations.get(LAST_APPLIED))
+        .and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default();
     let mut new = manifest.object.clone();
     // kubectl adds a namespace and annotations to every manifest, so neither counts as removed.
     if let Some(metadata) = last.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -150,8 +152,10 @@ fn null_removed_fields(new: &Value, last: &Value) -> Value {
     let (Value::Object(fields), Value::Object(last)) = (new, last) else {
         return new.clone();
     };
-    let dropped = last.keys().filter(|name| !fields.contains_key(*name));
-    let dropped = dropped.map(|name| (name.clone(), Value::Null));
+    let dropped = last
+        .keys()
+        .filter(|name| !fields.contains_key(*name))
+        .map(|name| (name.clone(), Value::Null));
     let kept = fields.iter().map(|(name, value)| {
         let last = last.get(name).unwrap_or(&Value::Null);
         (name.clone(), null_removed_fields(value, last))
@@ -187,26 +191,29 @@ async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
     let name = ds.name.as_deref().unwrap_or_default();
     let uid = ds.uid.as_deref().unwrap_or_default();
     let selector = format!("{}={name}", ds_label::NAME);
-    let found = cluster.list::<LeaderWorkerSet>(&selector).await?;
-    let found: Vec<Arc<Lws>> = found
+    let labeled: Vec<Arc<Lws>> = cluster
+        .list::<LeaderWorkerSet>(&selector)
+        .await?
         .into_iter()
         .map(|object| Arc::new(object.into()))
         .collect();
-    let children = Children::owned_by(&Uid::from(uid), found.iter());
-    let found = cluster
+    let children = Children::owned_by(&Uid::from(uid), labeled.iter());
+    let mut scalers = BTreeMap::new();
+    for scaler in cluster
         .list::<DisaggregatedSetRoleScaler>(&selector)
-        .await?;
-    let scalers = found.into_iter().map(|scaler| {
+        .await?
+    {
         let scaler = RoleScaler::from(scaler);
         let (role, sub_role) = scaler.target();
-        let sub_role = (!sub_role.is_empty()).then(|| sub_role.into());
+        let sub_role = if sub_role.is_empty() {
+            None
+        } else {
+            Some(sub_role.into())
+        };
         let role = role.into();
-        (LeafKey { role, sub_role }, scaler.replicas)
-    });
-    Ok(Running::Slices {
-        children,
-        scalers: scalers.collect(),
-    })
+        scalers.insert(LeafKey { role, sub_role }, scaler.replicas);
+    }
+    Ok(Running::Slices { children, scalers })
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Formats previews as human-readable text.
-//!
-//! A *slice* is an independent copy of all roles of a DisaggregatedSet. [`super::report`] defines
-//! the other terms.
+
+use std::iter::zip;
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
 use crate::output::{Cell, Colors, Style, Table};
@@ -36,14 +35,21 @@ fn render_report(report: &Report, colors: Colors) -> String {
     if let Some(error) = &report.preview_error {
         text.push_str(&format!("Cannot preview: {error}\n"));
     }
-    let desired = report.groups.as_ref().map(|groups| groups.desired);
-    let desired = desired.or_else(|| Some(report.hash_groups.as_ref()?.desired));
+    let desired = match (&report.groups, &report.hash_groups) {
+        (Some(groups), _) => Some(groups.desired),
+        (None, Some(groups)) => Some(groups.desired),
+        (None, None) => None,
+    };
     match (&report.against, desired) {
         (Against::Nothing, Some(1)) => text.push_str("1 group is created.\n"),
         (Against::Nothing, Some(count)) => text.push_str(&format!("{count} groups are created.\n")),
         _ => {
-            text.extend(report.groups.as_ref().map(|found| groups(found, colors)));
-            text.extend(report.hash_groups.as_ref().map(hash_groups));
+            if let Some(preview) = &report.groups {
+                text.push_str(&groups(preview, colors));
+            }
+            if let Some(preview) = &report.hash_groups {
+                text.push_str(&hash_groups(preview));
+            }
         }
     }
     for preview in &report.slices {
@@ -146,8 +152,7 @@ fn numbers<T: ToString>(list: &[T]) -> String {
 fn slice(slice: &Slice, colors: Colors) -> String {
     let heading = format!("Slice {}", slice.slice);
     let counts = |counts: &[u64]| {
-        let pairs = slice.roles.iter().zip(counts);
-        let pairs: Vec<String> = pairs
+        let pairs: Vec<String> = zip(&slice.roles, counts)
             .map(|(role, count)| format!("{role} {count}"))
             .collect();
         pairs.join(", ")
@@ -165,21 +170,16 @@ fn slice(slice: &Slice, colors: Colors) -> String {
         "unchanged" => return format!("{heading} is unchanged\n"),
         _ => {}
     }
-    let columns = slice
-        .roles
-        .iter()
-        .map(|role| format!("{} OLD+NEW (SERVING)", role.to_uppercase()));
-    let columns: Vec<String> = ["STEP".to_owned(), "KIND".to_owned()]
-        .into_iter()
-        .chain(columns)
-        .collect();
+    let mut columns = vec!["STEP".to_owned(), "KIND".to_owned()];
+    for role in &slice.roles {
+        columns.push(format!("{} OLD+NEW (SERVING)", role.to_uppercase()));
+    }
     let mut table = Table::new(&columns.iter().map(String::as_str).collect::<Vec<_>>());
     for (position, step) in slice.steps.iter().enumerate() {
         let mut row: Vec<Cell> = vec![(position + 1).to_string().into(), step.kind.into()];
-        let counts = step.old.iter().zip(&step.new).zip(&step.serving);
-        row.extend(
-            counts.map(|((old, new), serving)| Cell::from(format!("{old}+{new} ({serving})"))),
-        );
+        for ((old, new), serving) in zip(&step.old, &step.new).zip(&step.serving) {
+            row.push(format!("{old}+{new} ({serving})").into());
+        }
         table.row(row);
     }
     format!(
@@ -195,20 +195,20 @@ fn slice(slice: &Slice, colors: Colors) -> String {
 /// Lists the minimum number of serving groups of each role. A role that is added or removed, as in
 /// a rename, gets no number, because its minimum of 0 would look like an outage.
 fn minimum_serving(slice: &Slice) -> String {
-    let minimums = slice.roles.iter().zip(&slice.lowest_serving).enumerate();
-    let parts = minimums.map(|(index, (role, minimum))| {
-        match (slice.from.get(index).copied(), slice.to.get(index).copied()) {
+    let mut parts = Vec::new();
+    for (index, (role, minimum)) in zip(&slice.roles, &slice.lowest_serving).enumerate() {
+        let (from, to) = (slice.from.get(index).copied(), slice.to.get(index).copied());
+        parts.push(match (from, to) {
             (Some(0), Some(1..)) => format!("{role} n/a (scales from 0)"),
             (Some(1..), Some(0)) => format!("{role} n/a (scales to 0)"),
             _ => format!("{role} {minimum}"),
-        }
-    });
-    parts.collect::<Vec<_>>().join(", ")
+        });
+    }
+    parts.join(", ")
 }
 
 fn min_ready_seconds_line(slice: &Slice) -> String {
-    let waits = slice.roles.iter().zip(&slice.min_ready_seconds);
-    let waits: Vec<String> = waits
+    let waits: Vec<String> = zip(&slice.roles, &slice.min_ready_seconds)
         .map(|(role, seconds)| format!("{role} {seconds}s"))
         .collect();
     if waits.is_empty() {

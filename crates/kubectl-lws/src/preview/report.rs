@@ -1,9 +1,4 @@
 //! Builds previews with the controller's planners. These types define the JSON and YAML output.
-//!
-//! Ordinal and Hash are the values of `spec.groupIdentity`: leaders belong to a StatefulSet or to a
-//! Deployment. A slice is an independent copy of all roles of a DisaggregatedSet. A request needs
-//! every role, so a ready group is *serving* only while all roles have a ready group of the same
-//! revision.
 
 use std::collections::BTreeMap;
 
@@ -132,7 +127,10 @@ pub struct HashGroups {
     pub max_groups: u32,
 }
 
-/// The preview of one slice of a DisaggregatedSet.
+/// The preview of one slice of a DisaggregatedSet, which is an independent copy of all roles.
+///
+/// A request needs every role, so a ready group is *serving* only while all roles have a ready
+/// group of the same revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Slice {
@@ -267,53 +265,61 @@ impl Report {
             if self.kind == Kind::LeaderWorkerSet {
                 return Ok([(String::new(), lws(object.clone())?.spec)].into());
             }
-            let roles = ds(object.clone())?.spec.roles.into_iter();
-            Ok(roles
+            Ok(ds(object.clone())?
+                .spec
+                .roles
+                .into_iter()
                 .filter_map(|role| Some((role.name, role.spec?)))
                 .collect())
         };
         let (old, new) = (specs(old).unwrap_or_default(), specs(new)?);
-        let mut pairs = new
+        let changes_gate = new
             .iter()
-            .filter_map(|(role, new)| Some((old.get(role)?, new)));
-        if pairs.any(|(old, new)| old.adds_leader_gate() != new.adds_leader_gate()) {
+            .filter_map(|(role, new)| Some((old.get(role)?, new)))
+            .any(|(old, new)| old.adds_leader_gate() != new.adds_leader_gate());
+        if changes_gate {
             self.warnings.push(READINESS_GATE_WARNING.to_owned());
         }
         Ok(())
     }
 
     fn preview_groups(&mut self, object: &Lws, before: &Before<'_>) {
-        let result = match object.spec.group_identity() {
-            GroupIdentity::Ordinal => {
-                Groups::preview(object, before).map(|groups| self.groups = Some(groups))
-            }
-            GroupIdentity::Hash => {
-                HashGroups::preview(object, before).map(|groups| self.hash_groups = Some(groups))
-            }
-        };
-        if let Err(error) = result {
+        if let Err(error) = self.try_preview_groups(object, before) {
             self.preview_error = Some(error.to_string());
         }
-        if self.groups.iter().any(|groups| !groups.replaced.is_empty())
-            || self.hash_groups.iter().any(|groups| groups.replaced > 0)
-        {
-            self.min_ready_seconds = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0);
-            self.progress_deadline_seconds = object.spec.progress_deadline_seconds;
+    }
+
+    fn try_preview_groups(
+        &mut self,
+        object: &Lws,
+        before: &Before<'_>,
+    ) -> Result<(), PreviewError> {
+        let spec = &object.spec;
+        let (replaces_groups, ready, lowest_ready) = match spec.group_identity() {
+            GroupIdentity::Ordinal => {
+                let groups = self.groups.insert(Groups::preview(object, before)?);
+                (
+                    !groups.replaced.is_empty(),
+                    groups.ready,
+                    groups.lowest_ready,
+                )
+            }
+            GroupIdentity::Hash => {
+                let groups = self
+                    .hash_groups
+                    .insert(HashGroups::preview(object, before)?);
+                (groups.replaced > 0, groups.ready, groups.lowest_ready)
+            }
+        };
+        if replaces_groups {
+            self.min_ready_seconds = spec.min_ready_seconds.filter(|seconds| *seconds > 0);
+            self.progress_deadline_seconds = spec.progress_deadline_seconds;
         }
-        let ordinal = self
-            .groups
-            .iter()
-            .map(|groups| (groups.ready, groups.lowest_ready));
-        let hash = self
-            .hash_groups
-            .iter()
-            .map(|groups| (groups.ready, groups.lowest_ready));
-        let has_gap = ordinal
-            .chain(hash)
-            .any(|(now, lowest)| now > 0 && lowest == 0);
-        if has_gap && object.spec.replicas() > 0 {
+        // A set that is down already, or is scaled to 0 on purpose, has no gap to warn of.
+        if lowest_ready == 0 && ready > 0 && spec.replicas() > 0 {
             self.warnings.push(OUTAGE_WARNING.to_owned());
         }
+        Ok(())
     }
 
     fn preview_slices(

@@ -1,7 +1,4 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
-//!
-//! Each slice, an independent copy of all roles, is rolled out separately. It serves requests only
-//! while one of its revisions has a ready group of every role.
 
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
@@ -32,6 +29,7 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
 /// Describes the outage, if some step leaves no revision with a ready group of every role.
 fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     let is_zero = |counts: &[u64]| counts.iter().all(|count| *count == 0);
+    // A slice that is scaled to 0 is meant to stop serving.
     if is_zero(&rollout.steps.last()?.target) {
         return None;
     }
@@ -41,11 +39,12 @@ fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
         None if rollout.outage_roles.is_empty() => return None,
         None => "may serve nothing".to_owned(),
     };
-    let roles = rollout
+    let roles: Vec<String> = rollout
         .outage_roles
         .iter()
-        .filter_map(|index| preview.roles.get(*index));
-    let roles: Vec<String> = roles.map(ToString::to_string).collect();
+        .filter_map(|index| preview.roles.get(*index))
+        .map(ToString::to_string)
+        .collect();
     let roles = if roles.is_empty() {
         "each role".to_owned()
     } else {

@@ -52,11 +52,10 @@ pub async fn check(
 
 fn is_caused_by_template(code: u16, message: &str) -> bool {
     // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the manifest.
-    let lacks_dependency =
-        code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass"));
-    matches!(code, 400 | 403 | 422)
-        && lws_core::plan::outcome::is_template_error(message)
-        && !lacks_dependency
+    if code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass")) {
+        return false;
+    }
+    matches!(code, 400 | 403 | 422) && lws_core::plan::outcome::is_template_error(message)
 }
 
 /// Returns a LeaderWorkerSet itself, or the one that a DisaggregatedSet creates for each role.

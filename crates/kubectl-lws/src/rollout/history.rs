@@ -111,11 +111,13 @@ impl History {
     }
 
     fn find(&self, number: i64) -> Result<&Entry> {
-        let found = self.entries.iter().rfind(|entry| entry.revision == number);
-        found.ok_or_else(|| {
-            let known: Vec<_> = self.entries.iter().map(|entry| entry.revision).collect();
-            anyhow!("revision {number} not found; the available revisions are {known:?}")
-        })
+        if let Some(entry) = self.entries.iter().rfind(|entry| entry.revision == number) {
+            return Ok(entry);
+        }
+        let known: Vec<_> = self.entries.iter().map(|entry| entry.revision).collect();
+        Err(anyhow!(
+            "revision {number} not found; the available revisions are {known:?}"
+        ))
     }
 
     /// Returns the templates of a revision, or those of the spec, with sorted keys.
@@ -169,8 +171,7 @@ impl History {
             return Ok("No differences.\n".to_owned());
         }
         let to = to.map_or("current".to_owned(), |number| format!("revision {number}"));
-        let diff = TextDiff::from_lines(&old, &new);
-        let diff = diff
+        let diff = TextDiff::from_lines(&old, &new)
             .unified_diff()
             .header(&format!("revision {from}"), &to)
             .to_string();
@@ -198,7 +199,10 @@ fn enclosing_key<'a>(yaml: &'a str, header: &str) -> Option<&'a str> {
         .zip(yaml.lines())
         .filter(|(_, line)| !line.is_empty() && !line.starts_with(' '))
         .last()?;
-    (number < start).then_some(key)
+    if number == start {
+        return None;
+    }
+    Some(key)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use cel::{Context, Env, Program};
 use lws_core::model::{FieldError, FieldErrorType};
 use serde_json::Value;
 
-use super::{child_path, entries, field_or_null, field_schema, non_null_fields};
+use super::{child_path, entries, field_or_null, field_schema, list_key, non_null_fields};
 
 static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
 /// Compiled rules by their source. Parsing takes much longer than evaluating.
@@ -42,9 +42,7 @@ pub(super) fn check(
         }
     }
     for (index, item) in entries(value).enumerate() {
-        let key = super::list_key(schema, item);
-        let mut old_items = old.into_iter().flat_map(entries);
-        let old = old_items.find(|old| key.is_some() && super::list_key(schema, old) == key);
+        let old = old.and_then(|old| old_item(schema, old, item));
         check(
             &format!("{path}[{index}]"),
             field_or_null(schema, "items"),
@@ -54,6 +52,13 @@ pub(super) fn check(
         )?;
     }
     Ok(())
+}
+
+/// Finds the earlier version of `item`. Only the items of a list with unique keys have one, because
+/// positions can shift.
+fn old_item<'a>(list_schema: &Value, old_list: &'a Value, item: &Value) -> Option<&'a Value> {
+    let key = list_key(list_schema, item)?;
+    entries(old_list).find(|old| list_key(list_schema, old).as_ref() == Some(&key))
 }
 
 fn is_satisfied(rule: &Value, value: &Value, old: Option<&Value>) -> Result<bool> {

@@ -19,8 +19,10 @@ use crate::objects;
 
 /// Reads a LeaderWorkerSet and its related objects.
 pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
-    let found = cluster.api::<LeaderWorkerSet>().get(&name.name).await;
-    let found = found
+    let found = cluster
+        .api::<LeaderWorkerSet>()
+        .get(&name.name)
+        .await
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
     fetch_snapshot(cluster, found, &list_related(cluster).await?).await
@@ -28,8 +30,10 @@ pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
 
 /// Reads a DisaggregatedSet and its LeaderWorkerSets.
 pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
-    let found = cluster.api::<DisaggregatedSet>().get(&name.name).await;
-    let found = found
+    let found = cluster
+        .api::<DisaggregatedSet>()
+        .get(&name.name)
+        .await
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
     let children = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;

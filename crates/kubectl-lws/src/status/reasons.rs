@@ -2,9 +2,6 @@
 //!
 //! Each object reports only its direct cause. For example, a group reports that its workers wait
 //! for the leader, and the leader pod reports why it is unschedulable.
-//!
-//! The *leader workload* creates the leader pods. It is a StatefulSet with
-//! `groupIdentity: Ordinal` and a Deployment with `groupIdentity: Hash`.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
@@ -35,8 +32,9 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
-    let node_lost = find_true(snapshot.conditions(), NODE_LOST);
-    reasons.extend(node_lost.map(|condition| condition.message.clone()));
+    if let Some(condition) = find_true(snapshot.conditions(), NODE_LOST) {
+        reasons.push(condition.message.clone());
+    }
     let workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => snapshot
             .stateful_set(&name)
@@ -51,27 +49,38 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             reasons.push(name_conflict(kind, meta))
         }
         Some((_, meta)) if has_missing_leaders(snapshot) => {
-            reasons.extend(create_failures(snapshot, meta))
+            reasons.extend(create_failure(snapshot, meta))
         }
         Some(_) => {}
         None => reasons.push(no_workload(snapshot)),
     }
-    let mut conditions = snapshot.conditions().iter();
-    let deadline = conditions.find(|condition| condition.reason == DEADLINE_EXCEEDED);
-    reasons.extend(deadline.map(|condition| condition.message.clone()));
-    if snapshot.lws.spec.subdomain_policy() == SubdomainPolicy::Shared {
-        let service = snapshot
-            .services
-            .iter()
-            .find(|service| service.metadata.name.as_ref() == Some(&name));
-        let conflicting = service.filter(|service| {
-            !is_controlled_by(&service.metadata, &snapshot.lws.metadata)
-                && !is_reusable(snapshot, service)
-        });
-        reasons.extend(conflicting.map(|service| name_conflict("Service", &service.metadata)));
+    if let Some(condition) = snapshot
+        .conditions()
+        .iter()
+        .find(|condition| condition.reason == DEADLINE_EXCEEDED)
+    {
+        reasons.push(condition.message.clone());
     }
+    reasons.extend(service_conflict(snapshot));
     reasons.extend(ignored_disruption_policy(snapshot.conditions()));
     reasons
+}
+
+/// Explains that another Service has the name that the shared headless Service needs.
+fn service_conflict(snapshot: &Snapshot) -> Option<String> {
+    if snapshot.lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
+        return None;
+    }
+    let name = snapshot.lws.name_any();
+    let service = snapshot
+        .services
+        .iter()
+        .find(|service| service.metadata.name.as_ref() == Some(&name))?;
+    if is_controlled_by(&service.metadata, &snapshot.lws.metadata) || is_reusable(snapshot, service)
+    {
+        return None;
+    }
+    Some(name_conflict("Service", &service.metadata))
 }
 
 /// Explains why `disruptionPolicy` is not enforced as specified.
@@ -79,14 +88,18 @@ pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
     let condition = conditions
         .iter()
         .find(|condition| condition.type_ == DISRUPTION_PROTECTED)?;
-    (condition.reason != BUDGET_MANAGED).then(|| condition.message.clone())
+    if condition.reason == BUDGET_MANAGED {
+        return None;
+    }
+    Some(condition.message.clone())
 }
 
 /// Explains why the StatefulSet or Deployment of the leaders is missing. The controller creates the
 /// gang scheduling objects first, so their failure takes precedence.
 fn no_workload(snapshot: &Snapshot) -> String {
-    let mut conditions = snapshot.conditions().iter();
-    let scheduling = conditions
+    let scheduling = snapshot
+        .conditions()
+        .iter()
         .find(|condition| condition.type_ == WORKLOAD_SCHEDULING && condition.status == "False");
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     if let Some(condition) = scheduling {
@@ -130,30 +143,27 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
     }
     if pods.len() < size {
-        reasons.extend(missing_workers(snapshot, leader));
+        reasons.push(missing_workers(snapshot, leader));
     }
     reasons
 }
 
-fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Vec<String> {
+/// Explains why a group has fewer pods than its size.
+fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> String {
     let name = leader.name_any();
     if leader.metadata.deletion_timestamp.is_some() {
-        return vec!["the leader is terminating; the group will be recreated".to_owned()];
+        return "the leader is terminating; the group will be recreated".to_owned();
     }
     match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
-            let failures = create_failures(snapshot, &workers.metadata);
-            if failures.is_empty() {
-                vec!["workers are being created".to_owned()]
-            } else {
-                failures
-            }
+            create_failure(snapshot, &workers.metadata)
+                .unwrap_or_else(|| "workers are being created".to_owned())
         }
         Some(workers) if belongs_to_previous_leader(&workers.metadata, &name) => {
-            vec!["the previous group's workers are still terminating".to_owned()]
+            "the previous group's workers are still terminating".to_owned()
         }
-        Some(workers) => vec![name_conflict("StatefulSet", &workers.metadata)],
-        None => vec![no_worker_sts(snapshot, leader)],
+        Some(workers) => name_conflict("StatefulSet", &workers.metadata),
+        None => no_worker_sts(snapshot, leader),
     }
 }
 
@@ -173,9 +183,12 @@ fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSe
 }
 
 fn belongs_to_previous_leader(meta: &ObjectMeta, leader: &str) -> bool {
-    let mut owners = meta.owner_references.iter().flatten();
     meta.deletion_timestamp.is_some()
-        || owners.any(|owner| owner.kind == "Pod" && owner.name == leader)
+        || meta
+            .owner_references
+            .iter()
+            .flatten()
+            .any(|owner| owner.kind == "Pod" && owner.name == leader)
 }
 
 /// Explains why the controller has not created the worker StatefulSet.
@@ -206,29 +219,32 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
 
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
 fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
+    let spec = &snapshot.lws.spec;
+    if spec.startup_policy() != StartupPolicy::LeaderReady {
+        return false;
+    }
     // A readiness gate can keep the leader unready until its workers are ready. The controller
     // then waits only for the leader's containers.
-    let is_leader_ready = if has_group_ready_gate(leader)
-        || snapshot.lws.spec.group_identity() == GroupIdentity::Hash
-    {
-        leader.status.as_ref().is_some_and(are_containers_ready)
-    } else {
-        is_ready(leader)
-    };
-    snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_leader_ready
+    if has_group_ready_gate(leader) || spec.group_identity() == GroupIdentity::Hash {
+        return !leader.status.as_ref().is_some_and(are_containers_ready);
+    }
+    !is_ready(leader)
 }
 
 /// Returns whether a readiness gate keeps the pod unready until its whole group is ready.
 fn has_group_ready_gate(pod: &Pod) -> bool {
-    let mut gates = pod
+    let gates = pod
         .spec
+        .as_ref()
+        .and_then(|spec| spec.readiness_gates.as_deref());
+    gates
+        .unwrap_or_default()
         .iter()
-        .flat_map(|spec| &spec.readiness_gates)
-        .flatten();
-    gates.any(|gate| gate.condition_type == GROUP_READY)
+        .any(|gate| gate.condition_type == GROUP_READY)
 }
 
-/// Explains why a pod is not ready.
+/// Explains why a pod is not ready. The checks follow the stages of its startup, so that the
+/// earliest stage that failed is reported, and not its consequences.
 pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let status = pod.status.clone().unwrap_or_default();
     if pod.metadata.deletion_timestamp.is_some() {
@@ -239,7 +255,7 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
         .or_else(|| first_container_problem(&status))
         .or_else(|| node_problem(snapshot, pod))
         .or_else(|| unready(pod, &status))
-        .or_else(|| not_started(snapshot, pod))
+        .or_else(|| Some(not_started(snapshot, pod)))
 }
 
 fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
@@ -342,23 +358,35 @@ fn last_termination(container: &ContainerStatus) -> String {
 fn node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let name = node_name(pod)?;
     let Some(node) = snapshot.node(name) else {
-        return (!snapshot.nodes.is_empty()).then(|| format!("node {name} no longer exists"));
+        // An empty list means that the user cannot list nodes.
+        if snapshot.nodes.is_empty() {
+            return None;
+        }
+        return Some(format!("node {name} no longer exists"));
     };
-    let conditions = node.status.as_ref()?.conditions.iter().flatten();
+    let conditions = node.status.as_ref()?.conditions.as_ref()?;
     let ready = conditions
-        .into_iter()
+        .iter()
         .find(|condition| condition.type_ == "Ready")?;
-    (ready.status != "True").then(|| format!("node {name} is not ready"))
+    if ready.status == "True" {
+        return None;
+    }
+    Some(format!("node {name} is not ready"))
 }
 
 fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
     if status.phase.as_deref() == Some("Failed") {
-        let message = [status.reason.as_deref(), status.message.as_deref()];
-        let message: Vec<&str> = message.into_iter().flatten().collect();
-        return Some(format!("failed: {}", message.join(": ")));
+        let details: Vec<&str> = [status.reason.as_deref(), status.message.as_deref()]
+            .into_iter()
+            .flatten()
+            .collect();
+        return Some(format!("failed: {}", details.join(": ")));
     }
-    let is_group_unready = condition(status, GROUP_READY)
-        .map_or(has_group_ready_gate(pod), |found| found.status != "True");
+    let is_group_unready = match condition(status, GROUP_READY) {
+        Some(group_ready) => group_ready.status != "True",
+        // A readiness gate without its condition counts as false.
+        None => has_group_ready_gate(pod),
+    };
     if is_group_unready && are_containers_ready(status) {
         let others = if is_leader(pod) {
             "workers"
@@ -379,23 +407,28 @@ fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
         .state
         .as_ref()
         .is_some_and(|state| state.running.is_some());
-    is_running.then(|| format!("container {} is running but not ready", unready.name))
+    if !is_running {
+        return None;
+    }
+    Some(format!(
+        "container {} is running but not ready",
+        unready.name
+    ))
 }
 
-fn not_started(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    let messages = warnings(&snapshot.events, &pod.metadata);
-    let details = messages
-        .iter()
-        .next_back()
-        .map(|(reason, message)| format!("{reason}: {message}"));
-    details.or_else(|| Some("containers are being created".to_owned()))
+fn not_started(snapshot: &Snapshot, pod: &Pod) -> String {
+    match warnings(&snapshot.events, &pod.metadata).last_key_value() {
+        Some((reason, message)) => format!("{reason}: {message}"),
+        None => "containers are being created".to_owned(),
+    }
 }
 
 /// Returns the latest `FailedCreate` message of a workload.
-fn create_failures(snapshot: &Snapshot, workload: &ObjectMeta) -> Vec<String> {
-    let messages = warnings(&snapshot.events, workload);
-    let message = messages.get("FailedCreate").copied();
-    message.map(describe_create_failure).into_iter().collect()
+fn create_failure(snapshot: &Snapshot, workload: &ObjectMeta) -> Option<String> {
+    warnings(&snapshot.events, workload)
+        .get("FailedCreate")
+        .copied()
+        .map(describe_create_failure)
 }
 
 fn describe_create_failure(message: &str) -> String {
@@ -411,11 +444,10 @@ fn describe_create_failure(message: &str) -> String {
 
 fn name_conflict(kind: &str, meta: &ObjectMeta) -> String {
     let name = meta.name.as_deref().unwrap_or_default();
-    let mut owners = meta.owner_references.iter().flatten();
-    let owner = owners.find(|owner| owner.controller == Some(true));
-    let ownership = owner.map_or_else(
-        || "has no controller".to_owned(),
-        |owner| format!("belongs to {} {}", owner.kind, owner.name),
-    );
+    let owners = meta.owner_references.as_deref().unwrap_or_default();
+    let ownership = match owners.iter().find(|owner| owner.controller == Some(true)) {
+        Some(owner) => format!("belongs to {} {}", owner.kind, owner.name),
+        None => "has no controller".to_owned(),
+    };
     format!("{kind} {name} already exists and {ownership}; delete it or rename the LeaderWorkerSet")
 }

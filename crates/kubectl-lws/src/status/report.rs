@@ -132,6 +132,12 @@ pub struct Member {
 
 pub fn summary(object: &LeaderWorkerSet) -> Summary {
     let status = object.status.clone().unwrap_or_default();
+    // Without `minReadySeconds`, the number would only repeat that of the ready groups.
+    let available = if object.spec.min_ready_seconds.is_some() {
+        Some(status.available_replicas)
+    } else {
+        None
+    };
     let true_conditions = status
         .conditions
         .into_iter()
@@ -142,10 +148,7 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
         identity: format!("{:?}", object.spec.group_identity()),
         desired: object.spec.replicas(),
         ready: status.ready_replicas,
-        available: object
-            .spec
-            .min_ready_seconds
-            .map(|_| status.available_replicas),
+        available,
         updated: status.updated_replicas,
         conditions: true_conditions.map(|condition| condition.type_).collect(),
     }
@@ -154,11 +157,11 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
 /// Builds the tree of groups and pods.
 pub fn report(snapshot: &Snapshot) -> Report {
     let leader_sts = snapshot.leader_sts();
-    let revision = match snapshot.lws.spec.group_identity() {
+    let leader_workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => leader_sts.map(|sts| &sts.metadata),
         GroupIdentity::Hash => snapshot.deployment.as_ref().map(|found| &found.metadata),
     };
-    let revision = revision
+    let revision = leader_workload
         .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
     let counts = RestartCounts::parse(annotation_value(
@@ -166,8 +169,8 @@ pub fn report(snapshot: &Snapshot) -> Report {
         annotation::GROUP_RESTART_COUNTS,
     ))
     .unwrap_or_default();
-    let (groups, omitted) = pods_by_group(snapshot);
-    let groups = groups
+    let (pods, omitted) = pods_by_group(snapshot);
+    let groups = pods
         .into_iter()
         .map(|((_, index), pods)| group(snapshot, &index, pods, revision, &counts))
         .collect();
@@ -180,13 +183,11 @@ pub fn report(snapshot: &Snapshot) -> Report {
         }),
         reasons: reasons::lws(snapshot),
         groups,
-        omitted_groups: (omitted > 0).then_some(omitted),
-        recent_failures: snapshot
-            .lws
-            .status
-            .iter()
-            .flat_map(|status| status.recent_failures.clone())
-            .collect(),
+        omitted_groups: if omitted > 0 { Some(omitted) } else { None },
+        recent_failures: match &snapshot.lws.status {
+            Some(status) => status.recent_failures.clone(),
+            None => Vec::new(),
+        },
     }
 }
 
@@ -234,8 +235,7 @@ pub fn annotation_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
 }
 
 pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
-    let mut owners = meta.owner_references.iter().flatten();
-    owners.any(|reference| {
+    meta.owner_references.iter().flatten().any(|reference| {
         reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()
     })
 }
@@ -250,14 +250,17 @@ pub fn is_leader(pod: &Pod) -> bool {
 
 /// Returns whether the pod is ready and not terminating.
 pub fn is_ready(pod: &Pod) -> bool {
+    if pod.metadata.deletion_timestamp.is_some() {
+        return false;
+    }
     let conditions = pod
         .status
+        .as_ref()
+        .and_then(|status| status.conditions.as_deref());
+    conditions
+        .unwrap_or_default()
         .iter()
-        .flat_map(|status| status.conditions.iter().flatten());
-    pod.metadata.deletion_timestamp.is_none()
-        && conditions
-            .into_iter()
-            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Pods by their `group-index` label. The key starts with its numeric value to sort the groups.
@@ -274,12 +277,16 @@ fn pods_by_group(snapshot: &Snapshot) -> (PodsByGroup<'_>, usize) {
             groups.entry(key).or_default().push(pod);
         }
     }
+    // A Hash group has no key until its leader exists, so a missing one cannot be listed.
     if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
         return (groups, 0);
     }
-    let desired = snapshot.leader_sts().and_then(|sts| sts.spec.replicas);
-    let desired =
-        usize::try_from(desired.unwrap_or(snapshot.lws.spec.replicas())).unwrap_or_default();
+    // The replicas of the leader StatefulSet include surge groups.
+    let replicas = snapshot
+        .leader_sts()
+        .and_then(|sts| sts.spec.replicas)
+        .unwrap_or(snapshot.lws.spec.replicas());
+    let desired = usize::try_from(replicas).unwrap_or_default();
     let empty: Vec<_> = (0..desired)
         .map(|index| (index, index.to_string()))
         .filter(|key| !groups.contains_key(key))
@@ -303,8 +310,10 @@ fn group(
         .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
     let spec = &snapshot.lws.spec.leader_worker_template;
-    let size = meta.and_then(|meta| annotation_value(meta, annotation::SIZE).parse().ok());
-    let size = size.unwrap_or_else(|| usize::try_from(spec.size()).unwrap_or_default());
+    // A group of an old revision may have another size than the spec.
+    let size = meta
+        .and_then(|meta| annotation_value(meta, annotation::SIZE).parse().ok())
+        .unwrap_or_else(|| usize::try_from(spec.size()).unwrap_or_default());
     let restarts = counts.get(revision, index);
     pods.sort_by_key(|pod| {
         label_value(&pod.metadata, label::WORKER_INDEX)
@@ -340,11 +349,12 @@ fn group(
 fn backoff(snapshot: &Snapshot, leader: &Pod, restarts: i32) -> Option<u64> {
     let template = &snapshot.lws.spec.leader_worker_template;
     let backoff = template.restart_backoff.as_ref()?;
-    let is_waiting =
-        !annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty();
+    if annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
+        return None;
+    }
     let created = leader.creation_timestamp().map(|time| time.0);
     let left = remaining_backoff(backoff, restarts, created, snapshot.now)?;
-    is_waiting.then_some(left.as_secs().max(1))
+    Some(left.as_secs().max(1))
 }
 
 fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
@@ -381,11 +391,11 @@ fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
 
 /// Returns the latest warning message for each event reason of an object.
 pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str, &'a str> {
-    let related = events_for(events, about).into_iter();
-    let warnings = related.filter(|event| event.type_.as_deref() == Some("Warning"));
-    let pairs =
-        warnings.filter_map(|event| Some((event.reason.as_deref()?, event.message.as_deref()?)));
-    pairs.collect()
+    events_for(events, about)
+        .into_iter()
+        .filter(|event| event.type_.as_deref() == Some("Warning"))
+        .filter_map(|event| Some((event.reason.as_deref()?, event.message.as_deref()?)))
+        .collect()
 }
 
 /// Returns the events of an object, oldest first.

@@ -1,11 +1,13 @@
 //! Builds and formats the status report of a DisaggregatedSet.
 
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
+use super::reasons::ignored_disruption_policy;
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style};
@@ -22,7 +24,7 @@ pub struct DsReport {
     pub name: String,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
-    /// Group counts of each role and sub-role (a labeled pool of groups within a role).
+    /// Group counts of each role and sub-role.
     pub roles: Vec<ReplicaStatus>,
     /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,47 +36,37 @@ pub struct DsReport {
 impl DsReport {
     pub fn new(object: &DisaggregatedSet, events: &[Event], sets: &[Snapshot]) -> Self {
         let status = object.status.clone().unwrap_or_default();
-        let true_conditions = status
+        let conditions = status
             .conditions
             .iter()
-            .filter(|found| found.status == "True");
-        let conditions: Vec<String> = true_conditions
+            .filter(|condition| condition.status == "True")
             .map(|condition| condition.type_.clone())
             .collect();
-        let is_available = conditions.iter().any(|kind| kind == "Available");
-        let last_event = events_for(events, &object.metadata).pop();
-        let last_event = last_event.filter(|event| {
-            event.type_.as_deref() == Some("Warning")
-                || event.reason.as_deref() == Some(DRAIN_BLOCKED)
-        });
-        let failure = [STALLED, REPLICA_FAILURE]
-            .into_iter()
-            .find_map(|kind| find_true(&status.conditions, kind));
         Self {
             namespace: object.namespace().unwrap_or_default(),
             name: object.name_any(),
             conditions,
             roles: status.entries(),
-            reason: failure
-                .map(|condition| condition.message.clone())
-                .or_else(|| last_event.filter(|_| !is_available)?.message.clone())
-                .or_else(|| super::reasons::ignored_disruption_policy(&status.conditions)),
+            reason: reason(object, &status.conditions, events),
             sets: sets.iter().map(report).collect(),
         }
     }
 
     /// Formats the report as human-readable text.
     pub fn render(&self, wide: bool, colors: Colors) -> String {
-        let roles = self.roles.iter().map(|role| {
-            format!(
-                "{} {} of {} ready",
-                role.name,
-                role.ready_replicas,
-                role.desired_replicas
-                    .map_or_else(|| "?".to_owned(), |count| count.to_string())
-            )
-        });
-        let roles: Vec<String> = roles.collect();
+        let roles: Vec<String> = self
+            .roles
+            .iter()
+            .map(|role| {
+                format!(
+                    "{} {} of {} ready",
+                    role.name,
+                    role.ready_replicas,
+                    role.desired_replicas
+                        .map_or_else(|| "?".to_owned(), |count| count.to_string())
+                )
+            })
+            .collect();
         let mut text = format!(
             "DisaggregatedSet {}/{}: {}",
             self.namespace,
@@ -95,4 +87,25 @@ impl DsReport {
         }
         text
     }
+}
+
+/// Explains why a DisaggregatedSet is failing or waiting, with the most serious cause first.
+fn reason(object: &DisaggregatedSet, conditions: &[Condition], events: &[Event]) -> Option<String> {
+    if let Some(failure) = find_true(conditions, STALLED).or(find_true(conditions, REPLICA_FAILURE))
+    {
+        return Some(failure.message.clone());
+    }
+    // Events outlive their cause, so only the latest counts, and only until the set is available.
+    if find_true(conditions, "Available").is_none()
+        && let Some(event) = events_for(events, &object.metadata).pop()
+        && explains_delay(event)
+        && let Some(message) = &event.message
+    {
+        return Some(message.clone());
+    }
+    ignored_disruption_policy(conditions)
+}
+
+fn explains_delay(event: &Event) -> bool {
+    event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some(DRAIN_BLOCKED)
 }

@@ -50,8 +50,8 @@ fn to_model<K, T: From<K>>(objects: Vec<K>) -> Vec<Arc<T>> {
 }
 
 fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> History {
-    let entries = lws_history::entries(lws, revisions, leaders);
-    let entries = entries.iter().map(|entry| Entry {
+    let stored = lws_history::entries(lws, revisions, leaders);
+    let entries = stored.iter().map(|entry| Entry {
         revision: entry.revision.number,
         hash: entry.revision.key().to_owned(),
         is_current: entry.is_current,
@@ -70,18 +70,18 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
 /// Returns the fields that a revision stores, without the strategic merge `$patch` directives.
 fn templates(spec: &LeaderWorkerSetSpec) -> Value {
     let mut data = revision_data(spec);
-    let spec = data.get_mut("spec").and_then(Value::as_object_mut);
-    let fields = spec.into_iter().flat_map(|spec| spec.values_mut());
-    for field in fields.filter_map(Value::as_object_mut) {
-        field.remove("$patch");
+    if let Some(Value::Object(spec)) = data.get_mut("spec") {
+        for field in spec.values_mut().filter_map(Value::as_object_mut) {
+            field.remove("$patch");
+        }
     }
     data
 }
 
 fn from_ds(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> History {
-    let entries = ds_history::list(ds, children, revisions);
-    let current = entries.iter().find(|entry| entry.is_current);
-    let entries = entries.iter().map(|entry| Entry {
+    let stored = ds_history::list(ds, children, revisions);
+    let current = stored.iter().find(|entry| entry.is_current);
+    let entries = stored.iter().map(|entry| Entry {
         revision: entry.number,
         hash: entry.revision.clone(),
         is_current: entry.is_current,
