@@ -40,7 +40,7 @@ use self::index::Index;
 pub use self::nodes::LostNodes;
 use self::pods::Pods;
 pub(crate) use self::pods::leader_name;
-pub use self::pods::{Group, TOMBSTONE_TTL, Tombstone};
+pub use self::pods::{CachedGroup, TOMBSTONE_TTL, Tombstone};
 use self::scheduling::Gangs;
 pub use self::scheduling::PodGroups;
 pub use self::triggers::Triggers;
@@ -223,7 +223,7 @@ impl Cache {
     }
 
     /// Returns the group whose leader pod has this key, if any of its pods or tombstones exist.
-    pub fn group(&self, leader: &ObjectKey) -> Option<&Group> {
+    pub fn group(&self, leader: &ObjectKey) -> Option<&CachedGroup> {
         self.pods.groups.get(leader)
     }
 

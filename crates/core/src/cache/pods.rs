@@ -32,14 +32,14 @@ pub struct Tombstone {
 
 /// The cached members of one group. Its key is that of its leader pod, which need not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Group {
+pub struct CachedGroup {
     has_leader: bool,
     workers: KeySet,
     /// The latest tombstone for each pod name.
     tombstones: BTreeMap<ObjectKey, Tombstone>,
 }
 
-impl Group {
+impl CachedGroup {
     /// Iterates over the worker pods, ordered by name.
     pub fn workers<'a>(&'a self, cache: &'a Cache) -> impl Iterator<Item = &'a Arc<Pod>> {
         self.workers.iter().filter_map(|key| cache.pod(key))
@@ -94,7 +94,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct Pods {
     pub(super) objects: Objects<Pod>,
-    pub(super) groups: BTreeMap<ObjectKey, Group>,
+    pub(super) groups: BTreeMap<ObjectKey, CachedGroup>,
     /// Leader pods by LeaderWorkerSet.
     pub(super) leaders: Index<ObjectKey>,
     /// Pods by LeaderWorkerSet and `group-index` label.
@@ -257,7 +257,7 @@ impl Pods {
     }
 
     fn drop_if_empty(&mut self, key: &ObjectKey) {
-        if self.groups.get(key).is_some_and(Group::is_empty) {
+        if self.groups.get(key).is_some_and(CachedGroup::is_empty) {
             self.groups.remove(key);
         }
     }

@@ -36,7 +36,7 @@ pub struct HashPreview {
 impl HashPreview {
     /// Previews the creation of a LeaderWorkerSet.
     pub fn for_new_lws(limits: RolloutLimits) -> Self {
-        Self::new(limits, false, Groups::default(), None)
+        Self::new(limits, false, HashGroupCounts::default(), None)
     }
 
     /// Previews a change from `old` to `new`, assuming that all groups are ready.
@@ -47,7 +47,7 @@ impl HashPreview {
     ) -> Self {
         let template_changed = is_new_template(old, new);
         let groups = u32::try_from(old.replicas()).unwrap_or_default();
-        let groups = Groups {
+        let groups = HashGroupCounts {
             all: groups,
             ready: groups,
             updated: if template_changed { 0 } else { groups },
@@ -69,7 +69,8 @@ impl HashPreview {
         };
         let revision = current_revision(snapshot, Kind::Deployment, Some(workload));
         let leaders = snapshot.leaders.iter().map(|leader| &**leader);
-        let groups = Groups::from_leaders(leaders.filter(|leader| leader.is_hash()), &revision.key);
+        let groups =
+            HashGroupCounts::from_leaders(leaders.filter(|leader| leader.is_hash()), &revision.key);
         let baseline = baseline(snapshot, limits, &revision);
         Ok(Self::new(
             limits,
@@ -83,7 +84,7 @@ impl HashPreview {
     fn new(
         limits: RolloutLimits,
         template_changed: bool,
-        groups: Groups,
+        groups: HashGroupCounts,
         baseline: Option<u32>,
     ) -> Self {
         let desired = limits.desired_replicas;
@@ -110,13 +111,13 @@ impl HashPreview {
 
 /// Numbers of groups that are not terminating.
 #[derive(Clone, Copy, Debug, Default)]
-struct Groups {
+struct HashGroupCounts {
     all: u32,
     ready: u32,
     updated: u32,
 }
 
-impl Groups {
+impl HashGroupCounts {
     fn from_leaders<'a>(leaders: impl Iterator<Item = &'a Pod>, revision: &str) -> Self {
         let mut groups = Self::default();
         for leader in leaders.filter(|leader| !leader.meta.is_terminating()) {
@@ -210,7 +211,7 @@ mod tests {
         let mut terminating = pod("old", true);
         terminating.meta.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH);
         let leaders = [pod("old", true), pod(&key, false), terminating];
-        let groups = Groups::from_leaders(leaders.iter(), &key);
+        let groups = HashGroupCounts::from_leaders(leaders.iter(), &key);
         let preview = HashPreview::new(
             RolloutLimits::from_spec(&lws.spec).unwrap(),
             false,

@@ -22,7 +22,7 @@ use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// One group of a child.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Group {
+pub struct ChildGroup {
     /// The leader pod.
     pub leader: Arc<Pod>,
     /// The pods of the worker StatefulSet.
@@ -36,7 +36,7 @@ pub struct Group {
     pub will_remain: bool,
 }
 
-impl Group {
+impl ChildGroup {
     /// Lists the leader and the workers.
     pub fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
         std::iter::once(&self.leader).chain(&self.workers)
@@ -79,7 +79,7 @@ impl Group {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observation {
     /// The groups, by leader name.
-    pub groups: Vec<Group>,
+    pub groups: Vec<ChildGroup>,
     /// The leader StatefulSet or Deployment has observed the child's `spec.replicas`.
     pub is_observed: bool,
     /// The child's `spec.replicas`.
@@ -104,20 +104,21 @@ impl Observation {
     }
 
     /// Counts the [committed](Self::committed) groups that satisfy `predicate`.
-    pub fn committed_where(&self, predicate: impl Fn(&Group) -> bool) -> u32 {
+    pub fn committed_where(&self, predicate: impl Fn(&ChildGroup) -> bool) -> u32 {
         if !self.is_observed {
             return 0;
         }
-        let stays = |group: &&Group| group.is_ready && group.will_remain && predicate(group);
+        let stays = |group: &&ChildGroup| group.is_ready && group.will_remain && predicate(group);
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
     /// Counts the replicas that are missing, unready or terminating. Surge groups of a rollout
     /// within the child do not make up for them.
     pub fn unready(&self) -> u32 {
-        let is_desired = |group: &Group| group.ordinal.is_none_or(|index| index < self.replicas);
+        let is_desired =
+            |group: &ChildGroup| group.ordinal.is_none_or(|index| index < self.replicas);
         let is_terminating = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
-        let serves = |group: &&Group| {
+        let serves = |group: &&ChildGroup| {
             group.is_ready && is_desired(group) && !group.pods().any(is_terminating)
         };
         let serving = count(self.groups.iter().filter(serves));
@@ -177,7 +178,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             ..Observation::default()
         });
     };
-    let mut groups: Vec<Group> = cache
+    let mut groups: Vec<ChildGroup> = cache
         .leaders_of(child.key())
         .filter(|leader| workload.controls(leader))
         .map(|leader| group(leader, child, cache))
@@ -185,7 +186,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     workload.mark_leaving(&mut groups, replicas);
     let waiting = groups
         .iter()
-        .flat_map(Group::pods)
+        .flat_map(ChildGroup::pods)
         .filter_map(|pod| unschedulable_since(pod));
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
@@ -217,7 +218,7 @@ fn has_observed(sts: &StatefulSet) -> bool {
     sts.status.observed_generation >= sts.meta.generation
 }
 
-fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String> {
+fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGroup, String> {
     let size: u32 = leader
         .meta
         .annotation(annotation::SIZE)
@@ -250,7 +251,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
     let will_remain = all(&|pod| !pod.meta.is_terminating())
         && sts_satisfies(&|sts| !sts.meta.is_terminating() && has_observed(sts))
         && leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) != "true";
-    Ok(Group {
+    Ok(ChildGroup {
         leader: leader.clone(),
         workers,
         ordinal: ordinal(&key.name, &child.key().name),

@@ -12,7 +12,7 @@ use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 
 use super::children::Child;
-use super::readiness::Group;
+use super::readiness::ChildGroup;
 use super::snapshot::Snapshot;
 use crate::model::availability::until_next;
 use crate::status::progress::{ObservedRollout, time_left};
@@ -24,7 +24,7 @@ use crate::status::progress::{ObservedRollout, time_left};
 pub(super) fn is_soaking(
     snapshot: &Snapshot,
     child: &Child,
-    group: &Group,
+    group: &ChildGroup,
     now: Timestamp,
 ) -> bool {
     let role = snapshot.role(child.role());

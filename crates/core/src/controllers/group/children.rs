@@ -11,7 +11,7 @@ mod workers;
 
 use self::obstacle::Obstacle;
 pub(super) use self::workers::Workers;
-use super::context::Group;
+use super::context::GroupContext;
 use super::timers::Timers;
 use crate::plan::Step;
 use crate::plan::events::Event;
@@ -26,7 +26,7 @@ pub(super) struct Children {
 }
 
 /// Checks the prerequisites of the workers, and then the workers.
-pub(super) fn assess(group: &Group<'_>, timers: &mut Timers) -> Children {
+pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Children {
     let unprepared = |prerequisites, gang_warning, obstacle| Children {
         prerequisites,
         gang_warning,

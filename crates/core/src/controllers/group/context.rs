@@ -17,7 +17,7 @@ use crate::plan::ownership::ExpectedController;
 use crate::resources::group_size;
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
-pub(super) struct Group<'a> {
+pub(super) struct GroupContext<'a> {
     pub snapshot: &'a GroupSnapshot,
     pub leader: &'a Arc<Pod>,
     pub lws: &'a Arc<Lws>,
@@ -26,7 +26,7 @@ pub(super) struct Group<'a> {
     pub spec: Cow<'a, LeaderWorkerSetSpec>,
 }
 
-impl<'a> Group<'a> {
+impl<'a> GroupContext<'a> {
     /// Creates a group with the live spec.
     pub(super) fn new(
         snapshot: &'a GroupSnapshot,

@@ -8,7 +8,7 @@ use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::steps;
 use super::timers::Timers;
@@ -18,7 +18,10 @@ use crate::plan::{Reason, Step};
 
 /// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
 /// deadline expires.
-pub(super) fn exceeded<'a>(group: &Group<'a>, timers: &mut Timers) -> Option<PodFailure<'a>> {
+pub(super) fn exceeded<'a>(
+    group: &GroupContext<'a>,
+    timers: &mut Timers,
+) -> Option<PodFailure<'a>> {
     let policy = group.policy()?;
     if awaits_node(group, policy) {
         return None;
@@ -44,7 +47,7 @@ pub(super) fn exceeded<'a>(group: &Group<'a>, timers: &mut Timers) -> Option<Pod
 
 /// Returns whether the group has a lost node and either `nodeLost` handles it or most of the
 /// cluster's nodes are lost. The deadlines do not apply in either case.
-fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
+fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let is_handled = policy
         .node_lost
@@ -55,7 +58,7 @@ fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
 }
 
 /// Returns when the last pod was bound to a node, or `None` while a pod is missing or unscheduled.
-fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
+fn bound_at(group: &GroupContext<'_>) -> Option<Timestamp> {
     // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
     // deadline runs without waiting for them.
     let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
@@ -74,7 +77,7 @@ fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
 
 /// Returns the patch that annotates the leader once all pods are ready for the first time. From
 /// then on, the unready deadline applies instead of the startup deadline.
-pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
+pub(super) fn record_ready(group: &GroupContext<'_>) -> Option<Step> {
     let leader = group.leader;
     let is_due = group.policy()?.has_deadline()
         && !was_ready(leader)
@@ -97,7 +100,7 @@ fn was_ready(leader: &Pod) -> bool {
     leader.meta.annotation(annotation::GROUP_WAS_READY) == leader.meta.uid.as_str()
 }
 
-fn is_complete(group: &Group<'_>) -> bool {
+fn is_complete(group: &GroupContext<'_>) -> bool {
     let size = group.annotated_size(group.leader);
     u32::try_from(group.members().count()).is_ok_and(|members| members >= size)
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::names::label;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::worker_uids::WorkerRecord;
@@ -39,7 +39,7 @@ impl<'a> PodFailure<'a> {
         }
     }
 
-    fn deleted(group: &Group<'_>, pod: &'a Pod) -> Self {
+    fn deleted(group: &GroupContext<'_>, pod: &'a Pod) -> Self {
         Self {
             pod,
             kind: FailureKind::Deleted,
@@ -48,7 +48,7 @@ impl<'a> PodFailure<'a> {
         }
     }
 
-    fn restarted(group: &Group<'_>, pod: &'a Pod) -> Option<Self> {
+    fn restarted(group: &GroupContext<'_>, pod: &'a Pod) -> Option<Self> {
         if !pod.has_restarted() {
             return None;
         }
@@ -108,7 +108,7 @@ pub(super) struct Detection<'a> {
 
 /// Checks the leader, the workers by ordinal, the tombstones and the recorded worker UIDs, and
 /// selects one failure. Recreating the group resolves the other failures too.
-pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
+pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
     if !group.recreates_on_failure() {
         detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
@@ -151,7 +151,7 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
 }
 
 /// Returns a warning if an unschedulable member keeps a failed group from being recreated.
-pub(super) fn unschedulable_member(group: &Group<'_>) -> Option<Event> {
+pub(super) fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
     let pod = group.members().find(|pod| pod.is_unschedulable())?;
     let note = format!(
         "Group {} is not recreated until all its pods have started, and pod {} is unschedulable",
@@ -183,7 +183,7 @@ pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
 /// termination would recreate every replacement group.
-fn existing_pod_failures<'a>(group: &Group<'a>) -> Vec<PodFailure<'a>> {
+fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
     let workers = group
         .snapshot
         .workers
@@ -200,7 +200,10 @@ fn existing_pod_failures<'a>(group: &Group<'a>) -> Vec<PodFailure<'a>> {
 }
 
 /// Selects the failure to act on: the one with the most severe action, and of those the earliest.
-fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<PodFailure<'a>> {
+fn select<'a>(
+    group: &GroupContext<'a>,
+    mut failures: Vec<PodFailure<'a>>,
+) -> Option<PodFailure<'a>> {
     if failures.is_empty() {
         return None;
     }
@@ -223,7 +226,7 @@ fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<Po
         .min_by_key(|failed| (Reverse(failed.action), failed.time()))
 }
 
-fn belongs_to_group(group: &Group<'_>, tombstone: &Tombstone) -> bool {
+fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
     tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
         && group.snapshot.has_worker_name(&tombstone.pod)
         && was_worker_of(&group.leader.meta, tombstone)
@@ -235,7 +238,7 @@ fn has_failed(pod: &Pod) -> bool {
 
 /// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
 /// unless a pod of the same name has replaced it.
-fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
+fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
     let size = group.annotated_size(failed);
     let mut members: Vec<_> = group.members().collect();
     if members.iter().all(|pod| pod.key() != failed.key()) {

@@ -5,7 +5,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::json;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::recorded_failure::RecordedFailure;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
@@ -33,7 +33,7 @@ pub(super) enum Exhausted<'a> {
 
 /// Decides what an exhausted group needs, if anything. If the leader workload no longer owns the
 /// leader, the group can be released but is never deleted.
-pub(super) fn assess<'a>(group: &Group<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
+pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
     let release = |counts: Option<RestartCounts>| {
         let retained = retained_pods(snapshot);
@@ -80,7 +80,7 @@ pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed.
-pub(super) fn stop(group: &Group<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
+pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
     steps.extend(
@@ -126,7 +126,7 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
 
 /// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
 /// terminating pods.
-fn is_retainable(group: &Group<'_>, pod: &Pod) -> bool {
+fn is_retainable(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
         && !pod.meta.is_terminating()
         && !pod.meta.has_finalizer(BUDGET_FINALIZER)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::NodeLostPolicy;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
 use super::timers::Timers;
@@ -86,7 +86,7 @@ fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
 /// A group that `has_failed` does not wait. Its other pods often crash before `afterSeconds` have
 /// passed, and that must not count as a restart.
 pub(super) fn lost_member<'a>(
-    group: &Group<'a>,
+    group: &GroupContext<'a>,
     has_failed: bool,
     timers: &mut Timers,
 ) -> Option<LostPod<'a>> {

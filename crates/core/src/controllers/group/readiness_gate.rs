@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
 use serde_json::json;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
 use crate::model::membership::{is_leader, is_worker};
@@ -18,7 +18,7 @@ use crate::plan::{Intent, Precondition, Reason, Step, Subresource};
 
 /// Updates the conditions that differ from the readiness of the group. `creates_workers` says
 /// whether the same reconcile creates the worker StatefulSet.
-pub(super) fn sync(group: &Group<'_>, creates_workers: bool, now: Timestamp) -> Vec<Step> {
+pub(super) fn sync(group: &GroupContext<'_>, creates_workers: bool, now: Timestamp) -> Vec<Step> {
     let (snapshot, leader) = (group.snapshot, group.leader);
     let sts = snapshot.owned_worker_sts();
     if !can_serve(snapshot) {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::failure::RecentFailure;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::recorded_failure::RecordedFailure;
 use super::respond::Response;
@@ -24,7 +24,7 @@ pub(super) fn entry(
     if !snapshot.is_leader_owned(lws) {
         return None;
     }
-    let group = Group::new(snapshot, lws, leader);
+    let group = GroupContext::new(snapshot, lws, leader);
     if let Some(recorded) = RecordedFailure::read(leader) {
         return Some(describe(&group, &recorded.cause, recorded.time.0));
     }
@@ -53,7 +53,11 @@ pub(super) fn entry(
     Some(describe(&group, &cause, now))
 }
 
-fn describe(group: &Group<'_>, cause: &PodFailureCause, observed: Timestamp) -> RecentFailure {
+fn describe(
+    group: &GroupContext<'_>,
+    cause: &PodFailureCause,
+    observed: Timestamp,
+) -> RecentFailure {
     let text = |text: &str| match truncate(text) {
         "" => None,
         text => Some(text.to_owned()),

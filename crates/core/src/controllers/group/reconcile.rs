@@ -5,7 +5,7 @@ use lws_api::failure::RecentFailure;
 use lws_api::names::label;
 
 use super::children::{Children, Workers};
-use super::context::Group;
+use super::context::GroupContext;
 use super::exhausted::Exhausted;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
@@ -137,7 +137,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: Verdict<'_>, now: Timestamp, plan: &m
     }
 }
 
-fn emit_response(group: &Group<'_>, response: Response, now: Timestamp, plan: &mut Plan) {
+fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, plan: &mut Plan) {
     match response {
         Response::Recreate { cause, counts } => {
             // The count is stored first, so that a crash cannot cause an uncounted restart.
@@ -171,7 +171,7 @@ fn emit_response(group: &Group<'_>, response: Response, now: Timestamp, plan: &m
 
 /// Adds the writes for a group that keeps its pods: its children, its readiness gates, and then
 /// the annotations that later failure detection relies on.
-fn emit_upkeep(group: &Group<'_>, children: Children, now: Timestamp, plan: &mut Plan) {
+fn emit_upkeep(group: &GroupContext<'_>, children: Children, now: Timestamp, plan: &mut Plan) {
     plan.events.extend(children.gang_warning);
     let mut repairs = children.prerequisites;
     match children.workers {

@@ -7,7 +7,7 @@ use lws_api::names::annotation;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::steps;
 use crate::model::{Kind, Pod};
@@ -41,7 +41,11 @@ impl RecordedFailure {
 }
 
 /// Stores a failure on the leader.
-pub(super) fn store(group: &Group<'_>, failed: &PodFailure<'_>, now: Timestamp) -> Vec<Step> {
+pub(super) fn store(
+    group: &GroupContext<'_>,
+    failed: &PodFailure<'_>,
+    now: Timestamp,
+) -> Vec<Step> {
     let mut steps = vec![steps::verify_failure_policy(group.lws)];
     // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
     // The patch of the leader has its own precondition.

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::node_loss::LostPod;
 use super::recorded_failure::RecordedFailure;
@@ -26,7 +26,7 @@ pub(super) enum Recreation<'a> {
 
 impl Recreation<'_> {
     /// Returns the pod failure behind the recreation, if there is one.
-    pub(super) fn cause(&self, group: &Group<'_>) -> Option<PodFailureCause> {
+    pub(super) fn cause(&self, group: &GroupContext<'_>) -> Option<PodFailureCause> {
         match self {
             Self::LeaderTerminated => Some(terminal_cause(group)),
             Self::NodeLost(lost) => Some(lost.cause()),
@@ -34,7 +34,7 @@ impl Recreation<'_> {
         }
     }
 
-    pub(super) fn steps(&self, group: &Group<'_>) -> Vec<Step> {
+    pub(super) fn steps(&self, group: &GroupContext<'_>) -> Vec<Step> {
         match self {
             Self::LeaderTerminated => {
                 after_failure(group, terminal_cause(group), Reason::LeaderTerminated)
@@ -59,13 +59,13 @@ impl Recreation<'_> {
     }
 }
 
-fn terminal_cause(group: &Group<'_>) -> PodFailureCause {
+fn terminal_cause(group: &GroupContext<'_>) -> PodFailureCause {
     PodFailureCause::from_failure(&PodFailure::new(group.leader, FailureKind::Terminal))
 }
 
 /// Recreates a group in which a pod failed.
 pub(super) fn after_failure(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     cause: PodFailureCause,
     reason: Reason,
 ) -> Vec<Step> {
@@ -87,7 +87,7 @@ pub(super) fn after_failure(
 /// pods. A second deletion does not shorten a termination that the kubelet has started, so the
 /// workers are then deleted before their leader, whose deletion starts the garbage collector.
 pub(super) fn delete_group(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     reason: Reason,
     event: Event,
     cause: Option<PodFailureCause>,
@@ -122,7 +122,7 @@ pub(super) fn delete_group(
 }
 
 /// Returns the grace period of the failure policy, in seconds, if a container has crashed.
-fn crash_grace_period(group: &Group<'_>) -> Option<u32> {
+fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
     let policy = group.lws.spec.failure_policy.as_ref()?;
     let seconds = policy.termination_grace_period_seconds?;
     if RecordedFailure::read(group.leader)?.cause.event != CauseEvent::Restarted {
@@ -135,7 +135,7 @@ fn crash_grace_period(group: &Group<'_>) -> Option<u32> {
 /// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
 /// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
 /// update.
-fn shorten_replacements(group: &Group<'_>, seconds: u32) -> Option<Step> {
+fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> {
     let sts = group.snapshot.owned_worker_sts()?;
     let body = json!({"spec": {
         "updateStrategy": {"type": "OnDelete", "rollingUpdate": null},

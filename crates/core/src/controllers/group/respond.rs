@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::names::{annotation, label};
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::timers::Timers;
 use super::{backoff, exhausted, steps};
 use crate::model::Kind;
@@ -45,7 +45,7 @@ pub(super) enum Response {
 
 /// Applies the action of the failure policy, the restart budget and the backoff, in that order.
 pub(super) fn choose(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     cause: PodFailureCause,
     action: FailureAction,
     timers: &mut Timers,
@@ -104,7 +104,7 @@ pub(super) fn choose(
 }
 
 /// Stores the restart counts.
-pub(super) fn store_counts(group: &Group<'_>, counts: &RestartCounts) -> Step {
+pub(super) fn store_counts(group: &GroupContext<'_>, counts: &RestartCounts) -> Step {
     let leader = &group.leader.key().name;
     steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed)
         .context(format!("updating group restart count for {leader}"))
@@ -113,7 +113,7 @@ pub(super) fn store_counts(group: &Group<'_>, counts: &RestartCounts) -> Step {
 /// Annotates the leader for recreation. The group is then recreated even if the failed pod is
 /// replaced or the manager restarts during the backoff.
 pub(super) fn start_backoff(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     cause: PodFailureCause,
     restarts: i32,
     wait: Duration,

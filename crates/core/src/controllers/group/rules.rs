@@ -3,7 +3,7 @@
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 use lws_api::names::annotation;
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::steps;
 use crate::model::{Pod, Restart};
 use crate::plan::events::{Action, Event};
@@ -12,7 +12,11 @@ use crate::plan::{Reason, Step};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
 /// is `None`.
-pub(super) fn action(group: &Group<'_>, pod: &Pod, restart: Option<&Restart>) -> FailureAction {
+pub(super) fn action(
+    group: &GroupContext<'_>,
+    pod: &Pod,
+    restart: Option<&Restart>,
+) -> FailureAction {
     let rules = group.policy().into_iter().flat_map(|policy| &policy.rules);
     rules
         .filter(|rule| matches(rule, pod, restart))
@@ -49,7 +53,7 @@ fn matches_code(codes: &ExitCodes, code: i32) -> bool {
 /// Returns the restart with the most severe action, and of those the latest, unless all are
 /// ignored.
 pub(super) fn worst_restart<'a>(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     pod: &'a Pod,
 ) -> Option<(FailureAction, &'a Restart)> {
     new_restarts(pod)
@@ -61,7 +65,7 @@ pub(super) fn worst_restart<'a>(
 /// Returns the patches that record ignored restarts on their pods, as
 /// `<pod UID>,<container>=<restart count>,...`. A restart count never resets, so without this
 /// record the removal of a rule would recreate every group that it ever applied to.
-pub(super) fn record_ignored(group: &Group<'_>) -> Vec<Step> {
+pub(super) fn record_ignored(group: &GroupContext<'_>) -> Vec<Step> {
     let record = |pod: &Pod| {
         let restart = new_restarts(pod).next()?;
         if worst_restart(group, pod).is_some() {

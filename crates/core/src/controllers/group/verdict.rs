@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 use lws_api::names::annotation;
 
 use super::children::{self, Children, Workers};
-use super::context::Group;
+use super::context::GroupContext;
 use super::detect::{self, FailureKind, PodFailure};
 use super::exhausted::{self, Exhausted};
 use super::recorded_failure::RecordedFailure;
@@ -38,16 +38,16 @@ pub(super) enum Verdict<'a> {
         retained: Vec<&'a Pod>,
     },
     /// An exhausted group is stopped or released.
-    Exhausted(Group<'a>, Exhausted<'a>),
+    Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
-    Record(Group<'a>, PodFailure<'a>),
+    Record(GroupContext<'a>, PodFailure<'a>),
     /// A pod failed, and the restart budget and the backoff have selected the response.
-    Respond(Group<'a>, Response),
+    Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart budget and the backoff.
-    Recreate(Group<'a>, Recreation<'a>),
+    Recreate(GroupContext<'a>, Recreation<'a>),
     /// The group keeps its pods, and gets the objects that it lacks.
     Keep {
-        group: Group<'a>,
+        group: GroupContext<'a>,
         children: Children,
         /// A pod has failed, but the group has not started, so the failure does not count yet.
         has_postponed_failure: bool,
@@ -105,7 +105,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
         return Verdict::Wait.keeping_tombstones();
     }
-    let group = Group::new(snapshot, lws, leader);
+    let group = GroupContext::new(snapshot, lws, leader);
     if leader.is_exhausted() {
         let verdict = match exhausted::assess(&group) {
             Ok(Some(next)) => Verdict::Exhausted(group, next),
@@ -139,7 +139,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// The numbered cases are all the reasons for which this controller recreates a group, in order of
 /// precedence. Rollouts and evictions replace groups too, but they are not failures.
-fn assess_live<'a>(group: Group<'a>, timers: &mut Timers) -> Assessment<'a> {
+fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
         let tombstones = group.snapshot.tombstone_uids().collect();
@@ -195,7 +195,7 @@ fn assess_live<'a>(group: Group<'a>, timers: &mut Timers) -> Assessment<'a> {
 
 /// Decides about a failure that no earlier reconcile has recorded.
 fn assess_failure<'a>(
-    group: Group<'a>,
+    group: GroupContext<'a>,
     failure: PodFailure<'a>,
     mut handled_tombstones: Vec<Uid>,
     timers: &mut Timers,

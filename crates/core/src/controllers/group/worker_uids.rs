@@ -5,7 +5,7 @@
 
 use lws_api::names::{annotation, label};
 
-use super::context::Group;
+use super::context::GroupContext;
 use super::steps;
 use crate::model::identity::sha256_hex;
 use crate::model::membership::worker_ordinal_of;
@@ -46,13 +46,13 @@ impl<'a> WorkerRecord<'a> {
     }
 
     /// Returns whether all recorded workers still exist.
-    pub(super) fn is_intact(&self, group: &Group<'_>) -> bool {
+    pub(super) fn is_intact(&self, group: &GroupContext<'_>) -> bool {
         digest(&workers(group, self.count)) == self.digest
     }
 }
 
 /// Returns the patch that records the workers of a complete group that has no record yet.
-pub(super) fn record(group: &Group<'_>) -> Option<Step> {
+pub(super) fn record(group: &GroupContext<'_>) -> Option<Step> {
     let leader = group.leader;
     if !group.recreates_on_failure() || WorkerRecord::parse(leader).is_some() {
         return None;
@@ -86,7 +86,7 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
 ///
 /// Owners are ignored: a worker is not lost when it is orphaned, or when the StatefulSet watch
 /// lags behind the pod watch.
-fn workers<'a>(group: &Group<'a>, count: usize) -> Vec<&'a Pod> {
+fn workers<'a>(group: &GroupContext<'a>, count: usize) -> Vec<&'a Pod> {
     let is_worker = |pod: &&Pod| {
         worker_ordinal_of(group.leader, pod)
             .is_some_and(|ordinal| usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count))

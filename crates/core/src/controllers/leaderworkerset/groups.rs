@@ -17,7 +17,7 @@ use crate::resources::group_size;
 
 /// The observed state of a group that has a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Group {
+pub(crate) struct OrdinalGroup {
     /// The leader's `group-index` label.
     pub index: u32,
     /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
@@ -46,7 +46,7 @@ pub(crate) fn groups(
     snapshot: &Snapshot,
     revision_key: &str,
     waiting: &BTreeSet<Uid>,
-) -> Vec<Group> {
+) -> Vec<OrdinalGroup> {
     let sts = up_to_date_sts(snapshot, revision_key);
     snapshot
         .leaders
@@ -92,7 +92,7 @@ pub(super) fn mislabeled_leaders(snapshot: &Snapshot) -> impl Iterator<Item = St
 /// Returns the states of the groups below `replicas`.
 ///
 /// A group that is being recreated counts as missing: the partition decides its next revision.
-pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
+pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
     let existing = groups
         .iter()
         .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating);
@@ -122,7 +122,7 @@ fn group(
     revision_key: &str,
     leader_sts: Option<&StatefulSet>,
     waiting: &BTreeSet<Uid>,
-) -> Option<Group> {
+) -> Option<OrdinalGroup> {
     let index = leader.meta.group_index()?;
     // During a rollout, the size that a group was created with can differ from the spec.
     let live_size = group_size(&snapshot.lws.spec);
@@ -137,7 +137,7 @@ fn group(
         && leader_sts.is_none_or(|sts| !sts.supersedes(&leader.meta));
     let is_ready = leader.is_running_and_ready()
         && (!has_workers || worker_sts.is_some_and(StatefulSet::is_ready));
-    Some(Group {
+    Some(OrdinalGroup {
         index,
         matches_index,
         is_complete,

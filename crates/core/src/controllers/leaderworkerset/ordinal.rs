@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::groups::Group;
+use super::groups::OrdinalGroup;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, record_baseline};
 use super::plan::{Blocked, Emitted, WorkloadWrite};
 use super::plan_builder::{PlanBuilder, write_restart_counts};
@@ -24,7 +24,7 @@ use crate::resources::leader_sts::{LeaderSts, leader_sts};
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct OrdinalStatusInput {
     /// The groups, compared with the current revision.
-    pub groups: Vec<Group>,
+    pub groups: Vec<OrdinalGroup>,
     pub limits: RolloutLimits,
     /// `status.replicas` of the leader StatefulSet in the snapshot.
     pub replicas: i32,
@@ -35,7 +35,7 @@ pub(super) struct OrdinalPlanner<'a> {
     pub builder: PlanBuilder<'a>,
     sts: Option<&'a StatefulSet>,
     limits: RolloutLimits,
-    groups: Vec<Group>,
+    groups: Vec<OrdinalGroup>,
     states: GroupStates,
     current: Option<rollout::StsState>,
     next: RolloutStep,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use lws_api::names::label;
 use lws_api::progress::RolloutProgress;
 
-use super::groups::Group;
+use super::groups::OrdinalGroup;
 use super::ordinal::OrdinalStatusInput;
 use super::plan::{GroupStatusInput, StatusInput};
 use super::snapshot::Snapshot;
@@ -37,11 +37,11 @@ fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) 
     let replicas = sts
         .map_or(0, |sts| sts.replicas.unsigned_abs())
         .max(desired);
-    let count_below = |end: u32, matches: fn(&Group) -> bool| {
+    let count_below = |end: u32, matches: fn(&OrdinalGroup) -> bool| {
         let groups = input.groups.iter();
         count(groups.filter(|group| (partition..end).contains(&group.index) && matches(group)))
     };
-    let is_done = |group: &Group| group.is_updated && group.is_available;
+    let is_done = |group: &OrdinalGroup| group.is_updated && group.is_available;
     ObservedRollout {
         target: format!("{revision_key}/{partition}"),
         replicas,

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 use lws_api::progress::RolloutProgress;
 
-use super::groups::Group;
+use super::groups::OrdinalGroup;
 use super::rollout::RolloutLimits;
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
@@ -47,13 +47,13 @@ struct GroupCounts {
 }
 
 impl GroupCounts {
-    fn new(groups: &[Group], limits: RolloutLimits) -> Self {
+    fn new(groups: &[OrdinalGroup], limits: RolloutLimits) -> Self {
         groups
             .iter()
             .fold(Self::default(), |counts, group| counts.with(group, limits))
     }
 
-    fn with(mut self, group: &Group, limits: RolloutLimits) -> Self {
+    fn with(mut self, group: &OrdinalGroup, limits: RolloutLimits) -> Self {
         let is_desired = group.index < limits.desired_replicas;
         self.exhausted += u32::from(group.is_exhausted);
         self.exhausted_desired += u32::from(group.is_exhausted && is_desired);
@@ -280,7 +280,7 @@ impl StatusSummary {
 
 /// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.
 pub(super) fn summarize_groups(
-    groups: &[Group],
+    groups: &[OrdinalGroup],
     limits: RolloutLimits,
     replicas: i32,
 ) -> StatusSummary {

@@ -5,7 +5,7 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
-use crate::controllers::disaggregatedset::readiness::Group;
+use crate::controllers::disaggregatedset::readiness::ChildGroup;
 use crate::controllers::disaggregatedset::slice::Scale;
 use crate::controllers::disaggregatedset::sub_roles::{ChildPatch, Counts, SubRoleState, SyncStep};
 use crate::model::{Kind, Pod};
@@ -63,7 +63,7 @@ impl<'a> PlanBuilder<'a> {
 }
 
 /// Relabels the pods of a group. The leader comes last, because its label is authoritative.
-fn label(group: &Group, to: Option<&str>) -> Vec<Step> {
+fn label(group: &ChildGroup, to: Option<&str>) -> Vec<Step> {
     let labels = MetadataPatch::Labels([(ds_label::SUBROLE, to.map(str::to_owned))].into());
     let pods = group.workers.iter().chain([&group.leader]);
     pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())

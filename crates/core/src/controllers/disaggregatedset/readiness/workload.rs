@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::{Group, has_observed};
+use super::{ChildGroup, has_observed};
 use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
@@ -80,7 +80,7 @@ impl<'a> Workload<'a> {
     ///
     /// A StatefulSet removes its highest ordinals. A ReplicaSet's choice is not known in advance,
     /// so each of its surplus leaders is assumed to cost a ready group.
-    pub fn mark_leaving(&self, groups: &mut [Group], replicas: u32) {
+    pub fn mark_leaving(&self, groups: &mut [ChildGroup], replicas: u32) {
         match self {
             Self::Ordinal(_) => {
                 for group in groups {
@@ -99,8 +99,8 @@ fn owner_index(replica_sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize>
         .ok()
 }
 
-fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [Group]) {
-    let mut by_owner: Vec<Vec<&mut Group>> = replica_sets.iter().map(|_| Vec::new()).collect();
+fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [ChildGroup]) {
+    let mut by_owner: Vec<Vec<&mut ChildGroup>> = replica_sets.iter().map(|_| Vec::new()).collect();
     for group in groups {
         if let Some(owned) =
             owner_index(replica_sets, &group.leader).and_then(|i| by_owner.get_mut(i))

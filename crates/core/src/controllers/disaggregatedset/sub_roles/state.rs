@@ -12,7 +12,7 @@ use lws_api::names::{ds_annotation, ds_label};
 
 use super::{Counts, CountsError};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::readiness::{Group, Observation};
+use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
 /// The sub-role counts and group labels of one child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl SubRoleState {
     pub fn keyed<'a>(
         child: &'a Child,
         observation: &'a Observation,
-    ) -> impl Iterator<Item = (u64, &'a Group)> {
+    ) -> impl Iterator<Item = (u64, &'a ChildGroup)> {
         (0..)
             .zip(&observation.groups)
             .filter_map(|(position, group)| match child.lws.spec.group_identity() {
@@ -199,7 +199,7 @@ impl LabeledGroup {
         self.is_ready && self.will_remain
     }
 
-    fn new(group: &Group, observation: &Observation) -> Self {
+    fn new(group: &ChildGroup, observation: &Observation) -> Self {
         let label = group.leader.meta.label(ds_label::SUBROLE);
         Self {
             sub_role: (!label.is_empty()).then(|| label.into()),
@@ -278,7 +278,7 @@ mod tests {
     fn scale_down_costs_a_ready_group_unless_the_highest_ordinal_is_unready() {
         let child = with_sub_roles(json!({ds_annotation::SUBROLE_REPLICAS: r#"{"x":3}"#}));
         for (unready, expected) in [(0, 1), (1, 1), (2, 2)] {
-            let groups = (0..3).map(|ordinal| Group {
+            let groups = (0..3).map(|ordinal| ChildGroup {
                 is_ready: ordinal != unready,
                 ..labeled_group("c", ordinal, &["x"])
             });
@@ -291,11 +291,11 @@ mod tests {
 
     #[test]
     fn only_ready_groups_with_consistent_labels_count() {
-        let broken = Group {
+        let broken = ChildGroup {
             is_ready: false,
             ..labeled_group("c", 3, &["x"])
         };
-        let leaving = Group {
+        let leaving = ChildGroup {
             will_remain: false,
             ..labeled_group("c", 2, &["x"])
         };

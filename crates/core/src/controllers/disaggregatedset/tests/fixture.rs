@@ -12,7 +12,7 @@ use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::controllers::disaggregatedset::history::{self, Entry};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::readiness::{Group, Observation};
+use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 
@@ -210,7 +210,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
 }
 
 /// Builds the groups of a child whose leader StatefulSet has observed `replicas`.
-pub(crate) fn current_observation(replicas: u32, groups: Vec<Group>) -> Observation {
+pub(crate) fn current_observation(replicas: u32, groups: Vec<ChildGroup>) -> Observation {
     Observation {
         groups,
         replicas,
@@ -220,7 +220,7 @@ pub(crate) fn current_observation(replicas: u32, groups: Vec<Group>) -> Observat
 }
 
 /// Builds a ready group with one pod per sub-role label, leader first. `""` omits the label.
-pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Group {
+pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> ChildGroup {
     let leader = format!("{child}-{ordinal}");
     let pods = labels.iter().enumerate().map(|(index, label)| {
         let name = if index == 0 {
@@ -235,7 +235,7 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Group
         pod.shared()
     });
     let mut pods = pods.collect::<Vec<_>>().into_iter();
-    Group {
+    ChildGroup {
         leader: pods.next().expect("a leader"),
         workers: pods.collect(),
         ordinal: Some(ordinal),

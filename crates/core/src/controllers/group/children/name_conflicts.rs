@@ -4,7 +4,7 @@
 //! created immediately, the StatefulSet controller would hit name conflicts and back off, which
 //! stalls large rollouts.
 
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::model::Pod;
 
 /// The availability of a group's worker names.
@@ -19,7 +19,7 @@ pub(super) enum NameAvailability<'a> {
 
 /// Checks the names `<StatefulSet>-1` to `<StatefulSet>-<size - 1>`. Ownerless pods are ignored,
 /// because the StatefulSet controller adopts or reports them.
-pub(super) fn check_worker_names<'a>(group: &Group<'a>) -> NameAvailability<'a> {
+pub(super) fn check_worker_names<'a>(group: &GroupContext<'a>) -> NameAvailability<'a> {
     let pods = group.snapshot.pods_with_worker_names.iter();
     let conflicting = pods.filter(|(ordinal, pod)| {
         (1..group.size()).contains(ordinal) && pod.meta.controller_ref.is_some()
@@ -36,7 +36,7 @@ pub(super) fn check_worker_names<'a>(group: &Group<'a>) -> NameAvailability<'a> 
 }
 
 /// Returns whether the pod is terminating or its StatefulSet no longer exists.
-fn will_be_removed(group: &Group<'_>, pod: &Pod) -> bool {
+fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
     let is_sts_deleted = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
         owner.kind == "StatefulSet" && group.snapshot.controller_sts(owner).is_none()
     });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::model::Pod;
 use crate::model::membership::is_group_name;
 use crate::plan::events::Event;
@@ -55,7 +55,11 @@ impl Obstacle {
 ///
 /// `name` is the leader's hostname or subdomain, after which the worker StatefulSet or the Service
 /// is named. Without this check, anyone who can create a pod could choose those names.
-pub(super) fn check_child_name(group: &Group<'_>, field: &str, name: &str) -> Result<(), Obstacle> {
+pub(super) fn check_child_name(
+    group: &GroupContext<'_>,
+    field: &str,
+    name: &str,
+) -> Result<(), Obstacle> {
     if is_group_name(name, &group.leader.meta) {
         return Ok(());
     }

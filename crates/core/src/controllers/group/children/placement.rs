@@ -1,14 +1,16 @@
 //! Exclusive placement: workers run in the topology domain of their leader.
 
 use super::obstacle::Obstacle;
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::plan::PlanError;
 
 /// Returns the key and value of the workers' node selector, or `None` without a placement policy.
 ///
 /// Fails until the leader is bound to a node with that label. An empty value counts as missing,
 /// because it identifies no domain.
-pub(super) fn topology<'a>(group: &'a Group<'_>) -> Result<Option<(&'a str, &'a str)>, Obstacle> {
+pub(super) fn topology<'a>(
+    group: &'a GroupContext<'_>,
+) -> Result<Option<(&'a str, &'a str)>, Obstacle> {
     let Some(key) = group.spec.group_topology() else {
         return Ok(None);
     };

@@ -1,10 +1,10 @@
 //! Asks the gang scheduling provider about one group.
 
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::model::{PodGroupRef, StatefulSet};
 use crate::scheduling::{GroupGangPlan, GroupInput};
 
-fn input<'a>(group: &'a Group<'_>) -> GroupInput<'a> {
+fn input<'a>(group: &'a GroupContext<'_>) -> GroupInput<'a> {
     GroupInput {
         lws: group.lws,
         gangs: &group.snapshot.gangs,
@@ -14,19 +14,19 @@ fn input<'a>(group: &'a Group<'_>) -> GroupInput<'a> {
 }
 
 /// Plans the group's PodGroups.
-pub(super) fn ensure(group: &Group<'_>) -> GroupGangPlan {
+pub(super) fn ensure(group: &GroupContext<'_>) -> GroupGangPlan {
     group.snapshot.gangs.provider().plan_group(&input(group))
 }
 
 /// Returns the values from which the pod webhook derives the PodGroup name of the workers.
-pub(super) fn worker_pod_group(group: &Group<'_>) -> Option<PodGroupRef> {
+pub(super) fn worker_pod_group(group: &GroupContext<'_>) -> Option<PodGroupRef> {
     let provider = group.snapshot.gangs.provider();
     provider.worker_pod_group(&input(group))
 }
 
 /// Returns whether the workers of `sts` wait in another gang than their leader. Workers that were
 /// scheduled all the same do not wait.
-pub(super) fn waits_in_another_gang(group: &Group<'_>, sts: &StatefulSet) -> bool {
+pub(super) fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     let snapshot = group.snapshot;
     let has_scheduled_worker = snapshot
         .workers

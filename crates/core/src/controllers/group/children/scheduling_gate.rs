@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::annotation;
 
 use super::obstacle::Obstacle;
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::controllers::group::timers::Timers;
 use crate::model::membership::is_worker;
 use crate::model::{Pod, StatefulSet};
@@ -16,7 +16,10 @@ use crate::plan::{Step, scheduling_gate};
 
 /// Removes the leader's scheduling gate if it has one. Fails while the gate must stay, because a
 /// gated leader gets no workers.
-pub(super) fn remove(group: &Group<'_>, timers: &mut Timers) -> Result<Option<Step>, Obstacle> {
+pub(super) fn remove(
+    group: &GroupContext<'_>,
+    timers: &mut Timers,
+) -> Result<Option<Step>, Obstacle> {
     let leader = group.leader;
     if !leader.is_gated() {
         return Ok(None);
@@ -35,7 +38,7 @@ pub(super) fn remove(group: &Group<'_>, timers: &mut Timers) -> Result<Option<St
 }
 
 /// Returns whether workers of an earlier leader exist, or a StatefulSet that can create them.
-fn has_predecessor(group: &Group<'_>) -> bool {
+fn has_predecessor(group: &GroupContext<'_>) -> bool {
     let snapshot = group.snapshot;
     let mut others = snapshot
         .pods_with_index
@@ -52,7 +55,7 @@ fn has_predecessor(group: &Group<'_>) -> bool {
 ///
 /// Nothing deletes a worker that was orphaned or restored from a backup, so waiting for one would
 /// never end. It is adopted instead, unless it belongs to the gang of another leader.
-fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
+fn is_old_worker(group: &GroupContext<'_>, pod: &Pod) -> bool {
     let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
         != group.leader.meta.annotation(annotation::WORKLOAD_NAME);
     let will_be_collected = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
@@ -64,6 +67,6 @@ fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
         || (pod.meta.controller_ref.is_none() && in_other_gang)
 }
 
-fn is_leftover(group: &Group<'_>, sts: &StatefulSet) -> bool {
+fn is_leftover(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     classify(&sts.meta, &group.controller()) == Ownership::Leftover
 }

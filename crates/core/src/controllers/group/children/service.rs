@@ -5,7 +5,7 @@ use std::time::Duration;
 use lws_api::leaderworkerset::SubdomainPolicy;
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::controllers::group::timers::Timers;
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
@@ -15,7 +15,10 @@ use crate::resources::service::{repair, replica_selector, replica_service};
 
 /// Creates or repairs the Service. Fails if it is unusable, because the workers could not resolve
 /// their leader.
-pub(super) fn ensure(group: &Group<'_>, timers: &mut Timers) -> Result<Option<Step>, Obstacle> {
+pub(super) fn ensure(
+    group: &GroupContext<'_>,
+    timers: &mut Timers,
+) -> Result<Option<Step>, Obstacle> {
     match group.spec.subdomain_policy() {
         SubdomainPolicy::Shared => return Ok(None),
         SubdomainPolicy::UniquePerReplica => {}
@@ -40,7 +43,7 @@ pub(super) fn ensure(group: &Group<'_>, timers: &mut Timers) -> Result<Option<St
     }
 }
 
-fn create(group: &Group<'_>) -> Step {
+fn create(group: &GroupContext<'_>) -> Step {
     let key = group.leader.key().sibling(&group.leader.subdomain);
     let body = replica_service(group.lws, group.leader);
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {
@@ -52,17 +55,17 @@ fn create(group: &Group<'_>) -> Step {
 }
 
 /// Restores only the fields that DNS resolution between the pods depends on.
-fn repair_step(group: &Group<'_>, service: &Service) -> Option<Step> {
+fn repair_step(group: &GroupContext<'_>, service: &Service) -> Option<Step> {
     let body = repair(service, &replica_selector(group.lws, group.leader))?;
     let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
     Some(Step::new(Reason::ServiceDiffers, intent))
 }
 
-fn failure(group: &Group<'_>) -> Event {
+fn failure(group: &GroupContext<'_>) -> Event {
     group.failed_create("Failed to create headless service for error")
 }
 
-fn conflict_message(group: &Group<'_>) -> String {
+fn conflict_message(group: &GroupContext<'_>) -> String {
     let key = group.leader.key();
     format!(
         "service {} is not controlled by Pod {}",

@@ -9,7 +9,7 @@ use lws_api::names::annotation;
 use super::name_conflicts::{NameAvailability, check_worker_names};
 use super::obstacle::{Obstacle, check_child_name};
 use super::{placement, pod_groups};
-use crate::controllers::group::context::Group;
+use crate::controllers::group::context::GroupContext;
 use crate::controllers::group::timers::Timers;
 use crate::model::{Kind, ObjectKey, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
@@ -44,7 +44,7 @@ impl Workers {
 /// Fails if the leader is really a worker. If the cluster ignores `spec.ordinals.start` of
 /// StatefulSets, the first worker gets index 0, looks like a leader, and would start an endless
 /// chain of StatefulSets.
-pub(super) fn check_not_a_worker(group: &Group<'_>) -> Result<(), Obstacle> {
+pub(super) fn check_not_a_worker(group: &GroupContext<'_>) -> Result<(), Obstacle> {
     if group
         .leader
         .meta
@@ -62,7 +62,7 @@ pub(super) fn check_not_a_worker(group: &Group<'_>) -> Result<(), Obstacle> {
 }
 
 /// Decides what the worker StatefulSet needs, once its prerequisites are met.
-pub(super) fn assess(group: &Group<'_>, timers: &mut Timers) -> Result<Workers, Obstacle> {
+pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Workers, Obstacle> {
     if group.size() == 1 {
         return Ok(Workers::Unchanged);
     }
@@ -103,7 +103,7 @@ pub(super) fn assess(group: &Group<'_>, timers: &mut Timers) -> Result<Workers, 
 /// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
 /// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
 /// previous creation. A creation time in the future indicates clock skew and causes no delay.
-fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
+fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> {
     let deletions = group.snapshot.deleted_worker_sts?;
     let elapsed = Duration::try_from(now.duration_since(deletions.created?)).ok()?;
     let doubled = 1_u64.checked_shl(deletions.count).map(Duration::from_secs);
@@ -113,7 +113,7 @@ fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
         .filter(|remaining| !remaining.is_zero())
 }
 
-fn waits_for_leader(group: &Group<'_>) -> bool {
+fn waits_for_leader(group: &GroupContext<'_>) -> bool {
     match group.lws.spec.startup_policy() {
         StartupPolicy::LeaderCreated => false,
         // The `group-ready` readiness gate waits for the workers, so waiting for it would deadlock.
@@ -123,7 +123,7 @@ fn waits_for_leader(group: &Group<'_>) -> bool {
 
 /// Checks the existing StatefulSet that has the desired name.
 fn assess_existing(
-    group: &Group<'_>,
+    group: &GroupContext<'_>,
     sts: &StatefulSet,
     timers: &mut Timers,
 ) -> Result<Workers, Obstacle> {
@@ -140,14 +140,14 @@ fn assess_existing(
     }
 }
 
-fn name_conflict(group: &Group<'_>, message: String) -> Obstacle {
+fn name_conflict(group: &GroupContext<'_>, message: String) -> Obstacle {
     Obstacle::NameConflict {
         failure: Box::new(failure(group)),
         message,
     }
 }
 
-fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
+fn create(group: &GroupContext<'_>, topology: Option<(&str, &str)>) -> Step {
     let pod_group = pod_groups::worker_pod_group(group);
     let template = WorkerSts {
         lws: group.lws,
@@ -172,18 +172,18 @@ fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
         .event_on_failure(failure(group))
 }
 
-fn key(group: &Group<'_>) -> ObjectKey {
+fn key(group: &GroupContext<'_>) -> ObjectKey {
     group.leader.key().sibling(worker_sts_name(group.leader))
 }
 
-fn failure(group: &Group<'_>) -> Event {
+fn failure(group: &GroupContext<'_>) -> Event {
     group.failed_create(format!(
         "Failed to create worker statefulset for leader pod {}",
         group.leader.key().name
     ))
 }
 
-fn conflict_message(group: &Group<'_>) -> String {
+fn conflict_message(group: &GroupContext<'_>) -> String {
     format!(
         "statefulset {} is not controlled by Pod {}",
         key(group),

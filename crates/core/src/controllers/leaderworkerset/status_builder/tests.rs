@@ -11,9 +11,9 @@ use crate::testing::{
 };
 
 /// Returns one group per [`GroupLetter`](crate::testing::GroupLetter).
-fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
+fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
     parse_groups(codes)
-        .map(|(index, group)| Group {
+        .map(|(index, group)| OrdinalGroup {
             index,
             matches_index: true,
             is_complete: true,
