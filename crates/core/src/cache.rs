@@ -45,8 +45,9 @@ use self::scheduling::Gangs;
 pub use self::scheduling::PodGroups;
 pub use self::triggers::Triggers;
 use crate::model::{
-    ControllerRef, Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
-    RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership, resource_version,
+    ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,
+    Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
+    resource_version,
 };
 use crate::plan::outcome::{Expectation, Written};
 
@@ -117,6 +118,23 @@ impl Cache {
             .into_iter()
             .filter_map(|name| self.stateful_set(&leader.key().sibling(name)))
             .find(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+    }
+
+    /// Returns the view of a leader's group. Its StatefulSet has the status that the API server
+    /// reported, without the correction of [`Self::with_ready_workers`].
+    pub fn group_view<'a>(&'a self, leader: &'a Pod) -> GroupView<'a> {
+        GroupView::new(leader, self.worker_sts_of(leader).map(Arc::as_ref))
+    }
+
+    /// Returns the workers that a group [owns](GroupView::owns_worker), ordered by name.
+    pub fn workers_of(&self, group: GroupView<'_>) -> Vec<Arc<Pod>> {
+        let Some(sts) = group.worker_sts() else {
+            return Vec::new();
+        };
+        self.pods_named_after(sts.key())
+            .filter(|(ordinal, pod)| group.owns_worker(*ordinal, pod))
+            .map(|(_, pod)| pod.clone())
+            .collect()
     }
 
     /// Returns the StatefulSet with this UID.

@@ -9,6 +9,7 @@ mod disruption_budget;
 mod field_error;
 mod gang;
 mod gang_level;
+mod group;
 pub mod identity;
 mod int_or_percent;
 mod kind;
@@ -41,6 +42,7 @@ pub use gang::{
     WorkloadControllerRef,
 };
 pub use gang_level::{Level, PodGroupRef};
+pub use group::GroupView;
 pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};
 pub use lws::Lws;

@@ -10,7 +10,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
-use crate::model::{Kind, Lws, ObjectKey, Pod, Uid, membership};
+use crate::model::{GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use crate::plan::ownership::has_foreign_workload;
 
 /// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
@@ -181,7 +181,7 @@ fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, EvictionDeci
         .and_then(|name| cache.pod(&pod.key().sibling(name)))
         .filter(|leader| leader.meta.uid == owner.uid)
         .ok_or(EvictionDecision::Wait)?;
-    if leader.is_leader() && membership::has_worker_name(leader, sts, pod) {
+    if leader.is_leader() && GroupView::new(leader, sts).has_worker_name(pod) {
         Ok(leader)
     } else {
         Err(EvictionDecision::Allow)

@@ -7,8 +7,7 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use super::Cache;
 use super::change::Delta;
 use super::pods::group_of;
-use crate::model::membership::has_worker_name;
-use crate::model::{Kind, Phase, Pod, StatefulSet};
+use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet};
 
 impl Cache {
     /// Returns whether a worker was created, scheduled or became ready in a healthy group.
@@ -43,13 +42,16 @@ impl Cache {
         match old {
             None => u32::try_from(group.workers(self).count() + 1).is_ok_and(|pods| pods >= size),
             Some(old) => {
-                let leader = self.pod(&group_of(new));
-                let mut pending = group
+                if old.phase != Phase::Pending {
+                    return false;
+                }
+                let view = self
+                    .pod(&group_of(new))
+                    .map(|leader| GroupView::of_leader(leader));
+                !group
                     .workers(self)
-                    .filter(|pod| pod.phase == Phase::Pending);
-                old.phase == Phase::Pending
-                    && !pending
-                        .any(|pod| leader.is_none_or(|leader| has_worker_name(leader, None, pod)))
+                    .filter(|pod| pod.phase == Phase::Pending)
+                    .any(|pod| view.is_none_or(|view| view.has_worker_name(pod)))
             }
         }
     }

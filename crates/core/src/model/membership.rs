@@ -14,7 +14,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 
 use crate::model::identity::{parse_ordinal, short_key};
-use crate::model::{Lws, Meta, Pod, StatefulSet};
+use crate::model::{Lws, Meta, Pod};
 
 /// Length to which the API server truncates `generateName`.
 const MAX_GENERATED_PREFIX_LEN: usize = 58;
@@ -87,20 +87,6 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
     let ordinals = 1..size(pod).unwrap_or(u32::MAX);
     ordinal_in(parent, &pod.key.name)
         .filter(|ordinal| has_worker_metadata && ordinals.contains(ordinal))
-}
-
-/// Returns whether `pod` has one of the names that the workers of `leader` get.
-pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, pod: &Pod) -> bool {
-    // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
-    // `size` annotation implies.
-    let replicas = worker_sts
-        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
-        .and_then(|sts| u32::try_from(sts.replicas).ok());
-    let last = leader
-        .group_size()
-        .map(|size| size.saturating_sub(1))
-        .max(replicas);
-    worker_ordinal_of(leader, pod).is_some_and(|ordinal| last.is_none_or(|last| ordinal <= last))
 }
 
 /// Returns the ordinal of `pod` if it is named like a worker of `leader`, in a group of any size.

@@ -171,6 +171,11 @@ impl Pod {
         }
     }
 
+    /// Returns whether the pod is `Running` and [itself ready](Self::is_ready_without_group).
+    pub fn is_running_and_ready_without_group(&self) -> bool {
+        self.phase == Phase::Running && self.is_ready_without_group()
+    }
+
     /// Returns whether the phase is `Failed` or `Succeeded`, as after a node-pressure eviction.
     pub fn is_terminal(&self) -> bool {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)

@@ -112,7 +112,7 @@ impl InitialState {
         let revision = current_revision(snapshot, Kind::StatefulSet, Some(workload));
         let current = object.map(|object| sts_state(snapshot, object, limits, &revision.key));
         // No group fails in a preview, so `minReadySeconds` only delays the steps.
-        let groups = groups::groups(snapshot, &revision.key, &BTreeSet::new());
+        let groups = groups::groups(snapshot, &revision.key, |_| false);
         Ok(Self {
             current,
             template_changed: revision.template_changed,

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::membership::retain_members;
-use lws_core::model::{Lws, Pod, wire};
+use lws_core::model::{GroupView, Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
@@ -104,18 +104,15 @@ fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
     retain_members(lws, &mut pods, |pod| pod.meta.clone());
     let mut groups: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
     for pod in pods {
-        if pod.is_running_and_ready() && !pod.meta.is_terminating() {
-            groups
-                .entry(pod.meta.label(label::GROUP_INDEX))
-                .or_default()
-                .push(pod);
-        }
+        let index = pod.meta.label(label::GROUP_INDEX);
+        groups.entry(index).or_default().push(pod);
     }
-    let complete = groups.values().filter(|ready| {
-        let count = u32::try_from(ready.len()).unwrap_or(u32::MAX);
-        ready
-            .iter()
-            .any(|pod| pod.is_leader() && pod.group_size().unwrap_or(1) <= count)
-    });
-    complete.count()
+    groups.values().filter(|pods| is_ready(pods)).count()
+}
+
+/// Returns whether the pods with one group index include the leader of a ready group.
+fn is_ready(pods: &[&Pod]) -> bool {
+    pods.iter()
+        .filter(|pod| pod.is_leader())
+        .any(|leader| GroupView::of_leader(leader).is_ready_by_labels(pods))
 }

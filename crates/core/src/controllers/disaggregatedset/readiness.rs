@@ -12,27 +12,26 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::ds_label;
 
 use self::workload::Workload;
 use crate::cache::Cache;
 use crate::model::availability::available_at;
-use crate::model::{Lws, Phase, Pod, StatefulSet};
+use crate::model::{GroupView, Lws, Phase, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
-/// One group of a child.
+/// One group of a child, with its pods.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChildGroup {
     /// The leader pod.
     pub leader: Arc<Pod>,
-    /// The pods of the worker StatefulSet.
+    /// The workers that the group [owns](GroupView::owns_worker), ordered by name.
     pub workers: Vec<Arc<Pod>>,
     /// Position of a group with Ordinal identity, from the leader's name.
     pub ordinal: Option<u32>,
-    /// All pods exist and are Running and Ready.
+    /// See [`GroupView::are_all_pods_ready`].
     pub is_ready: bool,
-    /// The group is not terminating, is not about to be removed by a scale-down and has not
-    /// exhausted its restart budget, and the status of its worker StatefulSet is current.
+    /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
     pub will_remain: bool,
 }
 
@@ -42,7 +41,8 @@ impl ChildGroup {
         std::iter::once(&self.leader).chain(&self.workers)
     }
 
-    /// Returns the time from which all pods have been ready for `min_ready_seconds`.
+    /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
+    /// [`Self::is_available`] to also require that no pod is missing.
     pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
         available_at(self.pods().map(Arc::as_ref), min_ready_seconds)
     }
@@ -56,9 +56,9 @@ impl ChildGroup {
                     .is_some_and(|time| time <= now))
     }
 
-    /// Returns whether the leader is neither terminating nor finished.
+    /// Returns whether the group is [active](GroupView::is_active).
     pub fn is_active(&self) -> bool {
-        !self.leader.meta.is_terminating() && !self.leader.is_terminal()
+        self.view().is_active()
     }
 
     /// Checks whether all pods have the same sub-role label, or all have none.
@@ -72,6 +72,10 @@ impl ChildGroup {
     pub fn sub_role(&self) -> Option<&str> {
         let label = self.leader.meta.label(ds_label::SUBROLE);
         (!label.is_empty() && self.has_consistent_labels()).then_some(label)
+    }
+
+    fn view(&self) -> GroupView<'_> {
+        GroupView::of_leader(&self.leader)
     }
 }
 
@@ -117,9 +121,8 @@ impl Observation {
     pub fn unready(&self) -> u32 {
         let is_desired =
             |group: &ChildGroup| group.ordinal.is_none_or(|index| index < self.replicas);
-        let is_terminating = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
         let serves = |group: &&ChildGroup| {
-            group.is_ready && is_desired(group) && !group.pods().any(is_terminating)
+            group.is_ready && is_desired(group) && !group.view().is_losing_pods(&group.workers)
         };
         let serving = count(self.groups.iter().filter(serves));
         self.replicas.saturating_sub(serving)
@@ -143,7 +146,7 @@ impl Observation {
                     .max()
                     .map_or(0, |highest| highest + 1)
             }
-            GroupIdentity::Hash => count(groups.filter(|group| group.leader.ready)),
+            GroupIdentity::Hash => count(groups.filter(|group| group.view().has_ready_leader())),
         };
         self.replicas.saturating_sub(kept)
     }
@@ -156,7 +159,7 @@ impl Observation {
         };
         count(self.groups.iter()) == self.replicas
             && self.groups.iter().all(|group| {
-                group.leader.group_size() == Some(count(group.pods())) && group.pods().all(waits)
+                group.view().has_all_workers(&group.workers) && group.pods().all(waits)
             })
     }
 }
@@ -214,49 +217,19 @@ fn min_ready_from_status(child: &Lws) -> u32 {
     u32::try_from(ready).unwrap_or_default()
 }
 
-fn has_observed(sts: &StatefulSet) -> bool {
-    sts.status.observed_generation >= sts.meta.generation
-}
-
 fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGroup, String> {
-    let size: u32 = leader
-        .meta
-        .annotation(annotation::SIZE)
-        .parse()
-        .ok()
-        .filter(|size| *size > 0)
-        .ok_or_else(|| format!("leader pod {} has no valid size annotation", leader.key()))?;
     let key = leader.key();
-    let worker_sts = cache.worker_sts_of(leader);
-    let workers: Vec<Arc<Pod>> = worker_sts
-        .into_iter()
-        .flat_map(|sts| cache.pods_named_after(sts.key()))
-        .filter_map(|(ordinal, pod)| (1..size).contains(&ordinal).then_some(pod))
-        .filter(|pod| worker_sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid)))
-        .cloned()
-        .collect();
-    let has_workers = size > 1;
-    let sts_satisfies = |predicate: &dyn Fn(&StatefulSet) -> bool| {
-        !has_workers || worker_sts.is_some_and(|sts| predicate(sts))
-    };
-    let is_complete = 1 + count(workers.iter()) == size;
-    let all = |predicate: &dyn Fn(&Pod) -> bool| {
-        predicate(leader) && workers.iter().all(|pod| predicate(pod))
-    };
-    let is_ready = is_complete
-        && sts_satisfies(&|sts| {
-            u32::try_from(sts.replicas) == Ok(size - 1) && sts.has_one_revision()
-        })
-        && all(&Pod::is_running_and_ready);
-    let will_remain = all(&|pod| !pod.meta.is_terminating())
-        && sts_satisfies(&|sts| !sts.meta.is_terminating() && has_observed(sts))
-        && leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) != "true";
+    if leader.group_size().is_none_or(|size| size == 0) {
+        return Err(format!("leader pod {key} has no valid size annotation"));
+    }
+    let view = cache.group_view(leader);
+    let workers = cache.workers_of(view);
     Ok(ChildGroup {
         leader: leader.clone(),
-        workers,
         ordinal: ordinal(&key.name, &child.key().name),
-        is_ready,
-        will_remain,
+        is_ready: view.are_all_pods_ready(&workers),
+        will_remain: view.is_stable(&workers),
+        workers,
     })
 }
 

@@ -13,7 +13,7 @@ use super::context::GroupContext;
 use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{Kind, Phase, Pod, StatefulSet, Target};
+use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Reason, Step, Subresource};
 
 /// Updates the conditions that differ from the readiness of the group. `creates_workers` says
@@ -71,28 +71,13 @@ pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp) -> Vec<S
     steps
 }
 
-/// Returns whether every member exists and can serve.
+/// Returns whether the group has a leader and [can serve](crate::model::GroupView::can_serve).
 fn can_serve(snapshot: &GroupSnapshot) -> bool {
-    let Some(leader) = &snapshot.leader else {
+    let Some(group) = snapshot.view() else {
         return false;
     };
-    let by_sts = snapshot
-        .owned_worker_sts()
-        .and_then(|sts| u32::try_from(sts.replicas).ok());
-    let by_size = leader.group_size().map(|size| size.saturating_sub(1));
-    // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be checked
-    // too.
-    let serves = |pod: &Pod| {
-        is_running_and_ready(pod)
-            && !pod.meta.is_terminating()
-            && snapshot.lost_nodes.get(pod).is_none()
-    };
-    u32::try_from(named_workers(snapshot).count()).ok() == by_size.max(by_sts)
-        && named_workers(snapshot).chain([leader.as_ref()]).all(serves)
-}
-
-fn is_running_and_ready(pod: &Pod) -> bool {
-    pod.phase == Phase::Running && pod.is_ready_without_group()
+    let is_on_lost_node = |pod: &Pod| snapshot.lost_nodes.get(pod).is_some();
+    group.can_serve(&snapshot.workers, is_on_lost_node)
 }
 
 /// Returns the pods that have the name of one of the leader's workers, whatever their owner.
@@ -111,7 +96,7 @@ fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
     if members().any(|pod| pod.meta.is_terminating()) {
         return None;
     }
-    let Some(unready) = members().find(|pod| !is_running_and_ready(pod)) else {
+    let Some(unready) = members().find(|pod| !pod.is_running_and_ready_without_group()) else {
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
         return Some(lost.verify_node());
     };

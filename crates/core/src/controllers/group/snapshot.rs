@@ -8,8 +8,8 @@ use lws_api::names::label;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::leaderworkerset::revision::by_key;
 use crate::model::{
-    CompactMap, ControllerRef, Deployment, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,
-    Revision, Service, StatefulSet, Uid, membership,
+    CompactMap, ControllerRef, Deployment, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod,
+    ReplicaSet, Revision, Service, StatefulSet, Uid,
 };
 use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
@@ -197,6 +197,12 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 }
 
 impl GroupSnapshot {
+    /// Returns the view of the group, or `None` if it has no leader.
+    pub(super) fn view(&self) -> Option<GroupView<'_>> {
+        let leader = self.leader.as_deref()?;
+        Some(GroupView::new(leader, self.worker_sts.as_deref()))
+    }
+
     /// Returns the leader and the workers, regardless of their owners.
     pub(super) fn pods(&self) -> impl Iterator<Item = &Pod> {
         self.leader.iter().chain(&self.workers).map(|pod| &**pod)
@@ -215,9 +221,7 @@ impl GroupSnapshot {
 
     /// Returns the worker StatefulSet if the leader controls it.
     pub(super) fn owned_worker_sts(&self) -> Option<&StatefulSet> {
-        let leader = self.leader.as_ref()?;
-        let sts = self.worker_sts.as_deref();
-        sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+        self.view()?.worker_sts()
     }
 
     /// Returns the worker StatefulSet if the garbage collector will delete it after the terminating
@@ -304,10 +308,7 @@ impl GroupSnapshot {
 
     /// Returns whether `pod` has the name of one of the leader's workers.
     pub(super) fn has_worker_name(&self, pod: &Pod) -> bool {
-        let leader = self.leader.as_ref();
-        leader.is_some_and(|leader| {
-            membership::has_worker_name(leader, self.worker_sts.as_deref(), pod)
-        })
+        self.view().is_some_and(|group| group.has_worker_name(pod))
     }
 
     /// Returns whether the leader has no worker StatefulSet, and an ordinal beyond the replicas of

@@ -1,57 +1,51 @@
-//! Derives the state of each group from its leader pod and worker StatefulSet, for
-//! `groupIdentity: Ordinal`.
-//!
-//! A recreated leader reuses its name, so a worker StatefulSet counts only if the current leader
-//! pod controls it.
-//!
-//! A *revision key* is the value of the `template-revision-hash` label.
+//! Records the state of each group for a rollout and the status, with `groupIdentity: Ordinal`.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use lws_api::names::label;
 
 use super::rollout::{GroupState, GroupStates};
 use super::snapshot::Snapshot;
-use crate::model::{Pod, StatefulSet, Uid};
+use crate::model::{GroupView, Pod, StatefulSet};
 use crate::resources::group_size;
 
-/// The observed state of a group that has a leader pod.
+/// The state of a group that has a leader pod, relative to one revision and one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OrdinalGroup {
     /// The leader's `group-index` label.
     pub index: u32,
     /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
     pub matches_index: bool,
-    /// The worker StatefulSet exists, or the group has size 1.
+    /// The opposite of [`GroupView::lacks_worker_sts`].
     pub is_complete: bool,
-    /// The leader was created from the current template.
+    /// See [`GroupView::has_updated_leader`].
     pub has_updated_leader: bool,
-    /// The leader is being deleted, and the StatefulSet will recreate it.
+    /// See [`GroupView::is_recreating`].
     pub is_recreating: bool,
-    /// The leader and all workers are ready.
+    /// See [`GroupView::is_ready`].
     pub is_ready: bool,
-    /// They have been ready for `minReadySeconds`.
+    /// The group is ready, and [`GroupView::available_at`] has passed.
     pub is_available: bool,
-    /// The leader or the worker StatefulSet is being deleted. The pods may still be ready.
+    /// See [`GroupView::is_terminating`].
     pub is_terminating: bool,
-    /// Both the leader and the worker StatefulSet have the current revision.
+    /// See [`GroupView::is_updated`].
     pub is_updated: bool,
-    /// The group is stopped because it exceeded `maxGroupRestarts`.
+    /// See [`Pod::is_exhausted`].
     pub is_exhausted: bool,
 }
 
-/// Returns a group for each leader with a valid index. `waiting` holds the leaders whose groups
-/// have yet to stay ready for `minReadySeconds`.
+/// Returns a group for each leader with a valid index. `is_waiting` tells whether a leader's group
+/// has yet to stay ready for `minReadySeconds`.
 pub(crate) fn groups(
     snapshot: &Snapshot,
     revision_key: &str,
-    waiting: &BTreeSet<Uid>,
+    is_waiting: impl Fn(&Pod) -> bool,
 ) -> Vec<OrdinalGroup> {
-    let sts = up_to_date_sts(snapshot, revision_key);
+    let leader_sts = up_to_date_sts(snapshot, revision_key);
     snapshot
         .leaders
         .iter()
-        .filter_map(|leader| group(snapshot, leader, revision_key, sts, waiting))
+        .filter_map(|leader| group(snapshot, leader, revision_key, leader_sts, &is_waiting))
         .collect()
 }
 
@@ -78,15 +72,17 @@ fn up_to_date_sts<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a 
 
 /// Returns a log message for each leader without a valid index.
 pub(super) fn mislabeled_leaders(snapshot: &Snapshot) -> impl Iterator<Item = String> {
-    let leaders = snapshot.leaders.iter();
-    let mislabeled = leaders.filter(|leader| leader.meta.group_index().is_none());
-    mislabeled.map(|leader| {
-        format!(
-            "leader pod {} has group index {:?}",
-            leader.key(),
-            leader.meta.label(label::GROUP_INDEX)
-        )
-    })
+    snapshot
+        .leaders
+        .iter()
+        .filter(|leader| leader.meta.group_index().is_none())
+        .map(|leader| {
+            format!(
+                "leader pod {} has group index {:?}",
+                leader.key(),
+                leader.meta.label(label::GROUP_INDEX)
+            )
+        })
 }
 
 /// Returns the states of the groups below `replicas`.
@@ -121,38 +117,27 @@ fn group(
     leader: &Pod,
     revision_key: &str,
     leader_sts: Option<&StatefulSet>,
-    waiting: &BTreeSet<Uid>,
+    is_waiting: impl Fn(&Pod) -> bool,
 ) -> Option<OrdinalGroup> {
     let index = leader.meta.group_index()?;
-    // During a rollout, the size that a group was created with can differ from the spec.
-    let live_size = group_size(&snapshot.lws.spec);
-    let has_workers = leader.group_size().unwrap_or(live_size) > 1;
-    let worker_sts = worker_sts(snapshot, leader);
-    let name = format!("{}-{index}", snapshot.lws.key().name);
-    let matches_index = *name == *leader.key().name
-        && (!has_workers || worker_sts.is_none_or(|sts| sts.meta.group_index() == Some(index)));
-    let is_complete = !has_workers || worker_sts.is_some();
-    let is_current = |sts: &StatefulSet| sts.meta.label(label::REVISION) == revision_key;
-    let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
-        && leader_sts.is_none_or(|sts| !sts.supersedes(&leader.meta));
-    let is_ready = leader.is_running_and_ready()
-        && (!has_workers || worker_sts.is_some_and(StatefulSet::is_ready));
+    let worker_sts = snapshot.stateful_sets.get(&leader.key().name);
+    let view = GroupView::new(leader, worker_sts.map(Arc::as_ref))
+        .with_default_size(group_size(&snapshot.lws.spec));
+    let has_indexed_name = *leader.key().name == format!("{}-{index}", snapshot.lws.key().name);
+    let has_mislabeled_workers = view.needs_workers()
+        && view
+            .worker_sts()
+            .is_some_and(|sts| sts.meta.group_index() != Some(index));
     Some(OrdinalGroup {
         index,
-        matches_index,
-        is_complete,
-        has_updated_leader,
-        is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
-        is_ready,
-        is_available: is_ready && !waiting.contains(&leader.meta.uid),
-        is_terminating: leader.meta.is_terminating()
-            || worker_sts.is_some_and(|sts| sts.meta.is_terminating()),
-        is_updated: has_updated_leader && (!has_workers || worker_sts.is_some_and(is_current)),
+        matches_index: has_indexed_name && !has_mislabeled_workers,
+        is_complete: !view.lacks_worker_sts(),
+        has_updated_leader: view.has_updated_leader(revision_key, leader_sts),
+        is_recreating: view.is_recreating(),
+        is_ready: view.is_ready(),
+        is_available: view.is_ready() && !is_waiting(leader),
+        is_terminating: view.is_terminating(),
+        is_updated: view.is_updated(revision_key, leader_sts),
         is_exhausted: leader.is_exhausted(),
     })
-}
-
-fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
-    let sts = snapshot.stateful_sets.get(&leader.key().name)?;
-    sts.meta.is_controlled_by(&leader.meta.uid).then_some(sts)
 }

@@ -10,7 +10,7 @@ use lws_api::names::{annotation, label};
 use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
-use crate::model::{Kind, Lws, Pod, Uid};
+use crate::model::{GroupView, Kind, Lws, Pod, Uid};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::exceeds_quota;
 use crate::plan::{FailedWrite, Purpose};
@@ -82,8 +82,7 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     let workers_wait = leader.is_gated()
         || (is_exclusive && leader.node.is_empty())
         || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
-    let has_workers = cache.worker_sts_of(leader).is_some();
-    if has_workers || workers_wait || leader.group_size()? <= 1 {
+    if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
         return None;
     }
     Some(Kind::StatefulSet)
@@ -149,7 +148,7 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Co
     let serving = snapshot
         .leaders
         .iter()
-        .filter(|pod| pod.ready && !pod.is_exhausted());
+        .filter(|leader| GroupView::of_leader(leader).has_ready_leader() && !leader.is_exhausted());
     let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
     let leader = snapshot.leaders.iter().find(|leader| {
         if !leader.is_exhausted() {

@@ -53,8 +53,8 @@ impl<'a> OrdinalPlanner<'a> {
             WorkloadOwnership::Missing | WorkloadOwnership::Foreign => None,
         };
         let builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
-        let waiting = snapshot.availability.waiting(now);
-        let groups = groups::groups(snapshot, &builder.revision.key, &waiting);
+        let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, now);
+        let groups = groups::groups(snapshot, &builder.revision.key, is_waiting);
         let current = sts.map(|sts| sts_state(snapshot, sts, limits, &builder.revision.key));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);

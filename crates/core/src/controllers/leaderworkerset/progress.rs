@@ -11,6 +11,7 @@ use super::ordinal::OrdinalStatusInput;
 use super::plan::{GroupStatusInput, StatusInput};
 use super::snapshot::Snapshot;
 use super::status_builder::StatusSummary;
+use crate::model::GroupView;
 use crate::status::progress::ObservedRollout;
 
 /// Returns the next `status.rolloutProgress`.
@@ -60,16 +61,17 @@ fn hash(
     revision_key: &str,
     now: Timestamp,
 ) -> ObservedRollout {
-    let waiting = snapshot.availability.waiting(now);
     let (new, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
         .iter()
         .filter(|leader| !leader.meta.is_terminating())
         .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
-    let ready = new.iter().filter(|leader| leader.ready);
+    let ready = new
+        .iter()
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
     let available = ready
         .clone()
-        .filter(|leader| !waiting.contains(&leader.meta.uid));
+        .filter(|leader| !snapshot.availability.is_waiting(leader, now));
     // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
     let old = count(old.iter());
     let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);

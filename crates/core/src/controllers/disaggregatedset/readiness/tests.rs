@@ -2,7 +2,7 @@
 //!
 //! See `docs/design/disaggregatedset.md#terms` for *committed*, *child* and related terms.
 
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::*;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::{ChildGroup, has_observed};
+use super::ChildGroup;
 use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
@@ -58,7 +58,7 @@ impl<'a> Workload<'a> {
             Self::Ordinal(owner) => {
                 !owner.meta.is_terminating()
                     && i64::from(owner.replicas) >= i64::from(replicas)
-                    && has_observed(owner)
+                    && owner.is_observed()
             }
             Self::Hash(deployment, replica_sets) => {
                 let has_observed =

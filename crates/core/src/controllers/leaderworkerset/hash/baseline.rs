@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, recor
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
 use crate::controllers::leaderworkerset::{revision, rollback};
-use crate::model::Pod;
+use crate::model::{GroupView, Pod};
 
 /// Returns the number of groups before the rollout; `None` without a rollout.
 pub(crate) fn baseline(
@@ -37,8 +37,9 @@ pub(crate) fn baseline(
         || (workload.baseline().is_some() && may_have_old);
     let recorded = workload.baseline().or(workload.desired_replicas());
     // A Deployment that is scaled during a rollout adds old groups too.
-    let ready =
-        live().filter(|leader| leader.ready && (revision.template_changed || is_old(leader)));
+    let ready = live()
+        .filter(|leader| GroupView::of_leader(leader).has_ready_leader())
+        .filter(|leader| revision.template_changed || is_old(leader));
     is_rolling.then(|| {
         let ready = u32::try_from(ready.count()).unwrap_or(u32::MAX);
         limits.raise_baseline(recorded.unwrap_or(limits.desired_replicas), ready)
@@ -54,8 +55,10 @@ pub(super) fn restored_groups(
     revision_key: &str,
     unconfirmed: usize,
 ) -> Option<u32> {
-    let ready =
-        (snapshot.leaders.iter()).filter(|leader| leader.ready && !leader.meta.is_terminating());
+    let ready = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
     let is_restored = rollback::is_rollback(snapshot, revision_key)
         && (ready.clone()).all(|leader| leader.meta.label(label::REVISION) == revision_key);
     let available = ready.count().saturating_sub(unconfirmed);

@@ -14,8 +14,8 @@ use serde_json::Value;
 
 use super::leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
-use crate::model::Pod;
 use crate::model::availability::available_at;
+use crate::model::{GroupView, Pod};
 use crate::resources::{group_size, spec_patch};
 
 /// The seconds added to `minReadySeconds`, and thus the longest controller outage that is covered.
@@ -30,10 +30,10 @@ pub(super) fn unconfirmed<'a>(
     revision_key: &str,
     now: Timestamp,
 ) -> Vec<&'a Pod> {
-    let waiting = snapshot.availability.waiting(now);
     in_revision(&snapshot.leaders, revision_key)
         .filter(|leader| LeaderState::from_pod(leader).is_live())
-        .filter(|leader| leader.ready && waiting.contains(&leader.meta.uid))
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+        .filter(|leader| snapshot.availability.is_waiting(leader, now))
         .map(Arc::as_ref)
         .collect()
 }

@@ -19,7 +19,7 @@ use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 
 use super::leaders::{LeaderCounts, LeaderState, age, replica_set_key};
-use crate::model::Pod;
+use crate::model::{GroupView, Pod};
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +131,8 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
 fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
     let starting = live()
-        .filter(|leader| is_desired(leader, input.revision) && !leader.ready)
+        .filter(|leader| is_desired(leader, input.revision))
+        .filter(|leader| !GroupView::of_leader(leader).has_ready_leader())
         .count();
     !input.revision.is_empty() && live().count() <= input.min_ready.saturating_add(starting)
 }

@@ -15,7 +15,7 @@ use crate::controllers::leaderworkerset::status_builder::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
-use crate::model::{Deployment, DeploymentStatus, Pod};
+use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
 
 /// Summarizes the progress towards `revision_key`. `written` is the response to this reconcile's
 /// write of the Deployment, which is newer than the snapshot.
@@ -65,9 +65,9 @@ fn available(snapshot: &Snapshot, ready: i32, now: Timestamp) -> i32 {
     if snapshot.lws.spec.min_ready_seconds() == 0 {
         return ready;
     }
-    let waiting = snapshot.availability.waiting(now);
     let available = snapshot.leaders.iter().filter(|leader| {
-        leader.ready && !leader.meta.is_terminating() && !waiting.contains(&leader.meta.uid)
+        GroupView::of_leader(leader).is_ready_in_deployment()
+            && !snapshot.availability.is_waiting(leader, now)
     });
     ready.min(i32::try_from(available.count()).unwrap_or(i32::MAX))
 }
@@ -97,7 +97,8 @@ impl Progress {
                 .iter()
                 .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
         };
-        let still_ready = |leader: &&Arc<Pod>| leader.ready && !leader.meta.is_terminating();
+        let still_ready =
+            |leader: &&Arc<Pod>| GroupView::of_leader(leader).is_ready_in_deployment();
         let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
         let revision = deployment.map_or("", |found| found.meta.label(label::REVISION));
         let is_rolling = counts.updated < counts.replicas

@@ -197,7 +197,7 @@ fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
 
 /// Returns the letters of the two groups as the rollout sees them, with `-` for a missing one.
 fn rollout_view(snapshot: &Snapshot) -> String {
-    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default());
+    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), |_| false);
     let states = groups::states(&groups, 2);
     format_groups((0..2).map(|index| {
         let state = states.get(&index)?;

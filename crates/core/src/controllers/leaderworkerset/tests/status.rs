@@ -21,7 +21,7 @@ use crate::status::conditions::find_true;
 use crate::testing::{NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
 fn groups_of(snapshot: &Snapshot) -> Vec<OrdinalGroup> {
-    groups::groups(snapshot, &key_of(&snapshot.lws), &Default::default())
+    groups::groups(snapshot, &key_of(&snapshot.lws), |_| false)
 }
 
 fn exhaust(leader: &mut Arc<Pod>) {
@@ -229,7 +229,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
-        let groups = groups::groups(&snapshot, "old", &Default::default());
+        let groups = groups::groups(&snapshot, "old", |_| false);
         let states = groups::states(&groups, 4);
         assert_eq!(states.into_keys().collect::<Vec<_>>(), expected);
     }

@@ -55,9 +55,9 @@ fn group_becomes_available_with_either_name() {
         let (snapshot, _) = group_with_worker_sts(name);
         let waiting = |seconds| {
             let now = at(seconds);
-            snapshot.availability.waiting(now).len()
+            snapshot.availability.is_waiting(&snapshot.leaders[0], now)
         };
-        assert_eq!([5, 15].map(waiting), [1, 0], "{name}");
+        assert_eq!([5, 15].map(waiting), [true, false], "{name}");
     }
 }
 

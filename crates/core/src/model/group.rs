@@ -1,0 +1,282 @@
+//! The definitions of a group's states, such as ready, available and updated.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::names::label;
+
+use super::membership::worker_ordinal_of;
+use super::{Pod, StatefulSet, availability};
+
+/// A group as seen from its leader pod and the worker StatefulSet that this pod controls.
+///
+/// A view borrows both and allocates nothing. Its predicates take constant time, except for those
+/// that take pods as an argument.
+///
+/// Whether a group is ready depends on who asks. Each predicate explains how it differs:
+///
+/// | Predicate | Used for | Reads the workers from |
+/// |---|---|---|
+/// | [`is_ready`] | Ordinal rollouts and status | The cache's count of ready workers |
+/// | [`is_ready_in_deployment`] | Hash rollouts and status | The leader's readiness gate |
+/// | [`can_serve`] | Setting that gate | The pods, by name |
+/// | [`are_all_pods_ready`] | DisaggregatedSet rollouts and status | The pods, by owner |
+/// | [`is_ready_by_labels`] | `kubectl lws rollout status` | The pods, by label |
+///
+/// [`is_ready`]: Self::is_ready
+/// [`is_ready_in_deployment`]: Self::is_ready_in_deployment
+/// [`can_serve`]: Self::can_serve
+/// [`are_all_pods_ready`]: Self::are_all_pods_ready
+/// [`is_ready_by_labels`]: Self::is_ready_by_labels
+#[derive(Clone, Copy, Debug)]
+pub struct GroupView<'a> {
+    leader: &'a Pod,
+    worker_sts: Option<&'a StatefulSet>,
+    /// The number of pods, including the leader, or `None` if it is unknown.
+    size: Option<u32>,
+}
+
+impl<'a> GroupView<'a> {
+    /// Creates the view of a leader's group.
+    ///
+    /// A recreated leader reuses its name, so `worker_sts` counts only if this very pod controls
+    /// it. The size is the one that the leader was created with, which differs from the spec during
+    /// a rollout.
+    pub fn new(leader: &'a Pod, worker_sts: Option<&'a StatefulSet>) -> Self {
+        Self {
+            leader,
+            worker_sts: worker_sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid)),
+            size: leader.group_size(),
+        }
+    }
+
+    /// Creates a view without a worker StatefulSet, for the predicates that do not read it.
+    pub fn of_leader(leader: &'a Pod) -> Self {
+        Self::new(leader, None)
+    }
+
+    /// Assumes `size` pods if the leader has no valid `size` annotation.
+    #[must_use]
+    pub fn with_default_size(self, size: u32) -> Self {
+        Self {
+            size: self.size.or(Some(size)),
+            ..self
+        }
+    }
+
+    /// Returns the worker StatefulSet, or `None` if the leader controls none.
+    pub fn worker_sts(self) -> Option<&'a StatefulSet> {
+        self.worker_sts
+    }
+}
+
+/// Readiness and availability.
+impl GroupView<'_> {
+    /// Returns whether the group is *ready*: the leader and all replicas of the worker StatefulSet
+    /// are running and ready, and that StatefulSet is not in a rolling update. A terminating group
+    /// can still be ready.
+    ///
+    /// This reads no worker pod. The StatefulSet should come from
+    /// [`Cache::with_ready_workers`](crate::cache::Cache::with_ready_workers), because its own
+    /// status lags behind the pods.
+    pub fn is_ready(self) -> bool {
+        self.leader.is_running_and_ready() && self.has_required_sts(StatefulSet::is_ready)
+    }
+
+    /// Returns whether the leader's `Ready` condition is True. With `groupIdentity: Hash`, a
+    /// readiness gate makes that condition follow [`can_serve`](Self::can_serve), so it describes
+    /// the whole group.
+    pub fn has_ready_leader(self) -> bool {
+        self.leader.ready
+    }
+
+    /// Returns whether the leader Deployment counts the group as ready.
+    ///
+    /// The Deployment paces a Hash rollout and sees only leaders. Numbers that are compared with
+    /// its status must count as it does, even while the readiness gate lags behind the workers.
+    pub fn is_ready_in_deployment(self) -> bool {
+        self.has_ready_leader() && !self.leader.meta.is_terminating()
+    }
+
+    /// Returns whether every member exists and can serve requests. The workers are those of `pods`
+    /// that [have a worker's name](Self::has_worker_name).
+    ///
+    /// This decides the `group-ready` readiness gate, so unlike [`is_ready`](Self::is_ready) it
+    /// cannot use the `Ready` condition of a pod that has the gate. It ignores owners, which may be
+    /// uncached or awaiting adoption while the group serves.
+    pub fn can_serve(self, pods: &[Arc<Pod>], is_on_lost_node: impl Fn(&Pod) -> bool) -> bool {
+        let workers = || pods.iter().filter(|pod| self.has_worker_name(pod));
+        // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be
+        // checked too.
+        let serves = |pod: &Pod| {
+            pod.is_running_and_ready_without_group()
+                && !pod.meta.is_terminating()
+                && !is_on_lost_node(pod)
+        };
+        self.last_worker_ordinal() == Some(count(workers()))
+            && serves(self.leader)
+            && workers().all(|pod| serves(pod))
+    }
+
+    /// Returns whether the group is ready at its full size. `workers` are the pods that it
+    /// [owns](Self::owns_worker).
+    ///
+    /// A DisaggregatedSet drains other groups on the strength of this one. So unlike
+    /// [`is_ready`](Self::is_ready), this rejects a worker StatefulSet that was scaled to another
+    /// size than the leader's.
+    pub fn are_all_pods_ready(self, workers: &[Arc<Pod>]) -> bool {
+        let runs_exactly_these = |sts: &StatefulSet| {
+            usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
+        };
+        self.has_all_workers(workers)
+            && self.has_required_sts(runs_exactly_these)
+            && self.pods(workers).all(Pod::is_running_and_ready)
+    }
+
+    /// Returns whether the leader is among enough ready pods that are not terminating. `pods` are
+    /// the members with the group's index label, including the leader.
+    ///
+    /// This needs neither StatefulSets nor a running controller, so a client can use it to check a
+    /// status that may be outdated.
+    pub fn is_ready_by_labels(self, pods: &[&Pod]) -> bool {
+        let is_up = |pod: &Pod| pod.is_running_and_ready() && !pod.meta.is_terminating();
+        is_up(self.leader) && count(pods.iter().filter(|pod| is_up(pod))) >= self.size.unwrap_or(1)
+    }
+
+    /// Returns the time from which the group is *available*: all its pods have been ready for
+    /// `min_ready_seconds`. `workers` are the pods that it [owns](Self::owns_worker).
+    ///
+    /// Returns `None` if a pod is missing or unready. See [`availability::available_at`].
+    pub fn available_at(
+        self,
+        workers: &[Arc<Pod>],
+        min_ready_seconds: Option<i32>,
+    ) -> Option<Timestamp> {
+        if !self.has_all_workers(workers) {
+            return None;
+        }
+        availability::available_at(self.pods(workers), min_ready_seconds)
+    }
+}
+
+/// Revisions. `revision_key` is a value of the `template-revision-hash` label.
+impl GroupView<'_> {
+    /// Returns whether the leader was created from the current template.
+    ///
+    /// `kubectl rollout restart` edits the template of the leader StatefulSet without a new
+    /// revision. A leader that predates such an edit of `leader_sts` is outdated too.
+    pub fn has_updated_leader(self, revision_key: &str, leader_sts: Option<&StatefulSet>) -> bool {
+        self.leader.meta.label(label::REVISION) == revision_key
+            && leader_sts.is_none_or(|sts| !sts.supersedes(&self.leader.meta))
+    }
+
+    /// Returns whether the group is *updated*: it has an
+    /// [updated leader](Self::has_updated_leader), and its worker StatefulSet has that revision.
+    pub fn is_updated(self, revision_key: &str, leader_sts: Option<&StatefulSet>) -> bool {
+        self.has_updated_leader(revision_key, leader_sts)
+            && self.has_required_sts(|sts| sts.meta.label(label::REVISION) == revision_key)
+    }
+}
+
+/// Deletion.
+impl GroupView<'_> {
+    /// Returns whether the leader or the worker StatefulSet is being deleted. The pods may still be
+    /// ready.
+    pub fn is_terminating(self) -> bool {
+        self.leader.meta.is_terminating()
+            || self.worker_sts.is_some_and(|sts| sts.meta.is_terminating())
+    }
+
+    /// Returns whether the leader is being deleted and so makes room for a new one. A finalizer
+    /// keeps an [exhausted](Pod::is_exhausted) leader, so that one is not recreated.
+    pub fn is_recreating(self) -> bool {
+        self.leader.meta.is_terminating() && !self.leader.is_exhausted()
+    }
+
+    /// Returns whether the leader is neither terminating nor finished, so that a ReplicaSet counts
+    /// it toward its replicas.
+    pub fn is_active(self) -> bool {
+        !self.leader.meta.is_terminating() && !self.leader.is_terminal()
+    }
+
+    /// Returns whether a pod is being deleted, or will be because the group is
+    /// [exhausted](Pod::is_exhausted). Unlike [`is_terminating`](Self::is_terminating), this
+    /// notices the deletion of one of the `workers` before that worker becomes unready.
+    pub fn is_losing_pods(self, workers: &[Arc<Pod>]) -> bool {
+        self.leader.is_exhausted() || self.pods(workers).any(|pod| pod.meta.is_terminating())
+    }
+
+    /// Returns whether nothing in progress within the group can remove one of its pods. That
+    /// includes a change to the worker StatefulSet that its controller has yet to observe.
+    pub fn is_stable(self, workers: &[Arc<Pod>]) -> bool {
+        !self.is_losing_pods(workers)
+            && self.has_required_sts(|sts| !sts.meta.is_terminating() && sts.is_observed())
+    }
+}
+
+/// Members.
+impl<'a> GroupView<'a> {
+    /// Returns whether the group is known to have more pods than its leader.
+    pub fn needs_workers(self) -> bool {
+        self.size.is_some_and(|size| size > 1)
+    }
+
+    /// Returns whether the group needs a worker StatefulSet and has none.
+    pub fn lacks_worker_sts(self) -> bool {
+        self.needs_workers() && self.worker_sts.is_none()
+    }
+
+    /// Returns whether `pod`, which is named `<worker StatefulSet>-<ordinal>`, is controlled by
+    /// that StatefulSet and within the group's size.
+    pub fn owns_worker(self, ordinal: u32, pod: &Pod) -> bool {
+        let (Some(sts), Some(size)) = (self.worker_sts, self.size) else {
+            return false;
+        };
+        (1..size).contains(&ordinal) && pod.meta.is_controlled_by(&sts.meta.uid)
+    }
+
+    /// Returns whether `workers`, the pods that the group [owns](Self::owns_worker), are all that
+    /// it needs. Returns `false` if the size is unknown.
+    pub fn has_all_workers(self, workers: &[Arc<Pod>]) -> bool {
+        self.size
+            .is_some_and(|size| count(workers.iter()) == size.saturating_sub(1))
+    }
+
+    /// Returns whether `pod` has one of the names that the group's workers get. Unlike
+    /// [`owns_worker`](Self::owns_worker), this also holds for a worker of a previous leader.
+    pub fn has_worker_name(self, pod: &Pod) -> bool {
+        let Some(ordinal) = worker_ordinal_of(self.leader, pod) else {
+            return false;
+        };
+        self.last_worker_ordinal()
+            .is_none_or(|last| ordinal <= last)
+    }
+
+    /// Returns the highest ordinal that a worker can have, or `None` if it is unknown.
+    fn last_worker_ordinal(self) -> Option<u32> {
+        // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
+        // `size` annotation implies.
+        let by_sts = self
+            .worker_sts
+            .and_then(|sts| u32::try_from(sts.replicas).ok());
+        let by_size = self.size.map(|size| size.saturating_sub(1));
+        by_size.max(by_sts)
+    }
+
+    /// Returns whether the group has a worker StatefulSet that satisfies `predicate`, or needs
+    /// none.
+    fn has_required_sts(self, predicate: impl FnOnce(&StatefulSet) -> bool) -> bool {
+        !self.needs_workers() || self.worker_sts.is_some_and(predicate)
+    }
+
+    fn pods(self, workers: &'a [Arc<Pod>]) -> impl Iterator<Item = &'a Pod> {
+        std::iter::once(self.leader).chain(workers.iter().map(Arc::as_ref))
+    }
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests;
