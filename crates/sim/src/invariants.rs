@@ -1,8 +1,8 @@
 //! The invariants that are checked for every plan, after every write and on convergence.
 //!
-//! The checks deliberately recompute what the controllers compute. The checks of single plans share
-//! some arithmetic with `lws-core`, such as the rollout limits. The availability checks count pods
-//! instead.
+//! The checks deliberately recompute what the controllers compute. The checks of a
+//! LeaderWorkerSet's plans share some arithmetic with `lws-core`, such as the rollout limits. The
+//! availability checks count pods instead.
 //!
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
 //! cluster has converged when faults have ended and no more writes occur. The glossary in
@@ -99,7 +99,7 @@ pub enum Invariant {
     ChildCreation,
     /// The template of a child LeaderWorkerSet is never edited.
     ChildTemplateUnchanged,
-    /// A DisaggregatedSet rollout keeps each role's `maxSurge` and `maxUnavailable`.
+    /// A DisaggregatedSet rollout exceeds `maxSurge` or `maxUnavailable` only with an event.
     RoleBudgets,
     /// Old revisions shrink one at a time and in proportion while the target grows.
     RolesAdvanceTogether,

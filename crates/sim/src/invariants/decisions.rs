@@ -28,9 +28,9 @@ pub fn check_decision(
     decision: &Decision<'_>,
 ) -> Result<(), Violation> {
     match decision {
-        Decision::Ds(snapshot, steps, now) => {
+        Decision::Ds(snapshot, steps, events, now) => {
             ds_history.record_snapshot(snapshot);
-            ds::check_decision(snapshot, steps, *now)
+            ds::check_decision(snapshot, steps, events, *now)
         }
         Decision::Lws(snapshot, steps, now) => {
             let is_terminating = snapshot.lws.meta.is_terminating();

@@ -1,11 +1,16 @@
-//! Invariants of DisaggregatedSets.
+//! Invariants of DisaggregatedSets, stated as the promises of `docs/concepts/disaggregatedset.md`.
+//!
+//! [`check_decision`] checks every plan against its snapshot, [`check_commit`] every stored write,
+//! and [`check_converged`] the final state. None of them calls the planner or predicts its next
+//! step: any step that keeps the promises is accepted.
 
-mod budget;
 mod commits;
 mod convergence;
 mod decisions;
 mod history;
+mod promises;
 mod read;
+mod rollout_step;
 
 pub use commits::check_commit;
 pub use convergence::check_converged;

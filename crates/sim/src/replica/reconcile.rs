@@ -11,6 +11,7 @@ use lws_api::names::label;
 use lws_core::controllers::{disaggregatedset, group, leaderworkerset};
 use lws_core::model::ObjectKey;
 use lws_core::plan::Step;
+use lws_core::plan::events::Event;
 use lws_core::plan::executor::{Executor, Request};
 use lws_core::runtime::{Reconcile, Snapshot};
 
@@ -104,11 +105,12 @@ impl RunningReconcile {
             Snapshot::DisaggregatedSet(ds) => mutation.mutate_ds_plan(ds, &planned),
             _ => mutation.mutate_plan(&planned),
         };
+        let events = &self.reconcile.planned().plan().events;
         check(match (&self.snapshot, phase) {
             (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Lws(lws, &steps, at),
             (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::LwsStatus(lws, &steps),
             (Snapshot::Group(group), _) => Decision::Group(group, &steps),
-            (Snapshot::DisaggregatedSet(ds), _) => Decision::Ds(ds, &steps, at),
+            (Snapshot::DisaggregatedSet(ds), _) => Decision::Ds(ds, &steps, events, at),
         });
         self.reconcile.executor = Executor::new(steps);
     }
@@ -122,6 +124,11 @@ pub enum Decision<'a> {
     LwsStatus(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// A plan for a group.
     Group(&'a group::GroupSnapshot, &'a [Step]),
-    /// A plan or the status writes of a DisaggregatedSet.
-    Ds(&'a disaggregatedset::Snapshot, &'a [Step], Timestamp),
+    /// A plan or the status writes of a DisaggregatedSet, with the events of the plan.
+    Ds(
+        &'a disaggregatedset::Snapshot,
+        &'a [Step],
+        &'a [Event],
+        Timestamp,
+    ),
 }

@@ -1,8 +1,5 @@
-//! DisaggregatedSet invariants that are checked on convergence.
-//!
-//! A cluster has converged when faults have ended and no more writes occur. A child is the
-//! LeaderWorkerSet of one role, slice and revision. The glossary in `docs/README.md` defines
-//! slices, sub-roles and scalers.
+//! The promises that are checked once a cluster with a DisaggregatedSet has converged: faults have
+//! ended and no more writes occur.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,18 +16,25 @@ use crate::invariants::{Invariant, Violation};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
 
-/// Checks a converged cluster. With `may_stall`, the rollout need not have finished.
+/// Checks a converged cluster. `may_stall` means that it may be too small for the rollout.
 ///
 /// # Errors
-/// The first violation.
+/// The first broken promise.
 pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
-    match store.get(&ds_user::key()) {
-        Some(ds) => Converged { store, history, ds }.check(may_stall),
-        None => check_no_objects_remain(store),
+    let Some(ds) = store.get(&ds_user::key()) else {
+        return deletion_leaves_nothing_behind(store);
+    };
+    if is_terminating(ds) {
+        return Invariant::DeletionCompletes.fail("the resource is still terminating");
     }
+    let converged = Converged { store, history, ds };
+    converged.only_matching_groups_are_reported_as_updated()?;
+    converged.incomplete_revisions_are_removed()?;
+    converged.rollout_completes(may_stall)
 }
 
-fn check_no_objects_remain(store: &Store) -> Result<(), Violation> {
+/// Deleting a DisaggregatedSet deletes its children, scalers and ControllerRevisions.
+fn deletion_leaves_nothing_behind(store: &Store) -> Result<(), Violation> {
     let left = store.all().find(|(key, object)| {
         let is_child = matches!(
             key.kind,
@@ -44,57 +48,196 @@ fn check_no_objects_remain(store: &Store) -> Result<(), Violation> {
     }
 }
 
-/// Returns whether `found` has every field of `desired`. Admission may add others.
-fn contains(found: &Value, desired: &Value) -> bool {
-    match (found, desired) {
-        (_, Value::Object(fields)) => fields
-            .iter()
-            .all(|(name, field)| contains(&found[name], field)),
-        (Value::Array(found), Value::Array(items)) => items
-            .iter()
-            .all(|item| found.iter().any(|found| contains(found, item))),
-        _ => found == desired,
-    }
-}
-
+/// A converged cluster and its DisaggregatedSet.
 struct Converged<'a> {
     store: &'a Store,
     history: &'a History,
     ds: &'a Value,
 }
 
+/// The LeaderWorkerSet of one role, slice and revision.
 struct Child<'a> {
     key: &'a Key,
     object: &'a Arc<Value>,
 }
 
 impl Converged<'_> {
-    fn check(&self, may_stall: bool) -> Result<(), Violation> {
-        if is_terminating(self.ds) {
-            return Invariant::DeletionCompletes.fail("the resource is still terminating");
-        }
-        self.check_updated_replicas()?;
-        self.check_whole_revisions()?;
+    /// A rollout whose pods can start finishes: every role gets its desired groups, all of them
+    /// updated and ready, and nothing else remains.
+    fn rollout_completes(&self, may_stall: bool) -> Result<(), Violation> {
         let is_available = is_condition_true(self.ds, "Available");
-        if is_available && self.is_broken() {
+        if is_available && self.needs_broken_groups() {
             return Invariant::AccurateStatus.fail("Available without a ready group");
         }
-        if !is_available && (may_stall || self.is_broken()) {
-            // The limits of a stalled rollout were checked at each step.
+        if !is_available && (may_stall || self.needs_broken_groups()) {
+            // The budgets of a stalled rollout were checked at each step.
             return Ok(());
         }
         for slice in self.slices() {
             for role in self.roles() {
-                self.check_role(&slice, role)?;
+                self.role_has_its_desired_groups(&slice, role)?;
             }
         }
-        self.check_no_extra_children()?;
-        self.check_scalers()?;
-        self.check_status()
+        self.no_other_children_remain()?;
+        self.external_roles_have_current_scalers()?;
+        self.status_reports_completion()
     }
 
-    /// Checks that no role reports more updated groups than it has leaders with its pod spec.
-    fn check_updated_replicas(&self) -> Result<(), Violation> {
+    /// A role has one up-to-date child whose desired groups are all ready.
+    fn role_has_its_desired_groups(&self, slice: &str, role: &Value) -> Result<(), Violation> {
+        let name = str_at(role, "/name").unwrap_or_default();
+        let desired = self.desired_replicas(role);
+        let role_children = self.children_of(slice, name);
+        let [child] = role_children.as_slice() else {
+            return Invariant::Converges.fail(format!(
+                "{} children of {name} in slice {slice}",
+                role_children.len()
+            ));
+        };
+        let groups = number(child.object, "/spec/replicas");
+        let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
+        let pods = self.leaders(child.key);
+        let ready = pods.iter().filter(|pod| is_serving(pod)).count();
+        let is_expected = i64::try_from(ready) == Ok(groups)
+            && pods.len() == ready
+            && initial == groups.to_string();
+        if groups != desired || !is_expected {
+            return Invariant::Converges.fail(format!(
+                "{} has {groups} groups, {ready} of {} ready, initial {initial}, desired {desired}",
+                child.key,
+                pods.len()
+            ));
+        }
+        if str_at(role, IMAGE) != str_at(child.object, IMAGE) {
+            return Invariant::Converges.fail(format!("{} has an outdated template", child.key));
+        }
+        self.sub_roles_have_their_desired_groups(role, child)
+    }
+
+    /// Each sub-role has its desired groups, and no change of sub-roles is pending.
+    fn sub_roles_have_their_desired_groups(
+        &self,
+        role: &Value,
+        child: &Child<'_>,
+    ) -> Result<(), Violation> {
+        let pods = self.leaders(child.key);
+        let is_marked_for_removal = pods
+            .iter()
+            .any(|pod| !annotation(pod, annotations::ORIGINAL_DELETION_COST).is_empty());
+        if is_marked_for_removal || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty()
+        {
+            return Invariant::RoleReplicas
+                .fail(format!("{} has an unfinished sub-role change", child.key));
+        }
+        for sub_role in elements(&role["subRoles"]) {
+            let name = str_at(sub_role, "/name").unwrap_or_default();
+            let desired = sub_role["replicas"].as_i64().unwrap_or(1);
+            let found = pods
+                .iter()
+                .filter(|pod| label(pod, labels::SUBROLE) == name)
+                .count();
+            if i64::try_from(found) != Ok(desired) {
+                return Invariant::RoleReplicas.fail(format!(
+                    "{found} groups of {} belong to {name}, expected {desired}",
+                    child.key
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// No child of another revision, role or slice remains.
+    fn no_other_children_remain(&self) -> Result<(), Violation> {
+        let revisions: BTreeSet<&str> = self
+            .children()
+            .map(|child| label(child.object, labels::REVISION))
+            .collect();
+        let desired = self.roles().count() * self.slices().count();
+        let found = self.children().count();
+        if revisions.len() > 1 || found != desired {
+            return Invariant::Converges.fail(format!(
+                "{found} children of {desired}, revisions {revisions:?}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Exactly the externally scaled roles have scalers, with a current status.
+    fn external_roles_have_current_scalers(&self) -> Result<(), Violation> {
+        let external = self
+            .roles()
+            .filter(|role| role["scaling"]["mode"] == "External");
+        let desired: BTreeSet<String> = external
+            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, str_at(role, "/name")?)))
+            .collect();
+        let all = self.store.list(Kind::RoleScaler);
+        let found: BTreeSet<String> = all
+            .filter(|(_, scaler)| controller(scaler).is_some())
+            .map(|(key, _)| key.name.to_string())
+            .collect();
+        if desired != found {
+            return Invariant::RoleReplicas
+                .fail(format!("scalers {found:?}, expected {desired:?}"));
+        }
+        for (key, scaler) in self.store.list(Kind::RoleScaler) {
+            let desired = number(scaler, "/spec/replicas");
+            let reported = number(scaler, "/status/replicas");
+            if desired != reported {
+                return Invariant::RoleReplicas
+                    .fail(format!("{key} reports {reported} groups of {desired}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The status is current, and its conditions report success and nothing else.
+    fn status_reports_completion(&self) -> Result<(), Violation> {
+        let is_current = number(self.ds, "/status/observedGeneration")
+            == number(self.ds, "/metadata/generation");
+        let is_true = |kind| is_condition_true(self.ds, kind);
+        let is_done = is_true("Available") && is_true("MinimumReplicasAvailable");
+        let is_pending = ["Progressing", "Reconciling", "Stalled", "ReplicaFailure"]
+            .into_iter()
+            .any(is_true);
+        if !is_current || !is_done || is_pending {
+            return Invariant::AccurateStatus
+                .fail(format!("the converged status is {}", self.ds["status"]));
+        }
+        Ok(())
+    }
+
+    /// An old revision that lacks a role cannot serve, so even a stalled rollout removes the rest
+    /// of it. The revision may stay while it has a ready group, and an unready group while its
+    /// replacement is not ready either, because both count toward the floor of their role.
+    fn incomplete_revisions_are_removed(&self) -> Result<(), Violation> {
+        if self.history.disrupted {
+            return Ok(());
+        }
+        let (running, stopped): (Vec<_>, Vec<_>) = self
+            .children()
+            .filter(|child| !self.has_target_revision(child))
+            .filter(|child| annotation(child.object, annotations::INITIAL_REPLICAS) != "0")
+            .partition(|child| number(child.object, "/spec/replicas") > 0);
+        for child in running {
+            let revision = revision_and_slice(child.object);
+            let is_incomplete = stopped
+                .iter()
+                .any(|other| revision_and_slice(other.object) == revision);
+            if is_incomplete
+                && !self.has_ready_pod(revision)
+                && !self.has_unready_replacement(&child)
+            {
+                return Invariant::WholeRevisions.fail(format!(
+                    "the revision of {} has only some of its roles",
+                    child.key
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// No role reports more updated groups than it has leaders with its pod spec.
+    fn only_matching_groups_are_reported_as_updated(&self) -> Result<(), Violation> {
         let statuses = elements(&self.ds["status"]["roleStatuses"]);
         for (role, status) in self.roles().zip(statuses) {
             let desired = &role["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
@@ -123,8 +266,9 @@ impl Converged<'_> {
     }
 
     fn children(&self) -> impl Iterator<Item = Child<'_>> {
-        let all = self.store.list(Kind::LeaderWorkerSet);
-        all.filter(|(_, child)| controller_uid(child) == Some(uid(self.ds)))
+        self.store
+            .list(Kind::LeaderWorkerSet)
+            .filter(|(_, child)| controller_uid(child) == Some(uid(self.ds)))
             .map(|(key, object)| Child { key, object })
     }
 
@@ -141,37 +285,31 @@ impl Converged<'_> {
         created_from.is_some_and(|revision_data| *revision_data == history::revision_data(self.ds))
     }
 
-    /// Returns whether a role with replicas has an image that never becomes ready.
-    fn is_broken(&self) -> bool {
-        let mut broken = self
-            .roles()
-            .filter(|role| str_at(role, IMAGE) == Some(BROKEN));
-        broken.any(|role| {
-            let mut slices = self.slices();
-            slices.any(|slice| self.effective_replicas(&slice, role) != 0)
-        })
+    /// Returns whether the rollout needs a group whose image never becomes ready.
+    fn needs_broken_groups(&self) -> bool {
+        self.roles()
+            .filter(|role| str_at(role, IMAGE) == Some(BROKEN))
+            .any(|role| {
+                self.desired_replicas(role) != 0
+                    || self
+                        .slices()
+                        .any(|slice| self.defers_scale_down(&slice, role))
+            })
     }
 
-    /// Returns a role's effective replicas. With `Deferred`, an externally scaled role does not
-    /// shrink while old groups exist, so its broken groups stall the rollout even if the scaler is
-    /// at 0.
-    fn effective_replicas(&self, slice: &str, role: &Value) -> i64 {
-        let desired = self.desired_replicas(role);
-        let is_external = role["scaling"]["mode"] == "External";
-        if !is_external || self.ds["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
-        {
-            return desired;
+    /// Returns whether an externally scaled role keeps new groups regardless of its scaler, because
+    /// it also has old ones. Scaling such a role to 0 does not end a stuck rollout.
+    fn defers_scale_down(&self, slice: &str, role: &Value) -> bool {
+        let policy = &self.ds["spec"]["scalingPolicy"]["scaleDownDuringRollout"];
+        if role["scaling"]["mode"] != "External" || *policy == "Immediate" {
+            return false;
         }
-        let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
-        let role_children = self.children_of(slice, str_at(role, "/name").unwrap_or_default());
-        let (new, old): (Vec<_>, Vec<_>) = role_children
-            .iter()
+        let (new, old): (Vec<_>, Vec<_>) = self
+            .children_of(slice, str_at(role, "/name").unwrap_or_default())
+            .into_iter()
+            .filter(|child| number(child.object, "/spec/replicas") > 0)
             .partition(|child| self.has_target_revision(child));
-        if old.into_iter().map(groups).sum::<i64>() > 0 {
-            desired.max(new.into_iter().map(groups).sum())
-        } else {
-            desired
-        }
+        !new.is_empty() && !old.is_empty()
     }
 
     fn leaders(&self, child: &Key) -> Vec<&Arc<Value>> {
@@ -198,113 +336,6 @@ impl Converged<'_> {
         number(role, "/spec/replicas")
     }
 
-    /// Checks that a role has one up-to-date child whose desired groups are all ready.
-    fn check_role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
-        let name = str_at(role, "/name").unwrap_or_default();
-        let desired = self.desired_replicas(role);
-        let role_children = self.children_of(slice, name);
-        let [child] = role_children.as_slice() else {
-            return Invariant::Converges.fail(format!(
-                "{} children of {name} in slice {slice}",
-                role_children.len()
-            ));
-        };
-        let groups = number(child.object, "/spec/replicas");
-        let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
-        let pods = self.leaders(child.key);
-        let ready = pods.iter().filter(|pod| is_serving(pod)).count();
-        let is_expected = i64::try_from(ready) == Ok(groups)
-            && pods.len() == ready
-            && initial == groups.to_string();
-        if groups != desired || !is_expected {
-            return Invariant::Converges.fail(format!(
-                "{} has {groups} groups, {ready} of {} ready, initial {initial}, desired {desired}",
-                child.key,
-                pods.len()
-            ));
-        }
-        if str_at(role, IMAGE) != str_at(child.object, IMAGE) {
-            return Invariant::Converges.fail(format!("{} has an outdated template", child.key));
-        }
-        self.check_sub_roles(role, child)
-    }
-
-    /// Checks that each sub-role has its desired groups.
-    fn check_sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
-        let pods = self.leaders(child.key);
-        let is_marked_for_removal = pods
-            .iter()
-            .any(|pod| !annotation(pod, annotations::ORIGINAL_DELETION_COST).is_empty());
-        if is_marked_for_removal || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty()
-        {
-            return Invariant::RoleReplicas
-                .fail(format!("{} has an unfinished sub-role change", child.key));
-        }
-        for sub_role in elements(&role["subRoles"]) {
-            let name = str_at(sub_role, "/name").unwrap_or_default();
-            let desired = sub_role["replicas"].as_i64().unwrap_or(1);
-            let found = pods
-                .iter()
-                .filter(|pod| label(pod, labels::SUBROLE) == name)
-                .count();
-            if i64::try_from(found) != Ok(desired) {
-                return Invariant::RoleReplicas.fail(format!(
-                    "{found} groups of {} belong to {name}, expected {desired}",
-                    child.key
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that no child of another revision, role or slice remains.
-    fn check_no_extra_children(&self) -> Result<(), Violation> {
-        let revisions: BTreeSet<&str> = self
-            .children()
-            .map(|child| label(child.object, labels::REVISION))
-            .collect();
-        let desired = self.roles().count() * self.slices().count();
-        let found = self.children().count();
-        if revisions.len() > 1 || found != desired {
-            return Invariant::Converges.fail(format!(
-                "{found} children of {desired}, revisions {revisions:?}"
-            ));
-        }
-        Ok(())
-    }
-
-    /// Checks that an old revision has all of its roles or none.
-    fn check_whole_revisions(&self) -> Result<(), Violation> {
-        if self.history.disrupted {
-            return Ok(());
-        }
-        let mut states = BTreeSet::new();
-        for child in self.children() {
-            let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
-            let slice = label(child.object, labels::SLICE);
-            let has_replicas = number(child.object, "/spec/replicas") > 0;
-            if initial == "0" || self.has_target_revision(&child) {
-                continue;
-            }
-            let revision_and_slice = (label(child.object, labels::REVISION), slice);
-            // A ready group counts toward the availability of its role, so it may outlive the other
-            // roles of its revision.
-            if self.has_ready_group(revision_and_slice) {
-                continue;
-            }
-            // So does an unready group until its replacement is ready.
-            if has_replicas && self.has_unready_replacement(&child) {
-                continue;
-            }
-            states.insert((revision_and_slice, has_replicas));
-            if states.contains(&(revision_and_slice, !has_replicas)) {
-                return Invariant::WholeRevisions
-                    .fail(format!("{} has only some of its roles", child.key));
-            }
-        }
-        Ok(())
-    }
-
     /// Returns whether the target revision has an unready group in the role and slice of `old`.
     fn has_unready_replacement(&self, old: &Child<'_>) -> bool {
         let role = label(old.object, labels::ROLE);
@@ -316,54 +347,30 @@ impl Converged<'_> {
         })
     }
 
-    fn has_ready_group(&self, revision_and_slice: (&str, &str)) -> bool {
-        self.store.list(Kind::Pod).any(|(_, pod)| {
-            (label(pod, labels::REVISION), label(pod, labels::SLICE)) == revision_and_slice
-                && is_ready(pod)
-        })
+    fn has_ready_pod(&self, revision: (&str, &str)) -> bool {
+        self.store
+            .list(Kind::Pod)
+            .any(|(_, pod)| revision_and_slice(pod) == revision && is_ready(pod))
     }
+}
 
-    /// Checks that exactly the externally scaled roles have scalers, with a current status.
-    fn check_scalers(&self) -> Result<(), Violation> {
-        let external = self
-            .roles()
-            .filter(|role| role["scaling"]["mode"] == "External");
-        let desired: BTreeSet<String> = external
-            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, str_at(role, "/name")?)))
-            .collect();
-        let all = self.store.list(Kind::RoleScaler);
-        let found: BTreeSet<String> = all
-            .filter(|(_, scaler)| controller(scaler).is_some())
-            .map(|(key, _)| key.name.to_string())
-            .collect();
-        if desired != found {
-            return Invariant::RoleReplicas
-                .fail(format!("scalers {found:?}, expected {desired:?}"));
-        }
-        for (key, scaler) in self.store.list(Kind::RoleScaler) {
-            let desired = number(scaler, "/spec/replicas");
-            let reported = number(scaler, "/status/replicas");
-            if desired != reported {
-                return Invariant::RoleReplicas
-                    .fail(format!("{key} reports {reported} groups of {desired}"));
-            }
-        }
-        Ok(())
-    }
+fn revision_and_slice(object: &Value) -> (&str, &str) {
+    (
+        label(object, labels::REVISION),
+        label(object, labels::SLICE),
+    )
+}
 
-    fn check_status(&self) -> Result<(), Violation> {
-        let is_current = number(self.ds, "/status/observedGeneration")
-            == number(self.ds, "/metadata/generation");
-        let is_true = |kind| is_condition_true(self.ds, kind);
-        let is_done = is_true("Available") && is_true("MinimumReplicasAvailable");
-        let is_pending = ["Progressing", "Reconciling", "Stalled", "ReplicaFailure"]
-            .into_iter()
-            .any(is_true);
-        if !is_current || !is_done || is_pending {
-            return Invariant::AccurateStatus
-                .fail(format!("the converged status is {}", self.ds["status"]));
-        }
-        Ok(())
+/// Returns whether `found` has every field of `desired`. Admission may add others.
+fn contains(found: &Value, desired: &Value) -> bool {
+    match (found, desired) {
+        (_, Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, field)| contains(&found[name], field)),
+        (Value::Array(found), Value::Array(items)) => items
+            .iter()
+            .all(|item| found.iter().any(|found| contains(found, item))),
+        _ => found == desired,
     }
 }
 

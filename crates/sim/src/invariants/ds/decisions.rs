@@ -1,81 +1,82 @@
-//! DisaggregatedSet invariants that are checked for every plan, against its snapshot.
+//! The promises that are checked for every plan of a DisaggregatedSet, against its snapshot.
 //!
-//! A plan is the list of writes ([`Step`]s) that one reconcile derives from a snapshot of the
-//! cache. A child is the LeaderWorkerSet of one role, revision and slice (a copy of all roles). A
-//! rollout scales up the *target* revision, which is that of the current spec, and *drains* (scales
-//! down) the old ones.
+//! Those about the replica counts of a rollout are in [`promises`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use lws_api::disaggregatedset::Role;
 use lws_core::controllers::disaggregatedset::Snapshot;
 use lws_core::controllers::disaggregatedset::children::Child;
+use lws_core::model::Kind;
+use lws_core::plan::events::Event;
 use lws_core::plan::{Intent, Reason, Step, Subresource};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{budget, read};
+use super::{promises, read};
 use crate::actors::kubelet::is_condition_true;
 use crate::invariants::objects::elements;
 use crate::invariants::{Invariant, Violation};
 
-/// Checks planned steps, including status writes.
+/// Checks planned steps, including status writes. `events` are those that the plan emits.
+///
+/// # Errors
+/// The first broken promise.
 pub fn check_decision(
     snapshot: &Snapshot,
     steps: &[Step],
+    events: &[Event],
     now: Timestamp,
+) -> Result<(), Violation> {
+    nothing_is_written_while_terminating(snapshot, steps)?;
+    // Adoption changes only owner references, which `ds::commits` verifies.
+    let is_adoption =
+        |step: &Step| matches!(step.reason, Reason::OwnerCheck | Reason::OrphanAdopted);
+    if steps.iter().all(is_adoption) {
+        return Ok(());
+    }
+    slices_are_independent(snapshot, steps)?;
+    children_wait_for_missing_scalers(snapshot, steps)?;
+    for slice in 0..slices(snapshot) {
+        let plan = SlicePlan::new(snapshot, slice, steps);
+        if read::is_rolling(snapshot, slice) {
+            plan.new_children_start_empty()?;
+            plan.revisions_are_drained_before_deletion()?;
+            plan.last_old_revision_stays_until_the_new_one_is_ready()?;
+            plan.rollout_step_keeps_its_promises(events, now)?;
+        } else {
+            plan.roles_scale_directly()?;
+        }
+    }
+    for body in steps.iter().filter_map(status_patch) {
+        status_counts_the_groups_of_each_role(snapshot, body)?;
+        available_means_that_all_groups_are_updated_and_ready(snapshot, body)?;
+        conditions_agree(body)?;
+    }
+    Ok(())
+}
+
+/// A DisaggregatedSet that is being deleted causes no writes.
+fn nothing_is_written_while_terminating(
+    snapshot: &Snapshot,
+    steps: &[Step],
 ) -> Result<(), Violation> {
     if snapshot.ds.meta.is_terminating() && !steps.is_empty() {
         return Invariant::NoCreateWhileTerminating
             .fail("the plan writes for a terminating DisaggregatedSet");
     }
-    // Adoption changes only owner references, which `ds::commits` verifies.
-    let is_adoption =
-        |step: &Step| matches!(step.reason, Reason::OwnerCheck | Reason::OrphanAdopted);
-    if !steps.is_empty() && steps.iter().all(is_adoption) {
-        return Ok(());
-    }
-    check_slice_isolation(snapshot, steps)?;
-    check_replicas_known(snapshot, steps)?;
-    let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
-    for slice in 0..slices {
-        let plan = SlicePlan::new(snapshot, slice, steps);
-        if read::is_rolling(snapshot, slice) {
-            plan.check_rollout_step(now)?;
-        } else {
-            plan.check_scaling()?;
-        }
-    }
-    let mut status = steps
-        .iter()
-        .filter(|step| step.reason != Reason::OwnerCheck)
-        .filter_map(status_patch);
-    status.try_for_each(|body| check_status(snapshot, body))
+    Ok(())
 }
 
-fn replicas(step: &Step) -> Option<i64> {
-    match &step.intent {
-        Intent::Patch { body, .. } => body.pointer("/spec/replicas")?.as_i64(),
-        _ => None,
-    }
-}
-
-fn child_of<'a>(snapshot: &'a Snapshot, step: &Step) -> Option<&'a Child> {
-    let name = &step.intent.target().key.name;
-    let mut children = snapshot.children.list.iter();
-    children.find(|child| child.name() == name)
-}
-
-/// Checks that a slice's steps affect only its children and that only surplus slices are removed.
-fn check_slice_isolation(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
+/// The steps of a slice affect only its own children, and only surplus slices are removed.
+fn slices_are_independent(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let slices = slices(snapshot);
     for step in steps {
         let Some(child) = child_of(snapshot, step) else {
             continue;
         };
+        let is_foreign = slice_of(step).is_some_and(|slice| slice != child.slice);
         let is_removed = step.reason == Reason::SliceRemoved;
-        // Steps are grouped into batches: 0 for the whole DisaggregatedSet, and `n + 1` for slice
-        // `n`.
-        let is_foreign = step.batch > 0 && step.batch != child.slice + 1;
         if is_foreign || is_removed != (child.slice >= slices) {
             let name = child.name();
             return Invariant::SliceIsolation
@@ -85,23 +86,27 @@ fn check_slice_isolation(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Viol
     Ok(())
 }
 
-/// Checks that no child changes while a role's desired replicas are unknown.
-fn check_replicas_known(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let mut roles = snapshot.ds.spec.roles.iter();
-    let is_unknown = roles.any(|role| read::desired(snapshot, role).is_none());
-    let changes = |step: &&Step| {
-        matches!(
-            step.reason,
-            Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionDrained
-        ) || replicas(step).is_some()
-    };
-    match steps.iter().find(changes).filter(|_| is_unknown) {
-        Some(step) => Invariant::RoleReplicas.fail(format!(
-            "{:?} while desired replicas are unknown",
-            step.reason
-        )),
-        None => Ok(()),
+/// No child is created, scaled or drained while a role's scaler is missing.
+fn children_wait_for_missing_scalers(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let roles = &snapshot.ds.spec.roles;
+    if roles
+        .iter()
+        .all(|role| read::desired(snapshot, role).is_some())
+    {
+        return Ok(());
     }
+    for step in steps {
+        let reason = step.reason;
+        let is_rollout = matches!(
+            reason,
+            Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionDrained
+        );
+        if is_rollout || patched_replicas(step).is_some() {
+            return Invariant::RoleReplicas
+                .fail(format!("{reason:?} while desired replicas are unknown"));
+        }
+    }
+    Ok(())
 }
 
 /// The planned steps of one slice.
@@ -113,7 +118,7 @@ struct SlicePlan<'a> {
 
 impl<'a> SlicePlan<'a> {
     fn new(snapshot: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
-        let steps = steps.iter().filter(|step| step.batch == slice + 1);
+        let steps = steps.iter().filter(|step| slice_of(step) == Some(slice));
         Self {
             snapshot,
             slice,
@@ -121,106 +126,31 @@ impl<'a> SlicePlan<'a> {
         }
     }
 
-    /// Returns the new replicas, by child name.
-    fn changes(&self) -> BTreeMap<&'a str, (&'a Child, i64)> {
-        let changed = self.steps.iter().filter_map(|step| {
-            let child = child_of(self.snapshot, step)?;
-            Some((&**child.name(), (child, replicas(step)?)))
-        });
-        changed.collect()
-    }
-
-    /// Checks that outside a rollout, children are scaled directly to their desired replicas.
-    fn check_scaling(&self) -> Result<(), Violation> {
-        for (name, (child, groups)) in self.changes() {
-            let mut roles = self.snapshot.ds.spec.roles.iter();
-            let role = roles.find(|role| role.name == child.role());
+    /// Outside a rollout, a role is scaled to its desired replicas in one step.
+    fn roles_scale_directly(&self) -> Result<(), Violation> {
+        for (child, replicas) in self.scaled() {
+            let roles = &self.snapshot.ds.spec.roles;
+            let role = roles.iter().find(|role| role.name == child.role());
+            // Groups are relabeled before a role with sub-roles shrinks, which takes several steps.
+            if role.is_some_and(Role::has_sub_roles) || child.has_sub_role_state() {
+                continue;
+            }
             let desired = role.and_then(|role| read::desired(self.snapshot, role));
-            let has_sub_roles =
-                role.is_some_and(|role| role.has_sub_roles()) || child.has_sub_role_state();
-            if !has_sub_roles && desired != Some(groups) {
+            if desired != Some(replicas) {
+                let name = child.name();
                 return Invariant::RoleReplicas.fail(format!(
-                    "{name} is scaled to {groups}, expected {desired:?}"
+                    "{name} is scaled to {replicas}, expected {desired:?}"
                 ));
             }
         }
         Ok(())
     }
 
-    /// Checks a rollout step.
-    fn check_rollout_step(&self, now: Timestamp) -> Result<(), Violation> {
-        self.check_starts_empty()?;
-        self.check_cleanup()?;
-        let changes = self.changes();
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let Some(slice) = read::slice(self.snapshot, self.slice, now) else {
-            return self.check_unmodeled_slice(&changes);
-        };
-        // Returns the replicas of each role of a revision after the plan.
-        let next = |revision: &budget::Revision| -> Vec<i64> {
-            let replicas = slice
-                .roles
-                .iter()
-                .zip(&revision.spec)
-                .map(|(role, current)| {
-                    changes
-                        .values()
-                        .find(|(child, _)| {
-                            child.revision() == revision.name && child.role() == role.name
-                        })
-                        .map_or(*current, |(_, groups)| *groups)
-                });
-            replicas.collect()
-        };
-        let changed = slice.old.iter().enumerate();
-        let changed: Vec<usize> = changed
-            .filter(|(_, old)| next(old) != old.spec)
-            .map(|(index, _)| index)
-            .collect();
-        if changed.len() > 1 {
-            return Invariant::RolesAdvanceTogether.fail("more than one old revision changes");
-        }
-        let active = changed.first().copied();
-        let old = active.and_then(|index| slice.old.get(index));
-        let remaining = old.map(next).unwrap_or_default();
-        let rises =
-            old.is_some_and(|old| remaining.iter().zip(&old.spec).any(|(to, from)| to > from));
-        if rises {
-            return Invariant::RolesAdvanceTogether
-                .fail(format!("an old revision grows: {slice:?} → {remaining:?}"));
-        }
-        slice.check(&budget::Step {
-            active,
-            old_replicas: remaining,
-            target_replicas: next(&slice.target),
-        })
-    }
-
-    /// Checks that a slice is not scaled while the cache lacks some of its groups. Slices with
-    /// sub-roles are exempt, because [`budget`] does not model them.
-    fn check_unmodeled_slice(
-        &self,
-        changes: &BTreeMap<&str, (&Child, i64)>,
-    ) -> Result<(), Violation> {
-        let mut roles = self.snapshot.ds.spec.roles.iter();
-        let mut children = self.snapshot.children.in_slice(self.slice);
-        let has_sub_roles = roles.any(|role| role.has_sub_roles())
-            || children.any(|child| child.has_sub_role_state());
-        match changes.values().next() {
-            Some((child, groups)) if !has_sub_roles => Invariant::RoleBudgets.fail(format!(
-                "{} is scaled to {groups} although the cache is incomplete",
-                child.name()
-            )),
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    fn check_starts_empty(&self) -> Result<(), Violation> {
+    /// A rollout creates children with 0 replicas, so all growth is subject to the budgets.
+    fn new_children_start_empty(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
-                && body.pointer("/spec/replicas") != Some(&json!(0))
+                && body["spec"]["replicas"] != 0
             {
                 let name = &target.key.name;
                 return Invariant::ChildCreation
@@ -230,143 +160,255 @@ impl<'a> SlicePlan<'a> {
         Ok(())
     }
 
-    /// Checks that only fully drained revisions are deleted, the last one when the target is ready.
-    fn check_cleanup(&self) -> Result<(), Violation> {
-        let deleted: BTreeSet<&str> = self
-            .steps
-            .iter()
-            .filter(|step| step.reason == Reason::RevisionDrained)
-            .map(|step| &*step.intent.target().key.name)
-            .collect();
-        if deleted.is_empty() {
-            return Ok(());
-        }
-        let old: Vec<&Child> = self
-            .snapshot
-            .children
-            .in_slice(self.slice)
-            .filter(|child| child.revision() != self.snapshot.target.revision)
-            .filter(|child| !child.is_terminating())
-            .collect();
-        let is_deleted = |child: &&&Child| deleted.contains(&**child.name());
-        for child in old.iter().filter(is_deleted) {
-            let siblings = || {
-                old.iter()
-                    .filter(|other| other.revision() == child.revision())
-            };
-            if siblings().any(|other| other.replicas() > 0 || !is_deleted(&other)) {
+    /// The children of an old revision are deleted together, once all have 0 replicas.
+    fn revisions_are_drained_before_deletion(&self) -> Result<(), Violation> {
+        for child in self.old_children().filter(|child| self.deletes(child)) {
+            let is_drained = self
+                .old_children()
+                .filter(|other| other.revision() == child.revision())
+                .all(|other| other.replicas() == 0 && self.deletes(other));
+            if !is_drained {
                 let name = child.name();
                 return Invariant::DrainBeforeDelete
                     .fail(format!("{name} is deleted before its revision is drained"));
             }
         }
-        let is_last = old.iter().all(|child| is_deleted(&child));
-        if is_last && !self.is_complete() {
-            return Invariant::DrainBeforeDelete
-                .fail("the last drained revision is deleted before the target is ready");
+        Ok(())
+    }
+
+    /// A rollout ends, by deleting the last old children, only when all new groups are ready.
+    fn last_old_revision_stays_until_the_new_one_is_ready(&self) -> Result<(), Violation> {
+        if !self.old_children().all(|child| self.deletes(child)) {
+            return Ok(());
+        }
+        for role in &self.snapshot.ds.spec.roles {
+            let ready = read::children(self.snapshot, self.slice)
+                .find(|child| child.role() == role.name && !read::is_old(self.snapshot, child))
+                .and_then(|child| read::observation(self.snapshot, child))
+                .map_or(0, |observation| observation.committed());
+            if i64::from(ready) < read::desired(self.snapshot, role).unwrap_or(0) {
+                let name = &role.name;
+                return Invariant::DrainBeforeDelete.fail(format!(
+                    "the last old revision is deleted before {name} is ready"
+                ));
+            }
         }
         Ok(())
     }
 
-    /// Returns whether all desired groups of the target revision are ready.
-    fn is_complete(&self) -> bool {
-        let target = &self.snapshot.target.revision;
-        self.snapshot.ds.spec.roles.iter().all(|role| {
-            let mut children = self.snapshot.children.in_slice(self.slice);
-            let child = children.find(|child| {
-                child.revision() == target && child.role() == role.name && !child.is_terminating()
-            });
-            let observation = child.and_then(|child| self.snapshot.observations.get(child.name()));
-            let ready = observation
-                .and_then(|result| result.as_ref().ok())
-                .map(|observation| observation.committed());
-            let desired = read::desired(self.snapshot, role).unwrap_or(0);
-            desired == 0 || ready.is_some_and(|ready| i64::from(ready) >= desired)
+    /// A rollout changes replicas only when it knows which groups are ready, and then keeps the
+    /// [`promises`].
+    ///
+    /// Slices with sub-roles are skipped, because one of their steps takes several reconciles. The
+    /// suite `budgets` checks them against the stored pods.
+    fn rollout_step_keeps_its_promises(
+        &self,
+        events: &[Event],
+        now: Timestamp,
+    ) -> Result<(), Violation> {
+        let replicas: BTreeMap<&str, i64> = self
+            .scaled()
+            .map(|(child, replicas)| (&**child.name(), replicas))
+            .collect();
+        if replicas.is_empty() || self.has_sub_roles() {
+            return Ok(());
+        }
+        match read::rollout_step(self.snapshot, self.slice, &replicas, events, now) {
+            Some(step) => promises::check(&step),
+            None => Invariant::RoleBudgets.fail(format!(
+                "scaling to {replicas:?} although the cache is incomplete"
+            )),
+        }
+    }
+
+    /// Lists the children that the plan scales, with their new replicas.
+    fn scaled(&self) -> impl Iterator<Item = (&'a Child, i64)> {
+        self.steps
+            .iter()
+            .filter_map(|step| child_of(self.snapshot, step).zip(patched_replicas(step)))
+    }
+
+    fn old_children(&self) -> impl Iterator<Item = &'a Child> {
+        read::children(self.snapshot, self.slice).filter(|child| read::is_old(self.snapshot, child))
+    }
+
+    fn deletes(&self, child: &Child) -> bool {
+        self.steps.iter().any(|step| {
+            step.reason == Reason::RevisionDrained && step.intent.target().key.name == *child.name()
         })
+    }
+
+    fn has_sub_roles(&self) -> bool {
+        self.snapshot.ds.spec.roles.iter().any(Role::has_sub_roles)
+            || read::children(self.snapshot, self.slice).any(Child::has_sub_role_state)
     }
 }
 
+/// The status of a role without sub-roles adds up its children over all slices.
+fn status_counts_the_groups_of_each_role(
+    snapshot: &Snapshot,
+    body: &Value,
+) -> Result<(), Violation> {
+    for role in roles_without_sub_roles(snapshot) {
+        let totals = RoleTotals::new(snapshot, role);
+        let entry = elements(&body["status"]["roleStatuses"])
+            .find(|entry| entry["name"] == role.name)
+            .unwrap_or(&Value::Null);
+        for (field, expected) in [
+            ("desiredReplicas", totals.desired.unwrap_or(0)),
+            ("replicas", totals.replicas),
+            ("readyReplicas", totals.ready),
+            ("updatedReplicas", totals.updated),
+        ] {
+            if entry[field].as_i64().unwrap_or(0) != expected {
+                return Invariant::AccurateStatus.fail(format!(
+                    "{field} of {} is reported as {}, expected {expected}",
+                    role.name, entry[field]
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// `Available` is true exactly if every role has its desired groups and no others, all of them are
+/// updated and available, and no child reports a failure.
+fn available_means_that_all_groups_are_updated_and_ready(
+    snapshot: &Snapshot,
+    body: &Value,
+) -> Result<(), Violation> {
+    let unfinished = roles_without_sub_roles(snapshot)
+        .find(|role| !RoleTotals::new(snapshot, role).is_finished());
+    if is_condition_true(body, "Available") {
+        return match unfinished {
+            Some(role) => {
+                Invariant::AccurateStatus.fail(format!("Available before {} is: {body}", role.name))
+            }
+            None => Ok(()),
+        };
+    }
+    let has_sub_roles = snapshot.ds.spec.roles.iter().any(Role::has_sub_roles);
+    if unfinished.is_none() && !has_sub_roles && !snapshot.children.list.iter().any(is_failing) {
+        return Invariant::AccurateStatus.fail(format!("not Available, but all roles are: {body}"));
+    }
+    Ok(())
+}
+
+/// A DisaggregatedSet is either `Available` or else `Progressing`, until its deadline passes.
+/// Unless it is `Available`, it is also either `Reconciling` or `Stalled`, or Helm and Flux would
+/// treat it as ready.
+fn conditions_agree(body: &Value) -> Result<(), Violation> {
+    let is_true = |condition| is_condition_true(body, condition);
+    let is_overdue =
+        is_true("Stalled") && body["status"]["rolloutProgress"]["lastProgressTime"].is_string();
+    if is_true("Available") == (is_true("Progressing") || is_overdue) {
+        return Invariant::AccurateStatus
+            .fail(format!("Available contradicts Progressing: {body}"));
+    }
+    if !is_true("Available") && is_true("Reconciling") == is_true("Stalled") {
+        return Invariant::AccurateStatus.fail(format!("Reconciling contradicts Stalled: {body}"));
+    }
+    Ok(())
+}
+
+/// The groups that the children of a role report, over all slices and revisions.
+#[derive(Default)]
+struct RoleTotals {
+    /// `None` while the role's scaler is missing.
+    desired: Option<i64>,
+    replicas: i64,
+    ready: i64,
+    /// Groups that have been ready for `minReadySeconds`.
+    available: i64,
+    updated: i64,
+}
+
+impl RoleTotals {
+    fn new(snapshot: &Snapshot, role: &Role) -> Self {
+        let spec = &snapshot.ds.spec;
+        let mut totals = Self {
+            desired: read::desired(snapshot, role).map(|groups| groups * i64::from(spec.slices())),
+            ..Self::default()
+        };
+        let children = &snapshot.children.list;
+        for child in children.iter().filter(|child| child.role() == role.name) {
+            let status = &child.lws.status;
+            totals.replicas += i64::from(status.replicas);
+            totals.ready += i64::from(status.ready_replicas);
+            totals.available += i64::from(if spec.min_ready_seconds_for(role) > Some(0) {
+                status.available_replicas
+            } else {
+                status.ready_replicas
+            });
+            if !read::is_old(snapshot, child) {
+                totals.updated += i64::from(status.updated_replicas);
+            }
+        }
+        totals
+    }
+
+    fn is_finished(&self) -> bool {
+        [self.replicas, self.ready, self.available, self.updated]
+            .into_iter()
+            .all(|groups| Some(groups) == self.desired)
+    }
+}
+
+fn is_failing(child: &Child) -> bool {
+    child.lws.status.conditions.iter().any(|condition| {
+        matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
+    })
+}
+
+fn roles_without_sub_roles(snapshot: &Snapshot) -> impl Iterator<Item = &Role> {
+    snapshot
+        .ds
+        .spec
+        .roles
+        .iter()
+        .filter(|role| !role.has_sub_roles())
+}
+
+fn slices(snapshot: &Snapshot) -> u32 {
+    u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default()
+}
+
+/// Returns the slice of a step, or `None` if it concerns the whole DisaggregatedSet.
+fn slice_of(step: &Step) -> Option<u32> {
+    step.batch.checked_sub(1)
+}
+
+fn child_of<'a>(snapshot: &'a Snapshot, step: &Step) -> Option<&'a Child> {
+    let name = &step.intent.target().key.name;
+    snapshot
+        .children
+        .list
+        .iter()
+        .find(|child| child.name() == name)
+}
+
+fn patched_replicas(step: &Step) -> Option<i64> {
+    match &step.intent {
+        Intent::Patch { body, .. } => body.pointer("/spec/replicas")?.as_i64(),
+        _ => None,
+    }
+}
+
+/// Returns the body of a step that writes the status of the DisaggregatedSet.
 fn status_patch(step: &Step) -> Option<&Value> {
     match &step.intent {
+        // An empty patch only checks the resourceVersion.
         Intent::Patch {
             subresource: Subresource::Status,
             target,
             body,
             ..
-        } if target.kind == lws_core::model::Kind::DisaggregatedSet => {
-            // An empty patch only checks the resourceVersion.
-            body.get("status").map(|_| body)
+        } if target.kind == Kind::DisaggregatedSet
+            && step.reason != Reason::OwnerCheck
+            && body.get("status").is_some() =>
+        {
+            Some(body)
         }
         _ => None,
     }
-}
-
-/// Checks the status counts and conditions against the children in the snapshot.
-fn check_status(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let roles = &snapshot.ds.spec.roles;
-    let slices = i64::from(snapshot.ds.spec.slices());
-    let mut is_available = true;
-    for role in roles.iter().filter(|role| !role.has_sub_roles()) {
-        let sum = |field: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
-            let children = snapshot.children.list.iter();
-            children
-                .filter(|child| child.role() == role.name)
-                .filter(|child| revision.is_none_or(|revision| child.revision() == revision))
-                .map(|child| i64::from(field(child)))
-                .sum()
-        };
-        let desired =
-            read::desired(snapshot, role).map(|desired_replicas| desired_replicas * slices);
-        let target = Some(snapshot.target.revision.as_str());
-        let replicas = sum(|child| child.lws.status.replicas, None);
-        let ready = sum(|child| child.lws.status.ready_replicas, None);
-        let updated = sum(|child| child.lws.status.updated_replicas, target);
-        is_available &= [replicas, ready, updated]
-            .iter()
-            .all(|count| Some(*count) == desired);
-        if snapshot.ds.spec.min_ready_seconds_for(role) > Some(0) {
-            is_available &= sum(|child| child.lws.status.available_replicas, None) == ready;
-        }
-        let entry = elements(&body["status"]["roleStatuses"])
-            .find(|entry| entry["name"] == role.name)
-            .unwrap_or(&Value::Null);
-        let numbers = [
-            ("desiredReplicas", desired.unwrap_or(0)),
-            ("replicas", replicas),
-            ("readyReplicas", ready),
-            ("updatedReplicas", updated),
-        ];
-        for (name, number) in numbers {
-            if entry[name].as_i64().unwrap_or(0) != number {
-                return Invariant::AccurateStatus.fail(format!(
-                    "{name} of {} is reported as {}, expected {number}",
-                    role.name, entry[name]
-                ));
-            }
-        }
-    }
-    let has_sub_roles = roles.iter().any(|role| role.has_sub_roles());
-    let reports_available = is_condition_true(body, "Available");
-    let child_fails = snapshot
-        .children
-        .list
-        .iter()
-        .flat_map(|child| &child.lws.status.conditions)
-        .any(|condition| {
-            matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
-        });
-    let is_overdue = body["status"]["rolloutProgress"]["lastProgressTime"].is_string()
-        && is_condition_true(body, "Stalled");
-    // Helm and Flux treat a resource as ready unless it is either Reconciling or Stalled.
-    let is_pending_for_helm =
-        is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
-    if reports_available && !is_available
-        || !reports_available && !is_pending_for_helm
-        || reports_available == (is_condition_true(body, "Progressing") || is_overdue)
-        || (is_available && !reports_available && !has_sub_roles && !child_fails)
-    {
-        return Invariant::AccurateStatus
-            .fail(format!("available: {is_available}, status: {body}"));
-    }
-    Ok(())
 }

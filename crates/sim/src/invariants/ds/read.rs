@@ -1,18 +1,20 @@
-//! Converts a snapshot of the cache to the input of [`super::budget`], which defines the rollout
-//! terms, without using the controller's own conversion.
-//!
-//! A child is the LeaderWorkerSet of one role, revision and slice (a copy of all roles). A scaler
-//! is a DisaggregatedSetRoleScaler.
+//! Reads the desired replicas and the [`RolloutStep`] from a snapshot of the cache, without the
+//! controller's own conversion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::ds_annotation;
 use lws_core::controllers::disaggregatedset::Snapshot;
 use lws_core::controllers::disaggregatedset::children::Child;
+use lws_core::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
+use lws_core::plan::events::{Event, EventType};
+use serde_json::Value;
 
-use super::budget::{Revision, RoleLimits, Slice};
+use super::rollout_step::{self, Count, Groups, Revision, RolloutStep};
 
 /// The time after which an unschedulable pod allows a rollout to exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -71,162 +73,184 @@ pub fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     }
 }
 
-/// Returns the non-terminating children of a slice, by revision and role.
-fn by_revision(snapshot: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
-    let mut all: BTreeMap<&str, BTreeMap<&str, &Child>> = BTreeMap::new();
-    let children = snapshot.children.list.iter();
-    for child in children.filter(|child| child.slice == slice && !child.is_terminating()) {
-        let by_role = all.entry(child.revision()).or_default();
-        by_role.insert(child.role(), child);
-    }
-    all
+/// Lists the non-terminating children of a slice.
+pub fn children(snapshot: &Snapshot, slice: u32) -> impl Iterator<Item = &Child> {
+    snapshot
+        .children
+        .in_slice(slice)
+        .filter(|child| !child.is_terminating())
+}
+
+/// Returns whether a child belongs to another revision than that of the current spec.
+pub fn is_old(snapshot: &Snapshot, child: &Child) -> bool {
+    child.revision() != snapshot.target.revision
 }
 
 /// Returns whether a slice has children of an old revision.
 pub fn is_rolling(snapshot: &Snapshot, slice: u32) -> bool {
-    let revisions = by_revision(snapshot, slice);
-    revisions
-        .keys()
-        .any(|name| *name != snapshot.target.revision)
+    children(snapshot, slice).any(|child| is_old(snapshot, child))
 }
 
-/// Returns the state of a slice, or `None` if it has sub-roles or the cache lacks some of its
-/// groups.
-pub fn slice(snapshot: &Snapshot, slice: u32, now: Timestamp) -> Option<Slice> {
-    let spec = &snapshot.ds.spec;
-    let mut revisions = by_revision(snapshot, slice);
-    let target = revisions
-        .remove(&*snapshot.target.revision)
-        .unwrap_or_default();
-    let current = spec.roles.iter().map(|role| role.name.as_str());
-    let mut names: Vec<&str> = current.collect();
-    let old_roles = revisions.values().flat_map(BTreeMap::keys).copied();
-    let removed: BTreeSet<&str> = old_roles.filter(|role| !names.contains(role)).collect();
-    names.extend(removed);
-    let mut all = revisions.values().flat_map(BTreeMap::values).copied();
-    if spec.roles.iter().any(Role::has_sub_roles) || all.any(Child::has_sub_role_state) {
+/// Returns the observed groups of a child, or `None` if the cache lacks some of them.
+pub fn observation<'a>(snapshot: &'a Snapshot, child: &Child) -> Option<&'a Observation> {
+    let observation = snapshot.observations.get(child.name())?.as_ref().ok()?;
+    // A pending scale-down may already have removed groups that the status still counts.
+    let (status, replicas) = (&child.lws.status, i64::from(child.replicas()));
+    let leaving = (i64::from(status.replicas) - replicas).max(0);
+    let reported = replicas.min(i64::from(status.ready_replicas) - leaving);
+    if i64::from(observation.ready()) < reported {
         return None;
     }
-    let old: Option<Vec<Revision>> = revisions
-        .iter()
-        .map(|(name, children)| revision(snapshot, name, children, &names, now))
-        .collect();
-    let mut old = old?;
-    old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
-    let new = revision(snapshot, &snapshot.target.revision, &target, &names, now)?;
-    let is_deferred = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
-    let recorded = snapshot
-        .ds
-        .meta
-        .annotation(lws_api::names::ds_annotation::MAX_UNAVAILABLE);
-    let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap_or_default();
-    let mut roles = Vec::new();
-    for (index, name) in names.iter().enumerate() {
-        let role = spec.roles.iter().find(|role| role.name == **name);
-        let Some(role) = role else {
-            roles.push(RoleLimits {
-                name: (*name).to_owned(),
-                unavailable: recorded[*name].as_i64().unwrap_or(1),
-                ..RoleLimits::default()
-            });
-            continue;
+    Some(observation)
+}
+
+/// Describes the step that scales the children of a slice to `replicas`, by child name.
+///
+/// Returns `None` if the cache lacks a scaler or some groups.
+pub fn rollout_step(
+    snapshot: &Snapshot,
+    slice: u32,
+    replicas: &BTreeMap<&str, i64>,
+    events: &[Event],
+    now: Timestamp,
+) -> Option<RolloutStep> {
+    let mut old: BTreeMap<&str, Revision> = BTreeMap::new();
+    let mut new = Revision::default();
+    let mut lacks_capacity = false;
+    for child in children(snapshot, slice) {
+        let observation = observation(snapshot, child)?;
+        let before = i64::from(child.replicas());
+        let after = replicas.get(&**child.name()).copied().unwrap_or(before);
+        let (revision, min_ready_seconds) = if is_old(snapshot, child) {
+            (old.entry(child.revision()).or_default(), None)
+        } else {
+            lacks_capacity |= observation
+                .unschedulable_since
+                .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT);
+            (&mut new, child.lws.spec.min_ready_seconds)
         };
-        let mut desired_replicas = desired(snapshot, role)?;
-        let (surge, unavailable) = limits(role, desired_replicas);
-        let old_groups: i64 = old.iter().filter_map(|old| old.spec.get(index)).sum();
-        if is_deferred && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
-            desired_replicas = desired_replicas.max(new.spec.get(index).copied().unwrap_or(0));
-        }
-        roles.push(RoleLimits {
-            name: (*name).to_owned(),
-            desired: desired_replicas,
-            surge,
-            unavailable,
-            is_unschedulable: target
-                .get(name)
-                .is_some_and(|child| is_unschedulable(snapshot, child, now)),
-        });
+        let ready = |replicas| ready_at(replicas, child, observation, min_ready_seconds, now);
+        let groups = Groups {
+            full_size: child.initial_replicas().map_or(0, i64::from).max(before),
+            replicas: Count { before, after },
+            ready: Count {
+                before: ready(before),
+                after: ready(after.min(before)),
+            },
+        };
+        revision.0.insert(child.role().to_owned(), groups);
     }
-    Some(Slice {
-        is_immediate: !is_deferred,
+    let old: Vec<Revision> = old.into_values().collect();
+    let mut roles = current_roles(snapshot, &old, &new)?;
+    for role in &roles {
+        new.0.entry(role.name.clone()).or_default().full_size = role.replicas;
+    }
+    roles.extend(removed_roles(snapshot, &old));
+    Some(RolloutStep {
         roles,
         old,
-        target: new,
+        new,
+        scales_down_immediately: snapshot.ds.spec.scale_down_policy() == ScaleDownPolicy::Immediate,
+        lacks_capacity,
+        announces_bootstrap: has_warning(events, "BootstrapSurge", slice),
+        announces_fallback: has_warning(events, "AvailabilityFallback", slice),
     })
 }
 
-fn is_unschedulable(snapshot: &Snapshot, child: &Child, now: Timestamp) -> bool {
-    let observation = snapshot
-        .observations
-        .get(child.name())
-        .and_then(|result| result.as_ref().ok());
-    let since = observation.and_then(|observation| observation.unschedulable_since);
-    since.is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT)
-}
-
-fn revision(
-    snapshot: &Snapshot,
-    name: &str,
-    children: &BTreeMap<&str, &Child>,
-    roles: &[&str],
+/// Counts the ready groups that are sure to remain if a child has `replicas`.
+fn ready_at(
+    replicas: i64,
+    child: &Child,
+    observation: &Observation,
+    min_ready_seconds: Option<i32>,
     now: Timestamp,
-) -> Option<Revision> {
-    let mut revision = Revision {
-        name: name.to_owned(),
-        created: children
-            .values()
-            .filter_map(|child| child.lws.meta.creation_timestamp)
-            .max(),
-        ..Revision::default()
+) -> i64 {
+    let has_aged = |group: &ChildGroup| {
+        min_ready_seconds.is_none_or(|seconds| {
+            let is_old_enough = |since| now.duration_since(since).as_secs() >= i64::from(seconds);
+            group
+                .pods()
+                .all(|pod| pod.ready_transition.is_some_and(is_old_enough))
+        })
     };
-    for role in roles {
-        let Some(child) = children.get(role) else {
-            for list in [
-                &mut revision.baseline,
-                &mut revision.spec,
-                &mut revision.ready,
-                &mut revision.committed,
-                &mut revision.unready_tail,
-            ] {
-                list.push(0);
-            }
-            continue;
-        };
-        let observation = snapshot.observations.get(child.name())?.as_ref().ok()?;
-        let spec = i64::from(child.replicas());
-        if i64::from(observation.ready()) < reported_ready(child) {
-            return None;
+    let counts = |group: &ChildGroup| group.is_ready && group.will_remain && has_aged(group);
+    let count = |predicate: &dyn Fn(&ChildGroup) -> bool| {
+        let groups = observation.groups.iter().filter(|group| predicate(group));
+        i64::try_from(groups.count())
+            .unwrap_or(i64::MAX)
+            .min(child.replicas().into())
+    };
+    match child.lws.spec.group_identity() {
+        // A StatefulSet removes the highest ordinals.
+        GroupIdentity::Ordinal => count(&|group| {
+            counts(group)
+                && group
+                    .ordinal
+                    .is_some_and(|index| i64::from(index) < replicas)
+        }),
+        // A ReplicaSet removes unready leaders first, and then any others.
+        GroupIdentity::Hash => {
+            let removed = (count(&|group| group.leader.ready) - replicas).max(0);
+            (count(&counts) - removed).max(0)
         }
-        let initial = child.initial_replicas().map_or(spec, i64::from);
-        revision.baseline.push(initial.max(spec));
-        revision.spec.push(spec);
-        revision.unready_tail.push(
-            observation
-                .unready_tail(child.lws.spec.group_identity())
-                .into(),
-        );
-        revision.ready.push(observation.ready().into());
-        let min_ready = child
-            .lws
-            .spec
-            .min_ready_seconds
-            .filter(|_| name == snapshot.target.revision);
-        let committed = observation.committed_where(|group| {
-            min_ready.is_none_or(|seconds| {
-                let has_passed = |since| now.duration_since(since).as_secs() >= i64::from(seconds);
-                group
-                    .pods()
-                    .all(|pod| pod.ready_transition.is_some_and(has_passed))
-            })
-        });
-        revision.committed.push(committed.into());
     }
-    Some(revision)
 }
 
-/// Returns the ready groups in a child's status, minus those that a scale-down may remove.
-fn reported_ready(child: &Child) -> i64 {
-    let (status, desired) = (&child.lws.status, i64::from(child.replicas()));
-    let leaving = (i64::from(status.replicas) - desired).max(0);
-    desired.min((i64::from(status.ready_replicas) - leaving).max(0))
+fn current_roles(
+    snapshot: &Snapshot,
+    old: &[Revision],
+    new: &Revision,
+) -> Option<Vec<rollout_step::Role>> {
+    let is_deferred = snapshot.ds.spec.scale_down_policy() == ScaleDownPolicy::Deferred;
+    let mut roles = Vec::new();
+    for spec in &snapshot.ds.spec.roles {
+        let replicas = desired(snapshot, spec)?;
+        let (max_surge, max_unavailable) = limits(spec, replicas);
+        let mut role = rollout_step::Role {
+            name: spec.name.clone(),
+            replicas,
+            max_surge,
+            max_unavailable,
+        };
+        // An autoscaler's scale-down applies to the new groups only once the old ones are gone.
+        let has_old_groups = old.iter().any(|old| old.groups(&role).replicas.before > 0);
+        if is_deferred && spec.scaling_mode() == ScalingMode::External && has_old_groups {
+            role.replicas = replicas.max(new.groups(&role).replicas.before);
+        }
+        roles.push(role);
+    }
+    Some(roles)
+}
+
+/// Lists the roles that only old revisions have, with the `maxUnavailable` that they last had.
+fn removed_roles(snapshot: &Snapshot, old: &[Revision]) -> Vec<rollout_step::Role> {
+    let recorded = snapshot.ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
+    let recorded: Value = serde_json::from_str(recorded).unwrap_or_default();
+    let names: BTreeSet<&String> = old.iter().flat_map(|old| old.0.keys()).collect();
+    names
+        .into_iter()
+        .filter(|name| {
+            snapshot
+                .ds
+                .spec
+                .roles
+                .iter()
+                .all(|role| role.name != **name)
+        })
+        .map(|name| rollout_step::Role {
+            name: name.clone(),
+            replicas: 0,
+            max_surge: 0,
+            max_unavailable: recorded[name].as_i64().unwrap_or(1),
+        })
+        .collect()
+}
+
+/// Returns whether a user would see a Warning event with this reason that names the slice.
+fn has_warning(events: &[Event], reason: &str, slice: u32) -> bool {
+    events.iter().any(|event| {
+        event.type_ == EventType::Warning
+            && event.reason == reason
+            && event.note.starts_with(&format!("Slice {slice}:"))
+    })
 }

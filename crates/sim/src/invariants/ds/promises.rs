@@ -1,0 +1,275 @@
+//! The promises that every step of a DisaggregatedSet rollout keeps.
+//!
+//! Source: "Rollouts" in `docs/concepts/disaggregatedset.md`. The promise that a rollout finishes
+//! is checked on [convergence](super::convergence).
+
+use super::rollout_step::{Revision, Role, RolloutStep};
+use crate::invariants::Invariant::{RoleBudgets, RolesAdvanceTogether, WholeRevisions};
+use crate::invariants::Violation;
+
+type Promise = fn(&RolloutStep) -> Result<(), Violation>;
+
+const PROMISES: [Promise; 8] = [
+    old_revisions_shrink_one_at_a_time,
+    old_revisions_keep_all_roles_or_none,
+    roles_keep_their_floor,
+    roles_stay_within_their_ceiling,
+    availability_fallback_gives_up_one_group,
+    bootstrap_surge_adds_one_group,
+    roles_drain_in_proportion,
+    scale_downs_are_deferred,
+];
+
+/// Checks a step.
+///
+/// # Errors
+/// The first broken promise.
+pub fn check(step: &RolloutStep) -> Result<(), Violation> {
+    for promise in PROMISES {
+        if let Err(Violation { invariant, message }) = promise(step) {
+            return invariant.fail(format!("{message}: {step:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// An old revision never grows, and a step scales down at most one.
+fn old_revisions_shrink_one_at_a_time(step: &RolloutStep) -> Result<(), Violation> {
+    let mut old_groups = step.old.iter().flat_map(|old| old.0.values());
+    if old_groups.any(|groups| groups.replicas.added() > 0) {
+        return RolesAdvanceTogether.fail("an old revision grows");
+    }
+    if step.drained().count() > 1 {
+        return RolesAdvanceTogether.fail("more than one old revision shrinks");
+    }
+    Ok(())
+}
+
+/// The last groups of an old revision's roles stop together, because none can serve without the
+/// others. A budget that [allows an outage](allows_outage) waives this.
+fn old_revisions_keep_all_roles_or_none(step: &RolloutStep) -> Result<(), Violation> {
+    for old in step.drained() {
+        let replicas = || old.0.values().map(|groups| groups.replicas);
+        let loses_role = replicas().any(|count| count.before > 0 && count.after == 0);
+        let keeps_role = replicas().any(|count| count.after > 0);
+        if loses_role && keeps_role && !allows_outage(step) {
+            return WholeRevisions.fail("an old revision keeps only some of its roles");
+        }
+    }
+    Ok(())
+}
+
+/// No step takes the ready or the serving groups of a role below its [`floor`]. A role that is
+/// already below it loses no further group. Any exception is announced by `AvailabilityFallback`.
+fn roles_keep_their_floor(step: &RolloutStep) -> Result<(), Violation> {
+    for role in &step.roles {
+        let floor = floor(step, role);
+        if falls_below(step, role, floor) && !step.announces_fallback {
+            return RoleBudgets.fail(format!("{} falls below {floor} groups", role.name));
+        }
+    }
+    Ok(())
+}
+
+/// No step grows a role beyond its [`ceiling`], or the new revision beyond the role's `replicas`.
+/// Any exception to the ceiling is announced by `BootstrapSurge`.
+fn roles_stay_within_their_ceiling(step: &RolloutStep) -> Result<(), Violation> {
+    for role in &step.roles {
+        let new = step.new.groups(role).replicas;
+        if new.added() > 0 && new.after > role.replicas {
+            return RoleBudgets.fail(format!("{} has more new groups than replicas", role.name));
+        }
+        if added_above_ceiling(step, role) > 0 && !step.announces_bootstrap {
+            return RoleBudgets.fail(format!("{} exceeds maxSurge", role.name));
+        }
+    }
+    Ok(())
+}
+
+/// `AvailabilityFallback` occurs only after new pods have lacked capacity for a minute. It lowers
+/// each floor by one group, and keeps the last serving group of a role.
+fn availability_fallback_gives_up_one_group(step: &RolloutStep) -> Result<(), Violation> {
+    if !step.announces_fallback {
+        return Ok(());
+    }
+    if !step.lacks_capacity {
+        return RoleBudgets.fail("AvailabilityFallback although new pods do not lack capacity");
+    }
+    for role in &step.roles {
+        let floor = floor(step, role);
+        let is_taken_over = role.replicas == 0
+            && step
+                .added_roles()
+                .any(|added| step.new.serving(added).before > 0);
+        let lowered = if !step.is_serving() {
+            // There is no service to protect, and it returns only if capacity is freed.
+            floor.min(step.ready(role).before) - 1
+        } else if floor > 1 || is_taken_over {
+            floor - 1
+        } else {
+            floor
+        };
+        if falls_below(step, role, lowered) {
+            let name = &role.name;
+            return RoleBudgets.fail(format!("AvailabilityFallback takes {name} below {lowered}"));
+        }
+    }
+    Ok(())
+}
+
+/// Each `BootstrapSurge` adds at most one group per role above the ceiling, and only if
+/// [waiting would not help](has_nothing_to_wait_for). Several can therefore add up.
+fn bootstrap_surge_adds_one_group(step: &RolloutStep) -> Result<(), Violation> {
+    if !step.announces_bootstrap {
+        return Ok(());
+    }
+    for role in &step.roles {
+        let allowed = i64::from(has_nothing_to_wait_for(step, role));
+        if added_above_ceiling(step, role) > allowed {
+            let name = &role.name;
+            return RoleBudgets.fail(format!("BootstrapSurge adds too many groups to {name}"));
+        }
+    }
+    Ok(())
+}
+
+/// No role of an old revision is scaled down [far ahead](is_far_ahead) of the others. The
+/// exceptions are groups above `replicas + maxSurge`, and a single group that makes room when
+/// [waiting would not help](has_nothing_to_wait_for).
+fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
+    let is_stuck = step
+        .roles
+        .iter()
+        .all(|role| step.new.groups(role).replicas.added() == 0)
+        && step
+            .roles
+            .iter()
+            .any(|role| has_nothing_to_wait_for(step, role));
+    for old in step.drained() {
+        for role in &step.roles {
+            let surplus = match role.replicas {
+                0 => 0,
+                replicas => step.replicas(role).before - (replicas + role.max_surge),
+            };
+            let exempt = surplus.max(is_stuck.into());
+            if old.groups(role).replicas.removed() > exempt && is_far_ahead(old, role) {
+                return RolesAdvanceTogether.fail(format!("{} drains too far ahead", role.name));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The new revision does not shrink during a rollout, unless a role was scaled down with
+/// `scaleDownDuringRollout: Immediate`. If all roles are renamed, one may also give up groups so
+/// that the others can start.
+fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
+    let is_kept = |role: &Role| role.replicas > 0 && step.running().any(|old| old.has(role));
+    if step.added_roles().next().is_some() && !step.roles.iter().any(is_kept) {
+        return Ok(());
+    }
+    for role in &step.roles {
+        let new = step.new.groups(role).replicas;
+        let is_requested = step.scales_down_immediately && new.before > role.replicas;
+        if new.removed() > 0 && !is_requested {
+            return RolesAdvanceTogether.fail(format!("{} loses new groups", role.name));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the groups that a role keeps available: `replicas - maxUnavailable`.
+///
+/// For a role that a rename removes, `replicas` is the part of its old size that the added roles
+/// have yet to replace. Other removed roles have no floor.
+fn floor(step: &RolloutStep, role: &Role) -> i64 {
+    if role.replicas > 0 {
+        return role.replicas - role.max_unavailable;
+    }
+    let Some(old) = step.drained().find(|old| step.renames(old)) else {
+        return 0;
+    };
+    let size = old.groups(role).full_size;
+    let replaced = step
+        .added_roles()
+        .map(|added| size * step.new.serving(added).before / added.replicas)
+        .min();
+    size - replaced.unwrap_or(0) - max_unavailable_of_removed(step, role)
+}
+
+/// Returns the `maxUnavailable` of a role that a rename removes.
+fn max_unavailable_of_removed(step: &RolloutStep, role: &Role) -> i64 {
+    if step.added_roles().all(|added| added.max_unavailable == 0) {
+        0
+    } else if step.added_roles().all(|added| added.max_surge == 0) {
+        role.max_unavailable.max(1)
+    } else {
+        role.max_unavailable
+    }
+}
+
+/// Returns whether the step takes the ready or the serving groups of a role below `limit`.
+fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
+    step.ready(role).falls_below(limit)
+        || (step.serving(role).falls_below(limit) && !allows_outage(step))
+}
+
+/// Returns whether the drained revision may stop serving, because `maxUnavailable` covers all
+/// groups of one of its roles. A renamed role counts only with `AvailabilityFallback`.
+fn allows_outage(step: &RolloutStep) -> bool {
+    let is_covered = |old: &Revision, role: &Role| {
+        if role.replicas > 0 {
+            role.max_unavailable >= role.replicas
+        } else {
+            step.announces_fallback
+                && max_unavailable_of_removed(step, role) >= old.groups(role).full_size
+        }
+    };
+    step.drained().any(|old| {
+        step.roles
+            .iter()
+            .any(|role| old.has(role) && is_covered(old, role))
+    })
+}
+
+/// Returns the most groups that a role has over all revisions: `replicas + maxSurge`. While a
+/// scale-down is deferred, the role's old size takes the place of `replicas`.
+fn ceiling(step: &RolloutStep, role: &Role) -> i64 {
+    if step.scales_down_immediately {
+        return role.replicas + role.max_surge;
+    }
+    let old_sizes = step.running().map(|old| old.groups(role).full_size);
+    old_sizes.fold(role.replicas, i64::max) + role.max_surge
+}
+
+/// Returns how many of the groups that the step adds to a role are above its ceiling. Groups that
+/// the same step removes make no room, because that write can fail.
+fn added_above_ceiling(step: &RolloutStep, role: &Role) -> i64 {
+    let room = (ceiling(step, role) - step.replicas(role).before).max(0);
+    (step.new.groups(role).replicas.added() - room).max(0)
+}
+
+/// Returns whether a role has no new group yet, or all new groups of the slice are ready.
+fn has_nothing_to_wait_for(step: &RolloutStep, role: &Role) -> bool {
+    if role.replicas > 0 && step.new.groups(role).replicas.before == 0 {
+        return true;
+    }
+    let mut new = step.new.0.values();
+    new.all(|groups| groups.ready.before >= groups.replicas.before)
+}
+
+/// Returns whether the fraction of a role that remains after the step is more than 1/n below that
+/// of another role, where n is the size of the revision's smallest role.
+fn is_far_ahead(old: &Revision, role: &Role) -> bool {
+    let roles = || old.0.values().filter(|groups| groups.full_size > 0);
+    let n = roles().map(|groups| groups.full_size).min().unwrap_or(1);
+    let own = old.groups(role);
+    // other.after / other.size - own.after / own.size > 1 / n, without division.
+    roles().any(|other| {
+        let lead = other.replicas.after * own.full_size - own.replicas.after * other.full_size;
+        lead * n > own.full_size * other.full_size
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! One step of a rollout, described by what a user can observe: the spec, the groups before and
+//! after the step, and the events.
+
+use std::collections::BTreeMap;
+use std::iter::Sum;
+
+/// The changes that one reconcile makes to the replicas of a slice during a rollout.
+#[derive(Clone, Debug, Default)]
+pub struct RolloutStep {
+    /// The roles of the spec, and the removed roles that old revisions still have.
+    pub roles: Vec<Role>,
+    /// The revisions that are being replaced.
+    pub old: Vec<Revision>,
+    /// The revision of the current spec.
+    pub new: Revision,
+    /// `scaleDownDuringRollout` is `Immediate`.
+    pub scales_down_immediately: bool,
+    /// A new pod has been unschedulable, or rejected by a ResourceQuota, for a minute.
+    pub lacks_capacity: bool,
+    /// The step comes with the Warning event `BootstrapSurge`.
+    pub announces_bootstrap: bool,
+    /// The step comes with the Warning event `AvailabilityFallback`.
+    pub announces_fallback: bool,
+}
+
+/// The desired size and the budget of a role, in groups.
+#[derive(Clone, Debug, Default)]
+pub struct Role {
+    pub name: String,
+    /// Desired replicas; 0 for a role that was removed from the spec.
+    pub replicas: i64,
+    pub max_surge: i64,
+    pub max_unavailable: i64,
+}
+
+/// The groups of one revision, by role name.
+#[derive(Clone, Debug, Default)]
+pub struct Revision(pub BTreeMap<String, Groups>);
+
+/// The groups of one role in one revision.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Groups {
+    /// The replicas before the rollout in an old revision, and after it in the new one.
+    pub full_size: i64,
+    /// The `spec.replicas` of the LeaderWorkerSet.
+    pub replicas: Count,
+    /// Ready groups that are not about to be removed. New groups count after `minReadySeconds`.
+    pub ready: Count,
+}
+
+/// A number of groups before and after the step.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Count {
+    pub before: i64,
+    pub after: i64,
+}
+
+impl RolloutStep {
+    /// Returns a role's replicas over all revisions.
+    pub fn replicas(&self, role: &Role) -> Count {
+        self.total(|revision| revision.groups(role).replicas)
+    }
+
+    /// Returns a role's ready groups over all revisions.
+    pub fn ready(&self, role: &Role) -> Count {
+        self.total(|revision| revision.groups(role).ready)
+    }
+
+    /// Returns a role's [serving](Revision::serving) groups over all revisions.
+    pub fn serving(&self, role: &Role) -> Count {
+        self.total(|revision| revision.serving(role))
+    }
+
+    fn total(&self, count: impl Fn(&Revision) -> Count) -> Count {
+        self.old.iter().chain([&self.new]).map(count).sum()
+    }
+
+    /// Returns whether any revision can serve requests before the step.
+    pub fn is_serving(&self) -> bool {
+        self.roles.iter().any(|role| self.serving(role).before > 0)
+    }
+
+    /// Lists the old revisions that have replicas before the step.
+    pub fn running(&self) -> impl Iterator<Item = &Revision> {
+        self.old
+            .iter()
+            .filter(|old| old.0.values().any(|groups| groups.replicas.before > 0))
+    }
+
+    /// Lists the old revisions that the step scales down.
+    pub fn drained(&self) -> impl Iterator<Item = &Revision> {
+        self.old
+            .iter()
+            .filter(|old| old.0.values().any(|groups| groups.replicas.removed() > 0))
+    }
+
+    /// Returns whether the update is a *rename* for an old revision: it removes one of its roles
+    /// and adds another.
+    pub fn renames(&self, old: &Revision) -> bool {
+        let is_removed = |role: &Role| role.replicas == 0 && old.has(role);
+        let is_added = |role: &Role| role.replicas > 0 && !old.has(role);
+        self.roles.iter().any(is_removed) && self.roles.iter().any(is_added)
+    }
+
+    /// Lists the roles that a [rename](Self::renames) adds.
+    pub fn added_roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles.iter().filter(|role| {
+            role.replicas > 0
+                && self
+                    .running()
+                    .any(|old| self.renames(old) && !old.has(role))
+        })
+    }
+}
+
+impl Revision {
+    /// Returns the groups of a role, which are all 0 if the revision lacks it.
+    pub fn groups(&self, role: &Role) -> Groups {
+        self.0.get(&role.name).copied().unwrap_or_default()
+    }
+
+    /// Returns whether a role is part of the revision and was not scaled to 0 by the user.
+    pub fn has(&self, role: &Role) -> bool {
+        self.groups(role).full_size > 0
+    }
+
+    /// Returns a role's *serving* groups: its ready groups, provided that every other role of the
+    /// revision has one too.
+    pub fn serving(&self, role: &Role) -> Count {
+        let serving = |at: fn(Count) -> i64| {
+            let mut required = self.0.values().filter(|groups| groups.full_size > 0);
+            if self.has(role) && required.all(|groups| at(groups.ready) > 0) {
+                at(self.groups(role).ready)
+            } else {
+                0
+            }
+        };
+        Count {
+            before: serving(|ready| ready.before),
+            after: serving(|ready| ready.after),
+        }
+    }
+}
+
+impl Count {
+    /// Returns how many groups the step adds.
+    pub fn added(self) -> i64 {
+        (self.after - self.before).max(0)
+    }
+
+    /// Returns how many groups the step removes.
+    pub fn removed(self) -> i64 {
+        (self.before - self.after).max(0)
+    }
+
+    /// Returns whether the step takes the count below `limit`, or lowers it further.
+    pub fn falls_below(self, limit: i64) -> bool {
+        self.after < self.before.min(limit)
+    }
+}
+
+impl Sum for Count {
+    fn sum<I: Iterator<Item = Self>>(counts: I) -> Self {
+        counts.fold(Self::default(), |sum, count| Self {
+            before: sum.before + count.before,
+            after: sum.after + count.after,
+        })
+    }
+}
