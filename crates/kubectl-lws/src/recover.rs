@@ -9,7 +9,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Patch;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
+use lws_core::model::{Meta, state};
 use serde_json::{Value, json};
 
 use crate::cluster::{Connection, Kind};
@@ -79,12 +80,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
 /// # Errors
 /// Fails if `group` does not exist or has not exhausted its restart budget.
 pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
-    let is_exhausted = |leader: &&Pod| {
-        leader
-            .annotations()
-            .get(annotation::RESTART_BUDGET_EXHAUSTED)
-            .is_some_and(|value| value == "true")
-    };
+    let is_exhausted = |leader: &&Pod| state::is_exhausted(&Meta::filtered(&leader.metadata));
     let Some(group) = group else {
         return Ok(leaders.iter().filter(is_exhausted).collect());
     };
@@ -110,11 +106,14 @@ fn group_index(leader: &Pod) -> &str {
 
 /// Builds the patch. The UID makes it fail on a replacement pod with the same name.
 fn recovery_patch(leader: &Pod) -> Value {
-    json!({"metadata": {"uid": leader.metadata.uid, "annotations": {annotation::RECOVER: "true"}}})
+    let (key, value) = state::encode_recovery_request();
+    json!({"metadata": {"uid": leader.metadata.uid, "annotations": {key: value}}})
 }
 
 #[cfg(test)]
 mod tests {
+    use lws_api::names::annotation;
+
     use super::*;
 
     fn leader(index: &str, exhausted: bool) -> Pod {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{BUDGET_FINALIZER, label};
 
 use super::Cache;
 use super::change::{Delta, Objects};
 use super::index::{Edit, Index, KeySet};
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::worker_ordinal_of;
-use crate::model::{ControllerRef, ObjectKey, Pod, Uid};
+use crate::model::{ControllerRef, ObjectKey, Pod, Uid, state};
 
 /// The time for which a standby manager keeps a tombstone. It must outlast a leader election.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
@@ -66,11 +66,9 @@ pub(super) fn group_of(pod: &Pod) -> ObjectKey {
 
 /// Returns a worker's `leader-name` annotation, or else its name without the ordinal.
 pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
-    let named = pod.meta.annotation(annotation::LEADER_NAME);
-    if named.is_empty() {
-        Some(parse_ordinal(&pod.key().name)?.0)
-    } else {
-        Some(named)
+    match state::leader_name(&pod.meta.annotations) {
+        Some(name) => Some(name),
+        None => Some(parse_ordinal(&pod.key().name)?.0),
     }
 }
 

@@ -11,10 +11,10 @@
 use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use crate::model::identity::{parse_ordinal, short_key};
-use crate::model::{Lws, Meta, Pod};
+use crate::model::{Lws, Meta, Pod, state};
 
 /// Length to which the API server truncates `generateName`.
 const MAX_GENERATED_PREFIX_LEN: usize = 58;
@@ -25,7 +25,10 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
         .iter()
         .map(&metadata)
         .filter(|pod| is_leader(lws, pod))
-        .filter_map(|leader| Some((leader.label(label::GROUP_INDEX).to_owned(), size(&leader)?)))
+        .filter_map(|leader| {
+            let size = state::group_size(&leader)?;
+Some((leader.label(label::GROUP_INDEX).to_owned(), size))
+        })
         .collect();
     pods.retain(|pod| {
         let pod = metadata(pod);
@@ -78,13 +81,13 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
     let (parent, _) = parse_ordinal(&pod.key.name)?;
     // Earlier builds of kubernetes-sigs/lws named the workers of a Hash group after the leader pod.
     let is_named_after_leader = lws.spec.group_identity() == GroupIdentity::Hash
-        && parent == pod.annotation(annotation::LEADER_NAME);
+        && state::leader_name(&pod.annotations) == Some(parent);
     let has_worker_metadata = pod.label(label::WORKER_INDEX) != "0"
         && (is_group_name(parent, pod) || is_named_after_leader)
         && pod.controller_ref.as_ref().is_none_or(|owner| {
             matches!(&*owner.kind, "StatefulSet" | "Pod") && *owner.name == *parent
         });
-    let ordinals = 1..size(pod).unwrap_or(u32::MAX);
+    let ordinals = 1..state::group_size(pod).unwrap_or(u32::MAX);
     ordinal_in(parent, &pod.key.name)
         .filter(|ordinal| has_worker_metadata && ordinals.contains(ordinal))
 }
@@ -110,8 +113,4 @@ fn ordinal_in(parent: &str, name: &str) -> Option<u32> {
 
 fn suffix<'a>(parent: &str, name: &'a str) -> Option<&'a str> {
     name.strip_prefix(parent)?.strip_prefix('-')
-}
-
-fn size(pod: &Meta) -> Option<u32> {
-    pod.annotation(annotation::SIZE).parse().ok()
 }

@@ -6,8 +6,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE, annotation, label};
 use serde::{Deserialize, Serialize};
 
-use super::recent_failures::truncate;
-use super::{Meta, ObjectKey, PodConditions, wire};
+use super::state::recent_failures::truncate;
+use super::{Meta, ObjectKey, PodConditions, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 
@@ -117,12 +117,12 @@ impl Pod {
 
     /// Returns the group size at the pod's creation, which may differ from the current spec.
     pub fn group_size(&self) -> Option<u32> {
-        self.meta.annotation(annotation::SIZE).parse().ok()
+        state::group_size(&self.meta)
     }
 
     /// Returns whether the pod's group has `groupIdentity: Hash`.
     pub fn is_hash(&self) -> bool {
-        self.meta.annotation(annotation::GROUP_IDENTITY) == "Hash"
+        state::has_hash_identity(&self.meta)
     }
 
     /// Returns whether the pod has the `group-replacement` scheduling gate. It holds back a new
@@ -140,15 +140,12 @@ impl Pod {
 
     /// Returns whether this leader's group is stopped because it exceeded `maxGroupRestarts`.
     pub fn is_exhausted(&self) -> bool {
-        self.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
+        state::is_exhausted(&self.meta)
     }
 
     /// Returns whether this leader's group is recreated once its restart backoff ends.
     pub fn is_recreate_pending(&self) -> bool {
-        !self
-            .meta
-            .annotation(annotation::GROUP_RECREATE_PENDING)
-            .is_empty()
+        state::is_recreate_pending(&self.meta)
     }
 
     /// Returns whether the scheduler has tried and failed to place this pod.

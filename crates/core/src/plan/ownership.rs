@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use crate::model::identity::short_key;
 use crate::model::{
-    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid,
+    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid, state,
 };
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Reason, Step, Subresource};
@@ -91,10 +91,7 @@ pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
     let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
         .map(|key| (key.to_owned(), meta.label(key).to_owned()));
     let has_group_name = name == group_name(lws, meta.label(label::GROUP_INDEX))
-        || name
-            == sts
-                .template_annotations
-                .get_or_empty(annotation::LEADER_NAME);
+        || state::leader_name(&sts.template_annotations) == Some(name);
     has_group_name
         && meta.label(label::NAME) == &*lws.name
         && sts.selector == Some(CompactMap::all(Some(&selector.into())))

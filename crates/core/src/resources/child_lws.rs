@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::{
     LeaderWorkerSet, LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy,
 };
-use lws_api::names::{ds_annotation, ds_label};
+use lws_api::names::{ds_label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ use super::affinity::Placement;
 use super::{
     StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
 };
-use crate::model::{Ds, Kind, Lws};
+use crate::model::{Ds, Kind, Lws, state};
 
 /// The label that selects one role of one slice across revisions, unless the user sets it.
 pub const APP_LABEL: &str = "app";
@@ -86,11 +86,8 @@ impl ChildLws<'_> {
         labels.extend(self.labels(labels.contains_key(APP_LABEL)));
         let mut annotations = role.annotations.unwrap_or_default();
         annotations.extend(string_map([
-            (ds_annotation::CONTENT_HASH, self.content_hash),
-            (
-                ds_annotation::INITIAL_REPLICAS,
-                &self.initial_replicas.to_string(),
-            ),
+            state::encode_content_hash(self.content_hash),
+            state::encode_initial_replicas(self.initial_replicas.into()),
         ]));
         let name = name(
             &self.ds.key().name,

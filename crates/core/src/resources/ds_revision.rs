@@ -3,12 +3,12 @@
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
 use lws_api::disaggregatedset::Role;
-use lws_api::names::{annotation, ds_annotation, ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{owned_metadata, string_map, to_json};
-use crate::model::{Ds, Kind};
+use crate::model::{Ds, Kind, state};
 
 /// The inputs of a ControllerRevision.
 #[derive(Clone, Copy, Debug)]
@@ -41,8 +41,8 @@ impl DsRevision<'_> {
         );
         let cause = self
             .change_cause
-            .map(|cause| (annotation::CHANGE_CAUSE, cause));
-        let hash = (ds_annotation::CONTENT_HASH, self.hash);
+            .map(|cause| (annotation::CHANGE_CAUSE, cause.to_owned()));
+        let hash = state::encode_content_hash(self.hash);
         metadata.annotations = Some(string_map(cause.into_iter().chain([hash])));
         to_json(ControllerRevision {
             metadata,

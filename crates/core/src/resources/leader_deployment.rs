@@ -4,12 +4,11 @@ use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::names::annotation;
 use serde_json::Value;
 
 use super::leader_template::{LeaderTemplate, readiness_gates};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
-use crate::model::{IntOrPercent, Lws};
+use crate::model::{IntOrPercent, Lws, state};
 use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
@@ -58,7 +57,7 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let lws = leaders.lws;
     let template = lws.spec.leader_worker_template.leader_template();
     let mut patch = leaders.patch();
-    patch.annotate(annotation::GROUP_IDENTITY, "Hash");
+    patch.store(state::encode_hash_identity());
     patch.spec.subdomain = Some(lws.key().name.to_string());
     patch.spec.readiness_gates = (group_size(&lws.spec) > 1).then(|| readiness_gates(template));
     patch.apply(template)
@@ -67,6 +66,7 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
 #[cfg(test)]
 mod tests {
     use lws_api::names::GROUP_READY;
+    use lws_api::names::annotation;
     use serde_json::json;
 
     use super::*;

@@ -3,13 +3,13 @@
 use k8s_openapi::api::core::v1::PodReadinessGate;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::SubdomainPolicy;
-use lws_api::names::{GROUP_READY, annotation, label, role};
+use lws_api::names::{GROUP_READY, label, role};
 use lws_api::template::PodTemplate;
 use serde_json::Value;
 
 use super::pod_template::TemplatePatch;
 use super::{inherit, lws_labels, owned_metadata, string_map, to_json};
-use crate::model::{Kind, Lws, PodGroupRef};
+use crate::model::{Kind, Lws, PodGroupRef, state};
 use crate::revision::without_nulls;
 
 /// The inputs of the leader pod template.
@@ -41,7 +41,7 @@ impl<'a> LeaderTemplate<'a> {
         let (lws, revision_key) = (self.lws, self.revision_key);
         let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
         let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
-        let annotations = string_map([(annotation::REPLICAS, desired_replicas)]);
+        let annotations = string_map([state::encode_applied_replicas(desired_replicas)]);
         ObjectMeta {
             annotations: Some(inherit(&lws.meta.annotations, annotations)),
             ..owned_metadata(&lws.key().name, labels, Kind::LeaderWorkerSet, &lws.meta)
@@ -62,10 +62,10 @@ impl<'a> LeaderTemplate<'a> {
             patch.annotate_subgroup_type(policy.policy_type());
         }
         if spec.subdomain_policy() == SubdomainPolicy::UniquePerReplica {
-            patch.annotate(annotation::SUBDOMAIN_POLICY, "UniquePerReplica");
+            patch.store(state::encode_own_service());
         }
         if self.parallel_termination {
-            patch.annotate(annotation::POD_TERMINATION_POLICY, "Parallel");
+            patch.store(state::encode_parallel_termination());
         }
         patch
     }

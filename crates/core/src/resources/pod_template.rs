@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{StringMap, group_size, non_default_fields, to_json};
-use crate::model::PodGroupRef;
+use crate::model::{PodGroupRef, state};
 use crate::revision::without_nulls;
 
 /// A merge patch for a pod template.
@@ -44,7 +44,7 @@ impl TemplatePatch {
     ) -> Self {
         let mut patch = Self::default();
         patch.metadata.labels = labels;
-        patch.annotate(annotation::SIZE, group_size(spec));
+        patch.store(state::encode_group_size(group_size(spec)));
         if let Some(key) = spec.group_topology().filter(|key| !key.is_empty()) {
             patch.annotate(annotation::EXCLUSIVE_TOPOLOGY, key);
         }
@@ -70,6 +70,11 @@ impl TemplatePatch {
         self.metadata
             .annotations
             .insert(key.to_owned(), value.to_string());
+    }
+
+    /// Adds an annotation that the controllers read back from the pods.
+    pub fn store(&mut self, (key, value): state::Entry) {
+        self.annotate(key, value);
     }
 
     pub fn annotate_subgroup_type(&mut self, type_: SubGroupPolicyType) {

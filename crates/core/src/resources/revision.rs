@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{lws_labels, owned_metadata, string_map, to_json};
 use crate::model::identity::safe_digits;
-use crate::model::{Kind, Lws};
+use crate::model::{Kind, Lws, state};
 use crate::revision::LEADER_GATE;
 use crate::revision::fnv::fnv_1;
 
@@ -71,7 +71,7 @@ pub fn revision_name(lws: &str, hash: &str, number: i64) -> String {
 pub fn revision(lws: &Lws, name: &str, revision_key: &str, number: i64, data: &Value) -> Value {
     let labels = lws_labels(lws, &[(label::REVISION, revision_key)]);
     let mut metadata = owned_metadata(name, labels, Kind::LeaderWorkerSet, &lws.meta);
-    let mut annotations = string_map([(annotation::PLACEMENT_RECORDED, true)]);
+    let mut annotations = string_map([state::encode_records_placement()]);
     if let Some(cause) = lws.meta.annotations.get(annotation::CHANGE_CAUSE) {
         annotations.insert(annotation::CHANGE_CAUSE.to_owned(), cause.to_owned());
     }

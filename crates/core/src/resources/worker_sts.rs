@@ -12,7 +12,7 @@ use super::{
     StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
     set_spec_field, string_map, to_json,
 };
-use crate::model::{Kind, Lws, Pod, PodGroupRef};
+use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
 /// The inputs of a worker StatefulSet.
 #[derive(Clone, Copy, Debug)]
@@ -73,10 +73,10 @@ fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     let (leader, namespace) = (group.leader, &group.lws.key().namespace);
     let address = format!("{}.{}.{namespace}", leader.hostname, leader.subdomain);
     let mut patch = TemplatePatch::new(labels, group.spec, group.pod_group);
-    patch.annotate(annotation::LEADER_NAME, &leader.key().name);
+    patch.store(state::encode_leader_name(&leader.key().name));
     patch.annotate(annotation::LEADER_ADDRESS, address);
     if leader.is_hash() {
-        patch.annotate(annotation::GROUP_IDENTITY, "Hash");
+        patch.store(state::encode_hash_identity());
     }
     if leader.requests_tpus {
         patch.annotate(annotation::LEADER_REQUESTS_TPUS, true);

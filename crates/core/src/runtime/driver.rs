@@ -15,7 +15,8 @@ use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
 use crate::controllers::leaderworkerset::Applied;
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
-use crate::model::{Kind, Meta, ObjectKey, Target, Uid, recent_failures};
+use crate::model::state::recent_failures;
+use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
 
 /// The [`Config::cooldown`] that is used in production.
 pub const COOLDOWN: Duration = Duration::from_millis(200);

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
-use lws_core::model::Lws;
+use lws_core::model::{Lws, Meta, state};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
@@ -131,7 +131,8 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
         return vec!["no leader pod".to_owned()];
     };
-    if annotation_value(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
+    let meta = Meta::filtered(&leader.metadata);
+    if state::is_exhausted(&meta) {
         let name = snapshot.lws.name_any();
         return vec![format!(
             "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index} -n {}",
@@ -139,7 +140,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         )];
     }
     let mut reasons = Vec::new();
-    if !annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
+    if state::is_recreate_pending(&meta) {
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
     }
     if pods.len() < size {

@@ -9,9 +9,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use lws_core::controllers::group::remaining_backoff;
-use lws_core::model::restart_counts::RestartCounts;
+use lws_core::model::state::RestartCounts;
+use lws_core::model::{Meta, state};
 use serde::Serialize;
 
 use super::reasons;
@@ -164,10 +165,7 @@ pub fn report(snapshot: &Snapshot) -> Report {
     let revision = leader_workload
         .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
-    let counts = RestartCounts::parse(annotation_value(
-        &snapshot.lws.metadata,
-        annotation::GROUP_RESTART_COUNTS,
-    ))
+    let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata))
     .unwrap_or_default();
     let (pods, omitted) = pods_by_group(snapshot);
     let groups = pods
@@ -305,15 +303,11 @@ fn group(
     counts: &RestartCounts,
 ) -> Group {
     let leader = pods.iter().copied().find(|pod| is_leader(pod));
-    let meta = leader.map(|leader| &leader.metadata);
-    let revision = meta
-        .map(|meta| label_value(meta, label::REVISION))
-        .unwrap_or_default();
+    let meta = leader.map(|leader| Meta::filtered(&leader.metadata));
+    let revision = meta.as_ref().map_or("", |meta| meta.label(label::REVISION));
     let spec = &snapshot.lws.spec.leader_worker_template;
     // A group of an old revision may have another size than the spec.
-    let size = meta
-        .and_then(|meta| annotation_value(meta, annotation::SIZE).parse().ok())
-        .unwrap_or_else(|| usize::try_from(spec.size()).unwrap_or_default());
+    let size = match meta.as_ref().and_then(state::group_size) { Some(size) => usize::try_from(size).unwrap_or_default(), None => usize::try_from(spec.size()).unwrap_or_default(), };
     let restarts = counts.get(revision, index);
     pods.sort_by_key(|pod| {
         label_value(&pod.metadata, label::WORKER_INDEX)
@@ -332,9 +326,7 @@ fn group(
         budget_left: spec
             .max_group_restarts
             .map(|limit| limit.saturating_sub(restarts).max(0)),
-        is_exhausted: meta.is_some_and(|meta| {
-            annotation_value(meta, annotation::RESTART_BUDGET_EXHAUSTED) == "true"
-        }),
+        is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
         reasons: if ready < size {
             reasons::group(snapshot, index, &pods, size)
@@ -349,7 +341,7 @@ fn group(
 fn backoff(snapshot: &Snapshot, leader: &Pod, restarts: i32) -> Option<u64> {
     let template = &snapshot.lws.spec.leader_worker_template;
     let backoff = template.restart_backoff.as_ref()?;
-    if annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
+    if !state::is_recreate_pending(&Meta::filtered(&leader.metadata)) {
         return None;
     }
     let created = leader.creation_timestamp().map(|time| time.0);

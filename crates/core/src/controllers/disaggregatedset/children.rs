@@ -12,7 +12,7 @@ use lws_api::names::{ds_annotation, ds_label};
 use super::slice;
 use super::slice::Readiness;
 use super::sub_roles::Counts;
-use crate::model::{Lws, Uid};
+use crate::model::{Lws, Uid, state};
 use crate::plan::batch::BATCH_SIZE;
 
 /// Annotations that record a child's sub-roles.
@@ -85,7 +85,7 @@ impl Child {
     /// Returns the hash of the roles that the child was created or adopted for. A child created by
     /// upstream (the Go controller) has none until this controller adopts it.
     pub fn content_hash(&self) -> Option<&str> {
-        self.annotation(ds_annotation::CONTENT_HASH)
+        state::content_hash(&self.lws.meta)
     }
 
     /// Returns `spec.replicas`.
@@ -104,9 +104,7 @@ impl Child {
 
     /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
-        let value = self.annotation(ds_annotation::INITIAL_REPLICAS)?;
-        let number: i32 = value.parse().ok()?;
-        u32::try_from(number).ok()
+        state::initial_replicas(&self.lws.meta)
     }
 
     /// Returns the size outside a rollout: `initial-replicas`, or else `spec.replicas`.

@@ -13,7 +13,7 @@ use lws_api::names::{annotation, ds_label};
 use super::children::{Child, Children};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
-use crate::model::{Ds, Kind, VolumeClaim};
+use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Reason, Step};
@@ -81,8 +81,7 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     if meta.controller_ref.is_some() && !is_owned {
         return None;
     }
-    let deletes_when_scaled =
-        meta.annotation(annotation::DELETE_WHEN_SCALED) == ds.meta.uid.as_str();
+    let deletes_when_scaled = state::is_deleted_when_scaled(meta, &ds.meta);
     if deletes_when_scaled && policy.when_scaled && slice >= ds.spec.slices() {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Reason::ClaimScaledDown, intent));

@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::disaggregatedset::Role;
-use lws_api::names::{ds_annotation, ds_label};
+use lws_api::names::ds_label;
 use serde_json::Value;
 
 pub use self::undo::{UndoError, undo_patch};
 use super::children::{Child, Children, newest_first};
 use super::revision::{Target, original_role};
-use crate::model::{Ds, Revision};
+use crate::model::{Ds, Revision, state};
 use crate::resources::ds_revision;
 use crate::revision::ds_hash;
 
@@ -54,9 +54,8 @@ impl Entry {
             is_current: false,
             is_in_use: false,
             object: Some(object.clone()),
-            hash: object
-                .meta
-                .annotation(ds_annotation::CONTENT_HASH)
+            hash: state::content_hash(&object.meta)
+                .unwrap_or_default()
                 .to_owned(),
             data: object.data.clone(),
         }

@@ -5,28 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::ds_annotation;
-use serde_json::json;
-
 use super::children::{Child, Children};
 use super::targets::{LeafKey, RoleLimits, RoleTarget};
-use crate::model::Ds;
+use crate::model::{Ds, state};
 
 /// The effective `maxUnavailable` by `role` or `role/subRole`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MaxUnavailable(BTreeMap<String, u64>);
 
 impl MaxUnavailable {
-    /// Reads the annotation. Malformed JSON and negative values count as absent.
+    /// Reads the stored values.
     pub fn recorded(ds: &Ds) -> Self {
-        let value = ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
-        let entries: BTreeMap<String, i32> = serde_json::from_str(value).unwrap_or_default();
-        let entries = entries.into_iter();
-        Self(
-            entries
-                .filter_map(|(key, value)| Some((key, value.try_into().ok()?)))
-                .collect(),
-        )
+        Self(state::max_unavailable(&ds.meta))
     }
 
     /// Collects the values of the current roles.
@@ -49,13 +39,16 @@ impl MaxUnavailable {
     }
 
     /// Returns the annotation's next value, if it differs from the stored one.
-    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<String> {
+    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<state::Entry> {
         let Self(mut entries) = Self::recorded(ds);
         let kept = children.list.iter().flat_map(keys);
         let mut next: BTreeMap<_, _> = kept.filter_map(|key| entries.remove_entry(&key)).collect();
         next.extend(Self::from_roles(roles).0);
-        let value = json!(next).to_string();
-        (value != ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE)).then_some(value)
+        let entry = state::encode_max_unavailable(&next);
+        if state::is_stored(&ds.meta, &entry) {
+            return None;
+        }
+        Some(entry)
     }
 }
 
@@ -73,6 +66,9 @@ fn keys(child: &Child) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use lws_api::names::ds_annotation;
+    use serde_json::json;
+
     use super::*;
     use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
     use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with, owned};
@@ -94,7 +90,7 @@ mod tests {
             let patch = annotated(ds_annotation::MAX_UNAVAILABLE, stored);
             let ds = ds_with("pd", json!({"roles": [{"name": "c"}]}), patch);
             let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| None)).unwrap();
-            let next = MaxUnavailable::update(&ds, &roles, &children);
+            let next = MaxUnavailable::update(&ds, &roles, &children).map(|(_, value)| value);
             assert_eq!(next.as_deref(), expected, "{stored}");
         }
     }

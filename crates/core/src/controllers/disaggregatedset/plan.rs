@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::PodTerminationPolicy;
-use lws_api::names::ds_annotation;
 use serde_json::Value;
 
 use self::template_check::TemplateCheck;
@@ -29,9 +28,9 @@ use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::{events, revision, scalers, timing};
 use crate::controllers::disruption::BudgetWrite;
-use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
+use crate::model::{Ds, Kind, Lws, RoleScaler, Target, state};
 use crate::plan::events::Event;
-use crate::plan::metadata_patch::{Changes, MetadataPatch};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{ExpectedController, check_owner};
 use crate::plan::{
     Intent, OnAlreadyExists, OnError, Plan, PlanError, Precondition, Propagation, Purpose, Reason,
@@ -259,8 +258,7 @@ impl<'a> PlanBuilder<'a> {
     /// Records the spec's hash on children that match the spec but have another revision label.
     fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
-        let patch =
-            MetadataPatch::annotation(ds_annotation::CONTENT_HASH, Some(target.hash.clone()));
+        let patch = MetadataPatch::annotations([state::encode_content_hash(&target.hash)]);
         for child in &self.snapshot.children.list {
             if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
                 let meta = &child.lws.meta;
@@ -292,19 +290,19 @@ impl<'a> PlanBuilder<'a> {
     fn annotate(&mut self, roles: Option<&[RoleTarget]>) {
         let snapshot = self.snapshot;
         let ds = self.ds();
-        let mut annotations = Changes::new();
+        let mut annotations = Vec::new();
         if revision::needs_hash_version(ds, &snapshot.children, &snapshot.target) {
-            annotations.insert(ds_annotation::REVISION_HASH_VERSION, Some("v2".to_owned()));
+            annotations.push(state::encode_hash_version());
         }
         if let Some(roles) = roles
-            && let Some(value) = MaxUnavailable::update(ds, roles, &snapshot.children)
+            && let Some(entry) = MaxUnavailable::update(ds, roles, &snapshot.children)
         {
-            annotations.insert(ds_annotation::MAX_UNAVAILABLE, Some(value));
+            annotations.push(entry);
         }
         if annotations.is_empty() {
             return;
         }
-        let body = MetadataPatch::Annotations(annotations).body();
+        let body = MetadataPatch::annotations(annotations).body();
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
         self.push_guarded(
             Step::new(Reason::AnnotationsOutdated, intent).purpose(Purpose::DsAnnotations),

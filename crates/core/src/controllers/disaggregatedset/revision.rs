@@ -10,11 +10,9 @@ mod adoption;
 
 use std::collections::BTreeMap;
 
-use lws_api::names::ds_annotation;
-
 pub(super) use self::adoption::original_role;
 use super::children::{Child, Children, newest_first};
-use crate::model::Ds;
+use crate::model::{Ds, state};
 use crate::revision::ds_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
@@ -53,10 +51,7 @@ impl Target {
 /// Checks for a DisaggregatedSet from upstream 0.10 or earlier, whose revisions covered only role
 /// names and `leaderWorkerTemplate`.
 fn is_legacy(ds: &Ds) -> bool {
-    ds.meta
-        .annotations
-        .get(ds_annotation::REVISION_HASH_VERSION)
-        .is_none()
+    !state::has_hash_version(&ds.meta)
 }
 
 /// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
@@ -130,6 +125,7 @@ fn distance(ds: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use lws_api::names::ds_annotation;
     use serde_json::{Value, json};
 
     use super::*;

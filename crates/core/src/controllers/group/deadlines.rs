@@ -6,13 +6,12 @@
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::StartupPolicy;
-use lws_api::names::annotation;
 
 use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::steps;
 use super::timers::Timers;
-use crate::model::{Kind, Pod};
+use crate::model::{Kind, Pod, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Reason, Step};
 
@@ -29,7 +28,7 @@ pub(super) fn exceeded<'a>(
     let unready = group.members().filter(|pod| !pod.containers_ready);
     let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
     let unready_since = pod.conditions.containers_unready_since();
-    let (kind, seconds, start) = if was_ready(group.leader) {
+    let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
         let seconds = policy.unready_deadline_seconds?;
         (FailureKind::UnreadyDeadline, seconds, unready_since?)
     } else {
@@ -80,24 +79,19 @@ fn bound_at(group: &GroupContext<'_>) -> Option<Timestamp> {
 pub(super) fn record_ready(group: &GroupContext<'_>) -> Option<Step> {
     let leader = group.leader;
     let is_due = group.policy()?.has_deadline()
-        && !was_ready(leader)
+        && !state::was_ready(&leader.meta)
         && is_complete(group)
         && group.members().all(|pod| pod.containers_ready);
     if !is_due {
         return None;
     }
-    let uid = leader.meta.uid.as_str().to_owned();
-    let body = MetadataPatch::annotation(annotation::GROUP_WAS_READY, Some(uid)).body();
+    let body = MetadataPatch::annotations([state::encode_was_ready(&leader.meta)]).body();
     Some(steps::patch(
         Kind::Pod,
         &leader.meta,
         body,
         Reason::StartupCompleted,
     ))
-}
-
-fn was_ready(leader: &Pod) -> bool {
-    leader.meta.annotation(annotation::GROUP_WAS_READY) == leader.meta.uid.as_str()
 }
 
 fn is_complete(group: &GroupContext<'_>) -> bool {

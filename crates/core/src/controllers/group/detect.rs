@@ -9,10 +9,10 @@ use lws_api::failure::FailureAction;
 use lws_api::names::label;
 
 use super::context::GroupContext;
-use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
-use super::worker_uids::WorkerRecord;
+use super::{rules, worker_uids};
 use crate::cache::{Tombstone, leader_name};
+use crate::model::state::WorkerRecord;
 use crate::model::{Lws, Phase, Pod, Restart, Uid};
 use crate::plan::events::{Action, Event};
 use crate::plan::{CauseEvent, PlanError, PodFailureCause};
@@ -89,7 +89,7 @@ pub(super) enum FailureKind {
     Terminal,
     /// An earlier failure annotated the leader for recreation once the restart backoff has passed.
     RecreatePending,
-    /// A worker whose UID is recorded on the leader no longer exists; see [`super::worker_uids`].
+    /// A worker whose UID is recorded on the leader no longer exists; see [`worker_uids`].
     WorkerLost,
 }
 
@@ -118,9 +118,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
         return detection;
     }
-    let record = WorkerRecord::parse(group.leader);
+    let record = WorkerRecord::read(&group.leader.meta);
     let has_started = record.is_some_and(|record| record.started);
-    let has_lost_worker = record.is_some_and(|record| !record.is_intact(group));
+    let has_lost_worker = record.is_some_and(|record| !worker_uids::is_intact(group, record));
     let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
     let (postponed, mut failures): (Vec<_>, Vec<_>) = existing_pod_failures(group)
         .into_iter()

@@ -10,8 +10,8 @@ use super::recorded_failure::RecordedFailure;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
-use crate::model::restart_counts::RestartCounts;
-use crate::model::{Deployment, Lws, Pod, StatefulSet};
+use crate::model::state::RestartCounts;
+use crate::model::{Deployment, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
 use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
@@ -52,7 +52,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
         });
     }
     let is_terminating = leader.meta.is_terminating();
-    if is_terminating && leader.meta.annotation(annotation::RECOVER) == "true" {
+    if is_terminating && state::is_recovery_requested(&leader.meta) {
         return Ok(release(cleared_counts(lws, leader)?));
     }
     if !is_terminating && snapshot.is_leader_owned(lws) {
@@ -74,7 +74,7 @@ fn cleared_counts(lws: &Lws, leader: &Pod) -> Result<Option<RestartCounts>, Plan
 /// Parses the restart counts. `leader` is only used in the error message.
 pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
     let context = "reading persisted group restart count";
-    RestartCounts::from_lws(lws)
+    RestartCounts::read(&lws.meta)
         .map_err(|cause| PlanError::new(format!("{context} for {}: {cause}", leader.key().name)))
 }
 
@@ -115,10 +115,11 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
     if is_marked && leader.meta.has_finalizer(BUDGET_FINALIZER) {
         return None;
     }
+    let (key, value) = state::encode_exhausted();
     let annotations = if is_marked {
-        json!({annotation::RESTART_BUDGET_EXHAUSTED: "true"})
+        json!({key: value})
     } else {
-        json!({annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: null})
+        json!({key: value, annotation::RECOVER: null})
     };
     let body = json!({"metadata": {"annotations": annotations, "finalizers": with_budget_finalizer(leader)}});
     Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))

@@ -10,7 +10,7 @@ use super::recorded_failure::RecordedFailure;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::Verdict;
-use crate::model::recent_failures::truncate;
+use crate::model::state::recent_failures::truncate;
 use crate::plan::{CauseEvent, PodFailureCause};
 
 /// Returns the status entry for the failure that causes the group to be recreated or stopped, if

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::steps;
+use crate::model::state::{Entry, UidBinding};
 use crate::model::{Kind, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, PodFailureCause, Reason, Step, Subresource};
@@ -21,7 +22,7 @@ use crate::plan::{Intent, PodFailureCause, Reason, Step, Subresource};
 /// this record, any later reconcile can carry it out, even after another manager has taken over.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct RecordedFailure {
-    /// The UID of the leader. A copy of the annotation on another pod has no effect.
+    /// The [`UidBinding`] to the leader.
     leader: String,
     pub time: Time,
     pub action: FailureAction,
@@ -33,10 +34,21 @@ impl RecordedFailure {
     pub(super) fn read(leader: &Pod) -> Option<Self> {
         let text = leader.meta.annotations.get(annotation::GROUP_FAILURE)?;
         let record: Self = serde_json::from_str(text).ok()?;
-        if record.leader != leader.meta.uid.as_str() {
+        if !UidBinding::new(&leader.meta.uid).matches(&record.leader) {
             return None;
         }
         Some(record)
+    }
+
+    /// Encodes the record of a failure for `leader`, as a JSON object.
+    fn encode(leader: &Pod, failed: &PodFailure<'_>, now: Timestamp) -> Entry {
+        let record = Self {
+            leader: UidBinding::new(&leader.meta.uid).encode(),
+            time: Time(now),
+            action: failed.action,
+            cause: PodFailureCause::from_failure(failed),
+        };
+        (annotation::GROUP_FAILURE, json!(record).to_string())
     }
 }
 
@@ -57,14 +69,8 @@ pub(super) fn store(
         let check = Intent::assert_unchanged(Kind::Pod, &failed.pod.meta, Subresource::None);
         steps.push(Step::new(Reason::WorkersUnready, check));
     }
-    let record = json!(RecordedFailure {
-        leader: group.leader.meta.uid.as_str().to_owned(),
-        time: Time(now),
-        action: failed.action,
-        cause: PodFailureCause::from_failure(failed),
-    });
-    let body =
-        MetadataPatch::annotation(annotation::GROUP_FAILURE, Some(record.to_string())).body();
+    let record = RecordedFailure::encode(group.leader, failed, now);
+    let body = MetadataPatch::annotations([record]).body();
     steps.push(steps::patch_pod(
         group.leader,
         body,

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::context::GroupContext;
 use super::timers::Timers;
 use super::{backoff, exhausted, steps};
-use crate::model::Kind;
-use crate::model::restart_counts::RestartCounts;
+use crate::model::state::RestartCounts;
+use crate::model::{Kind, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{PlanError, PodFailureCause, Reason, Step};
@@ -126,8 +126,7 @@ pub(super) fn start_backoff(
         backoff::ceil_seconds(wait)
     );
     let event = group.event("GroupRestartBackoff", Action::Update, note);
-    let time = format!("{now:.0}");
-    let body = MetadataPatch::annotation(annotation::GROUP_RECREATE_PENDING, Some(time)).body();
+    let body = MetadataPatch::annotations([state::encode_recreate_pending(now)]).body();
     steps::patch(Kind::Pod, &group.leader.meta, body, Reason::BackoffStarted)
         .event_on_success(event)
         .caused_by(cause)

@@ -1,10 +1,10 @@
 //! Applies `failurePolicy.rules` to container restarts and pod deletions.
 
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
-use lws_api::names::annotation;
 
 use super::context::GroupContext;
 use super::steps;
+use crate::model::state::IgnoredRestarts;
 use crate::model::{Pod, Restart};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -62,19 +62,15 @@ pub(super) fn worst_restart<'a>(
         .max_by_key(|(action, restart)| (*action, restart.finished))
 }
 
-/// Returns the patches that record ignored restarts on their pods, as
-/// `<pod UID>,<container>=<restart count>,...`. A restart count never resets, so without this
-/// record the removal of a rule would recreate every group that it ever applied to.
+/// Returns the patches that record [`IgnoredRestarts`] on their pods. A restart count never resets,
+/// so without this record the removal of a rule would recreate every group that it ever applied to.
 pub(super) fn record_ignored(group: &GroupContext<'_>) -> Vec<Step> {
     let record = |pod: &Pod| {
         let restart = new_restarts(pod).next()?;
         if worst_restart(group, pod).is_some() {
             return None;
         }
-        let mut entries = vec![pod.meta.uid.as_str().to_owned()];
-        entries.extend(pod.restarts.iter().map(entry));
-        let body =
-            MetadataPatch::annotation(annotation::IGNORED_RESTARTS, Some(entries.join(","))).body();
+        let body = MetadataPatch::annotations([IgnoredRestarts::encode(pod)]).body();
         let note = format!(
             "Ignored a restart of container {} in pod {}",
             restart.container,
@@ -91,17 +87,8 @@ pub(super) fn record_ignored(group: &GroupContext<'_>) -> Vec<Step> {
 
 /// Returns the restarts that are not recorded as ignored.
 fn new_restarts(pod: &Pod) -> impl Iterator<Item = &Restart> {
-    // A pod that is restored from a backup keeps its annotations, but counts from 0 again.
-    let record = pod.meta.annotation(annotation::IGNORED_RESTARTS);
-    let entries = record
-        .strip_prefix(pod.meta.uid.as_str())
-        .unwrap_or_default();
-    pod.restarts.iter().filter(move |restart| {
-        let current = entry(restart);
-        entries.split(',').all(|ignored| ignored != current)
-    })
-}
-
-fn entry(restart: &Restart) -> String {
-    format!("{}={}", restart.container, restart.count)
+    let ignored = IgnoredRestarts::read(&pod.meta);
+    pod.restarts
+        .iter()
+        .filter(move |restart| !ignored.contains(restart))
 }

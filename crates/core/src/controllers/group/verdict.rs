@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
-use lws_api::names::annotation;
 
 use super::children::{self, Children, Workers};
 use super::context::GroupContext;
@@ -16,7 +15,7 @@ use super::snapshot::GroupSnapshot;
 use super::timers::Timers;
 use super::{deadlines, node_loss};
 use crate::model::membership::is_leader;
-use crate::model::{Lws, Pod, StatefulSet, Uid};
+use crate::model::{Lws, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, PodFailureCause};
 
 /// The interval at which the failure of a group that is still starting is checked again.
@@ -221,7 +220,7 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> Verdict<'_> {
     };
     let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
-    let by_annotation = leader.meta.annotation(annotation::POD_TERMINATION_POLICY) == "Parallel";
+    let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
     if (by_spec || by_annotation) && !leader.is_exhausted() {
         return Verdict::tear_down(snapshot.worker_sts_awaiting_collection(), retained);
     }

@@ -1,60 +1,24 @@
 //! Detects workers that were lost while no manager was watching.
 //!
-//! Once all pods of a group exist, its leader is annotated with
-//! `<revision>|sha256:<digest of the worker UIDs>:<count>`, plus `:started` if no pod was Pending.
-
-use lws_api::names::{annotation, label};
+//! Once all pods of a group exist, a [`WorkerRecord`] is stored on its leader.
 
 use super::context::GroupContext;
 use super::steps;
-use crate::model::identity::sha256_hex;
 use crate::model::membership::worker_ordinal_of;
+use crate::model::state::WorkerRecord;
 use crate::model::{Phase, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Reason, Step};
 
-/// The workers that a group had when it was first seen complete.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WorkerRecord<'a> {
-    digest: &'a str,
-    count: usize,
-    /// No member was Pending.
-    pub started: bool,
-}
-
-impl<'a> WorkerRecord<'a> {
-    /// Reads the leader's record, unless it is malformed or belongs to another revision or pod.
-    pub(super) fn parse(leader: &'a Pod) -> Option<Self> {
-        let meta = &leader.meta;
-        // A restore from backup keeps annotations and changes every UID. That is not a failure.
-        if meta.annotation(annotation::WORKER_UIDS_LEADER) != meta.uid.as_str() {
-            return None;
-        }
-        let value = meta.annotation(annotation::WORKER_UIDS);
-        let value = value.strip_prefix(meta.label(label::REVISION))?;
-        let (digest, rest) = value.strip_prefix("|sha256:")?.split_once(':')?;
-        let started = rest.strip_suffix(":started");
-        let count = started.unwrap_or(rest).parse().ok()?;
-        let is_hex = digest
-            .bytes()
-            .all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'));
-        (is_hex && digest.len() == 64 && count > 0).then_some(Self {
-            digest,
-            count,
-            started: started.is_some(),
-        })
-    }
-
-    /// Returns whether all recorded workers still exist.
-    pub(super) fn is_intact(&self, group: &GroupContext<'_>) -> bool {
-        digest(&workers(group, self.count)) == self.digest
-    }
+/// Returns whether all recorded workers still exist.
+pub(super) fn is_intact(group: &GroupContext<'_>, record: WorkerRecord<'_>) -> bool {
+    record.matches(&workers(group, record.count))
 }
 
 /// Returns the patch that records the workers of a complete group that has no record yet.
 pub(super) fn record(group: &GroupContext<'_>) -> Option<Step> {
     let leader = group.leader;
-    if !group.recreates_on_failure() || WorkerRecord::parse(leader).is_some() {
+    if !group.recreates_on_failure() || WorkerRecord::read(&leader.meta).is_some() {
         return None;
     }
     let size = group.annotated_size(leader);
@@ -68,17 +32,8 @@ pub(super) fn record(group: &GroupContext<'_>) -> Option<Step> {
     if !started && group.waits_for_start() {
         return None;
     }
-    let revision = leader.meta.label(label::REVISION);
-    let suffix = if started { ":started" } else { "" };
-    let value = format!("{revision}|sha256:{}:{count}{suffix}", digest(&workers));
-    let body = MetadataPatch::annotations([
-        (annotation::WORKER_UIDS, value),
-        (
-            annotation::WORKER_UIDS_LEADER,
-            leader.meta.uid.as_str().to_owned(),
-        ),
-    ])
-    .body();
+    let record = WorkerRecord::encode(&leader.meta, &workers, started);
+    let body = MetadataPatch::annotations(record).body();
     Some(steps::patch_pod(leader, body, Reason::WorkersRecorded))
 }
 
@@ -91,12 +46,11 @@ fn workers<'a>(group: &GroupContext<'a>, count: usize) -> Vec<&'a Pod> {
         worker_ordinal_of(group.leader, pod)
             .is_some_and(|ordinal| usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count))
     };
-    let pods = group.snapshot.pods_with_index.iter().map(|pod| &**pod);
-    pods.filter(is_worker).collect()
-}
-
-fn digest(workers: &[&Pod]) -> String {
-    let mut uids: Vec<_> = workers.iter().map(|pod| pod.meta.uid.as_str()).collect();
-    uids.sort_unstable();
-    sha256_hex(&uids.join(","))
+    group
+        .snapshot
+        .pods_with_index
+        .iter()
+        .map(|pod| &**pod)
+        .filter(is_worker)
+        .collect()
 }

@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_api::names::ds_label;
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
 use super::snapshot::Snapshot;
 use crate::cache::Cache;
-use crate::model::{Ds, Kind, Lws, StatefulSet, Uid, VolumeClaim};
+use crate::model::{Ds, Kind, Lws, StatefulSet, Uid, VolumeClaim, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
 use crate::plan::{Intent, OnError, Reason, Step};
@@ -124,7 +124,7 @@ fn reconcile(
         when_scaled,
     } = retention.policy;
 
-    let is_annotated = meta.annotation(annotation::DELETE_WHEN_SCALED) == policy_owner.uid.as_str();
+    let is_annotated = state::is_deleted_when_scaled(meta, policy_owner);
     if when_scaled && is_annotated && is_scaled_down(snapshot, running, group) {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue));
@@ -139,8 +139,9 @@ fn reconcile(
 
     // The previous replica count covers a scale-down that is applied together with the policy, or
     // before the policy is first reconciled.
-    let previous =
-        leader_sts.and_then(|sts| sts.meta.annotation(annotation::REPLICAS).parse().ok());
+    let previous = leader_sts
+        .and_then(|sts| state::applied_replicas(&sts.meta))
+        .and_then(|replicas| i32::try_from(replicas).ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
     let should_annotate = when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
@@ -159,10 +160,11 @@ fn reconcile(
         .into_iter()
         .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
         .collect();
+    let (key, value) = state::encode_deleted_when_scaled(policy_owner);
     let body = json!({"metadata": {
         "ownerReferences": owners,
         "labels": labels,
-        "annotations": {annotation::DELETE_WHEN_SCALED: should_annotate.then_some(policy_owner.uid.as_str())},
+        "annotations": {key: should_annotate.then_some(value)},
     }});
     // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout must
     // wait until this patch succeeds.
@@ -206,10 +208,7 @@ fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> b
     // `initial-replicas` annotation.
     let meta = &snapshot.lws.meta;
     let role_excludes = meta.ds_key().is_none()
-        || meta
-            .annotation(ds_annotation::INITIAL_REPLICAS)
-            .parse()
-            .is_ok_and(excludes);
+        || state::initial_replicas(meta).is_some_and(|replicas| group >= replicas);
     role_excludes
         && excludes(snapshot.lws.spec.replicas())
         && snapshot

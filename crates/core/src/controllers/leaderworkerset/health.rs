@@ -10,7 +10,7 @@ use lws_api::names::{annotation, label};
 use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
-use crate::model::{GroupView, Kind, Lws, Pod, Uid};
+use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::exceeds_quota;
 use crate::plan::{FailedWrite, Purpose};
@@ -69,7 +69,7 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     if leader.meta.is_terminating() || leader.is_exhausted() {
         return None;
     }
-    if leader.meta.annotation(annotation::SUBDOMAIN_POLICY) == "UniquePerReplica" {
+    if state::has_own_service(&leader.meta) {
         let service = cache.service(&leader.key().sibling(&leader.subdomain));
         if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
             return Some(Kind::Service);

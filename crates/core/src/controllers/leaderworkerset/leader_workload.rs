@@ -4,7 +4,7 @@
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid};
+use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
@@ -71,20 +71,17 @@ impl LeaderWorkload<'_> {
 
     /// Returns `spec.replicas` of the LWS as of the last apply.
     pub fn desired_replicas(&self) -> Option<u32> {
-        self.meta.annotation(annotation::REPLICAS).parse().ok()
+        state::applied_replicas(self.meta)
     }
 
     /// Returns the recorded baseline: the number of groups before the rollout.
     pub fn baseline(&self) -> Option<u32> {
-        self.meta
-            .annotation(annotation::ROLLOUT_BASELINE)
-            .parse()
-            .ok()
+        state::rollout_baseline(self.meta)
     }
 
     /// Returns whether the pod template is annotated with `podTerminationPolicy: Parallel`.
     pub fn has_parallel_termination(&self) -> bool {
-        has_parallel_termination(self.template_annotations)
+        state::has_parallel_termination(self.template_annotations)
     }
 
     /// Returns whether both the desired and the stored object are unchanged since the last apply.
@@ -106,14 +103,11 @@ impl LeaderWorkload<'_> {
 
 /// Records the baseline of a rollout in the desired leader workload.
 pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
-    let baseline = baseline.map(|groups| groups.to_string());
-    let patch = MetadataPatch::annotation(annotation::ROLLOUT_BASELINE, baseline).body();
-    json_patch::merge(workload, &patch);
-}
-
-/// Returns whether the annotations of a leader or its template request parallel termination.
-pub fn has_parallel_termination(annotations: &CompactMap) -> bool {
-    annotations.get_or_empty(annotation::POD_TERMINATION_POLICY) == "Parallel"
+    let patch = match baseline {
+        Some(groups) => MetadataPatch::annotations([state::encode_rollout_baseline(groups)]),
+        None => MetadataPatch::annotation(annotation::ROLLOUT_BASELINE, None),
+    };
+    json_patch::merge(workload, &patch.body());
 }
 
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.

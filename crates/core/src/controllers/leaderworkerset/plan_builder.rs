@@ -11,14 +11,14 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::leader_workload::{LeaderWorkload, WorkloadOwnership, has_parallel_termination};
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
 use super::plan::WorkloadWrite;
 use super::revision::{RevisionObject, RevisionReason};
 use super::snapshot::Snapshot;
 use super::{events, revision};
 use crate::controllers::disruption::BudgetWrite;
-use crate::model::restart_counts::RestartCounts;
-use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid};
+use crate::model::state::RestartCounts;
+use crate::model::{Kind, Lws, Meta, PodGroupRef, Target, Uid, state};
 use crate::plan::batch::truncate_messages;
 use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::{check_owner, controller};
@@ -128,7 +128,7 @@ impl<'a> PlanBuilder<'a> {
 
     /// Parses the restart counts. An invalid annotation is only logged, so it blocks no rollout.
     pub fn restart_counts(&mut self) -> Option<RestartCounts> {
-        RestartCounts::from_lws(self.lws)
+        RestartCounts::read(&self.lws.meta)
             .inspect_err(|error| self.plan.warnings.push(error.to_string()))
             .ok()
     }
@@ -159,7 +159,7 @@ impl<'a> PlanBuilder<'a> {
                 .leaders
                 .iter()
                 .find(|leader| is_current(&leader.meta))
-                .map(|leader| has_parallel_termination(&leader.meta.annotations))
+                .map(|leader| state::has_parallel_termination(&leader.meta.annotations))
         };
         from_workload.or_else(from_leader).unwrap_or_else(|| {
             self.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel

@@ -16,7 +16,7 @@ use lws_api::placement::GroupPlacement;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::model::{CompactMap, Lws, Revision, Uid};
+use crate::model::{CompactMap, Lws, Revision, Uid, state};
 use crate::plan::ownership::is_named_after;
 use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
 use crate::revision::{LEADER_GATE, normalize};
@@ -123,7 +123,7 @@ pub fn placement_of(
 /// Returns whether a revision is annotated to show that its data includes `placementPolicy` if one
 /// was set. See [`placement_of`].
 fn records_placement(revision: &Revision) -> bool {
-    revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true"
+    state::records_placement(&revision.meta)
 }
 
 /// Returns the revisions that the LWS controls or can adopt.

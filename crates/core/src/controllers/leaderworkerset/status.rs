@@ -17,8 +17,8 @@ use super::results::{WorkloadResult, WriteResults};
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
-use crate::model::restart_counts::RestartCounts;
-use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
+use crate::model::state::{RestartCounts, recent_failures};
+use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
@@ -197,7 +197,7 @@ fn obsolete_revisions<'a>(snapshot: &'a Snapshot, status_input: &StatusInput) ->
 
 /// Drops the restart counts of old revisions.
 fn prune_restart_counts(snapshot: &Snapshot, status_input: &StatusInput) -> Option<Step> {
-    let mut counts = RestartCounts::from_lws(&snapshot.lws).ok()?;
+    let mut counts = RestartCounts::read(&snapshot.lws.meta).ok()?;
     if !counts.keep_revision(&status_input.revision_key) {
         return None;
     }

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
-use lws_api::names::ds_annotation::CONTENT_HASH;
 
 use super::{PlanBuilder, create_owned};
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::history::{Entry, entries};
-use crate::model::{Kind, Meta};
+use crate::model::{Kind, Meta, state};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Reason, Step};
@@ -80,7 +79,10 @@ impl<'a> PlanBuilder<'a> {
             .iter()
             .map(|revision| &revision.meta)
             .filter(|meta| meta.is_adoptable())
-            .filter(|meta| *meta.key.name == ds_revision::name(ds, meta.annotation(CONTENT_HASH)))
+            .filter(|meta| {
+                let hash = state::content_hash(meta).unwrap_or_default();
+                *meta.key.name == ds_revision::name(ds, hash)
+            })
             .collect()
     }
 

@@ -21,7 +21,7 @@ use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::model::Kind;
+use crate::model::{Kind, state};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{OnError, PlanError, Reason, Step};
@@ -138,9 +138,8 @@ impl<'a> PlanBuilder<'a> {
                 if let Some(initial) = initial {
                     let current = child.initial_replicas();
                     self.shrinks_a_role |= current.is_some_and(|full| initial < u64::from(full));
-                    let value = Some(initial.to_string());
-                    let body =
-                        MetadataPatch::annotation(ds_annotation::INITIAL_REPLICAS, value).body();
+                    let entry = state::encode_initial_replicas(initial);
+                    let body = MetadataPatch::annotations([entry]).body();
                     slice.patches.merge(child, &body, patch_reason(replicas));
                 }
                 if let Some(scale) = replicas {

@@ -11,7 +11,7 @@ use super::obstacle::{Obstacle, check_child_name};
 use super::{placement, pod_groups};
 use crate::controllers::group::context::GroupContext;
 use crate::controllers::group::timers::Timers;
-use crate::model::{Kind, ObjectKey, StatefulSet, Target};
+use crate::model::{Kind, ObjectKey, StatefulSet, Target, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
@@ -45,12 +45,7 @@ impl Workers {
 /// StatefulSets, the first worker gets index 0, looks like a leader, and would start an endless
 /// chain of StatefulSets.
 pub(super) fn check_not_a_worker(group: &GroupContext<'_>) -> Result<(), Obstacle> {
-    if group
-        .leader
-        .meta
-        .annotation(annotation::LEADER_NAME)
-        .is_empty()
-    {
+    if state::leader_name(&group.leader.meta.annotations).is_none() {
         return Ok(());
     }
     // The wording is that of the upstream Go controller.

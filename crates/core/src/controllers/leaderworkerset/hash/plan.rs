@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::baseline::{apply_baseline, baseline, restored_groups};
 use super::min_ready;
@@ -23,7 +23,7 @@ use crate::controllers::leaderworkerset::plan_builder::{PlanBuilder, write_resta
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::scheduling::GangReadiness;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
-use crate::model::{Kind, Pod, PodGroupRef};
+use crate::model::{Kind, Pod, PodGroupRef, state};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::ownership::check_owner;
 use crate::plan::{OnError, Reason, scheduling_gate};
@@ -216,7 +216,7 @@ fn is_prepared(snapshot: &Snapshot, leader: &Pod) -> bool {
         .controller_ref
         .as_ref()
         .is_some_and(|owner| snapshot.replica_sets.contains(&owner.uid));
-    let needs_service = leader.meta.annotation(annotation::SUBDOMAIN_POLICY) == "UniquePerReplica";
+    let needs_service = state::has_own_service(&leader.meta);
     is_owned
         && (!needs_service || snapshot.leaders_with_service.contains(&leader.meta.uid))
         && snapshot.gangs.has_pod_groups(leader, &snapshot.lws)

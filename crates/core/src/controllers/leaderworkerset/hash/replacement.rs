@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupReplacementPolicy;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::leaders::{LeaderCounts, LeaderState, age, replica_set_key};
-use crate::model::{GroupView, Pod};
+use crate::model::{GroupView, Pod, state};
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
@@ -201,10 +201,8 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
 }
 
 fn leader_name(pod: &Pod) -> &str {
-    let named = pod.meta.annotation(annotation::LEADER_NAME);
-    if pod.is_leader() || named.is_empty() {
-        &pod.key().name
-    } else {
-        named
+    match state::leader_name(&pod.meta.annotations) {
+        Some(name) if !pod.is_leader() => name,
+        _ => &pod.key().name,
     }
 }

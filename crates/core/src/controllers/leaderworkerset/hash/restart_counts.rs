@@ -14,7 +14,7 @@ use lws_api::names::label;
 use super::leaders::{LeaderCounts, LeaderState, in_revision};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::model::Pod;
-use crate::model::restart_counts::RestartCounts;
+use crate::model::state::RestartCounts;
 
 /// Returns the keys of the counts that belong to existing groups.
 fn counts_in_use(leaders: &[Arc<Pod>]) -> BTreeSet<String> {

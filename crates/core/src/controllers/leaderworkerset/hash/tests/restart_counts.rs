@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::tests::fixture::limits_for;
-use crate::model::restart_counts::RestartCounts;
+use crate::model::state::RestartCounts;
 
 /// Parses counts that are written as `r1/g0=2 r1/g1=1`.
 fn counts(text: &str) -> RestartCounts {

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use crate::model::identity::sha256_hex;
-use crate::model::{Lws, Uid};
+use super::UidBinding;
+use crate::model::{Meta, Uid};
 
 /// An invalid annotation value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +31,7 @@ pub enum RestartCountsError {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RestartCounts {
     counts: BTreeMap<String, i32>,
-    /// A digest of the last counted leader UID per key, so that a retry does not count twice.
+    /// The [`UidBinding`] of the last counted leader per key, so that a retry does not count twice.
     counted_leaders: BTreeMap<String, String>,
 }
 
@@ -40,22 +40,17 @@ impl RestartCounts {
     ///
     /// # Errors
     /// If the annotation is malformed or has a negative count.
-    pub fn from_lws(lws: &Lws) -> Result<Self, RestartCountsError> {
-        let counted_leaders = lws
-            .meta
-            .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
+    pub fn read(lws: &Meta) -> Result<Self, RestartCountsError> {
+        let counted_leaders = lws.annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
         Ok(Self {
             // If a malformed value is ignored, at worst one restart is counted twice.
             counted_leaders: serde_json::from_str(counted_leaders).unwrap_or_default(),
-            ..Self::parse(lws.meta.annotation(annotation::GROUP_RESTART_COUNTS))?
+            ..Self::parse(lws.annotation(annotation::GROUP_RESTART_COUNTS))?
         })
     }
 
-    /// Parses the annotation. An empty string has no counts.
-    ///
-    /// # Errors
-    /// If the value is malformed or has a negative count.
-    pub fn parse(text: &str) -> Result<Self, RestartCountsError> {
+    /// Parses the counts alone. An empty string has none.
+    pub(crate) fn parse(text: &str) -> Result<Self, RestartCountsError> {
         if text.is_empty() {
             return Ok(Self::default());
         }
@@ -142,13 +137,16 @@ impl RestartCounts {
         let key = Self::key(revision_key, group_index);
         let count = self.counts.entry(key.clone()).or_default();
         *count = count.saturating_add(1);
-        self.counted_leaders.insert(key, digest(leader));
+        self.counted_leaders
+            .insert(key, UidBinding::new(leader).encode_digest());
     }
 
     /// Returns whether the recreation of the group that `leader` leads is already counted.
     pub fn is_charged(&self, revision_key: &str, group_index: &str, leader: &Uid) -> bool {
         let key = Self::key(revision_key, group_index);
-        self.counted_leaders.get(&key) == Some(&digest(leader))
+        self.counted_leaders
+            .get(&key)
+            .is_some_and(|stored| UidBinding::new(leader).matches_digest(stored))
     }
 
     /// Removes the count of a group. Returns whether it existed.
@@ -206,10 +204,6 @@ impl RestartCounts {
         self.counts.retain(|key, _| keep(key));
         self.counts.len() != before
     }
-}
-
-fn digest(leader: &Uid) -> String {
-    sha256_hex(leader.as_str()).chars().take(16).collect()
 }
 
 fn index(key: &str) -> Option<i64> {

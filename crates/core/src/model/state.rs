@@ -1,0 +1,138 @@
+//! The state that the controllers store in Kubernetes objects and read back.
+//!
+//! A manager can stop at any time, so whatever a later reconcile must know is stored in an
+//! annotation or a status field. Each value has a function that reads it and, next to it, one named
+//! `encode` or `encode_*` that returns the [`Entry`] to write. A value that is valid for only one
+//! pod has a [`UidBinding`].
+//!
+//! The formats are part of the API: running groups keep their annotations across an upgrade, and
+//! across a migration from the upstream controller. Users can edit them too, so no reader assumes
+//! that a value is valid.
+//!
+//! In the table, *group*, *LWS* and *DS* are the group, LeaderWorkerSet and DisaggregatedSet
+//! controllers, and a *child* is a LeaderWorkerSet of a DisaggregatedSet. Annotations are named
+//! without their prefix. Where the type is a path, it needs a higher layer and is defined there.
+//!
+//! | Object | Annotation or field | Type or reader | Writer | Read by | If missing or invalid |
+//! |---|---|---|---|---|---|
+//! | Pod | `size` | [`group_size`] | LWS, group | all, webhook, plugin | The size is unknown; DS reports an error |
+//! | Pod | `group-identity` | [`has_hash_identity`] | LWS, group | group, LWS, webhook | `Ordinal` |
+//! | Pod | `workload-aware-scheduling`, `workload-name`, `group-name` | `scheduling` | LWS, group, webhook | group, LWS, webhook | The pod is in no gang |
+//! | Pod | `ignored-restarts` | [`IgnoredRestarts`] | group | group | No restart was ignored |
+//! | Worker | `leader-name` | [`leader_name`] | group | group, LWS, webhook, plugin | The name is derived from the pod's |
+//! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | The group uses the shared Service |
+//! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
+//! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
+//! | Leader | `group-was-ready` | [`was_ready`] | group | group | The startup deadline applies |
+//! | Leader | `group-failure` | `group::recorded_failure` | group | group | The failure is detected again |
+//! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
+//! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
+//! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | An exhausted group stays stopped |
+//! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, DS | LWS, DS | There is no cost to remove |
+//! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles` | DS | DS | There is no cost to restore |
+//! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
+//! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
+//! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
+//! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
+//! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
+//! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
+//! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
+//! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
+//! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
+//! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
+//! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
+//! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
+//! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
+//! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
+//!
+//! The other conditions are read back by type, status, reason and transition time. A stored message
+//! is copied, or compared with the new one to avoid repeating an event or a status write.
+
+mod disaggregatedset;
+mod group;
+mod ignored_restarts;
+mod leaderworkerset;
+mod pod_template;
+pub(crate) mod recent_failures;
+mod restart_counts;
+mod worker_record;
+
+pub use self::disaggregatedset::{
+    content_hash, encode_content_hash, encode_hash_version, encode_initial_replicas,
+    encode_max_unavailable, has_hash_version, initial_replicas, max_unavailable,
+};
+pub use self::group::{
+    encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,
+    is_exhausted, is_recovery_requested, is_recreate_pending, was_ready,
+};
+pub use self::ignored_restarts::IgnoredRestarts;
+pub use self::leaderworkerset::{
+    applied_replicas, encode_applied_replicas, encode_deleted_when_scaled,
+    encode_records_placement, encode_rollout_baseline, is_deleted_when_scaled, records_placement,
+    rollout_baseline,
+};
+pub use self::pod_template::{
+    encode_group_size, encode_hash_identity, encode_leader_name, encode_own_service,
+    encode_parallel_termination, group_size, has_hash_identity, has_own_service,
+    has_parallel_termination, leader_name,
+};
+pub use self::restart_counts::{RestartCountsError, RestartCounts};
+pub use self::worker_record::WorkerRecord;
+use super::identity::sha256_hex;
+use super::{Meta, Uid};
+
+/// The key of an annotation and its encoded value.
+pub type Entry = (&'static str, String);
+
+/// Returns whether `object` has exactly this entry, so that writing it would change nothing.
+pub fn is_stored(object: &Meta, (key, value): &Entry) -> bool {
+    object.annotations.get(key) == Some(value.as_str())
+}
+
+/// The binding of a stored value to the one pod that it describes.
+///
+/// A replacement pod has the name of its predecessor, and a pod that is restored from a backup has
+/// its annotations too. Only the UID differs. A value about the life of one pod is therefore stored
+/// together with that pod's UID, and counts as missing for any other pod.
+///
+/// | Value | Place of the UID |
+/// |---|---|
+/// | `group-was-ready` | The whole value |
+/// | `ignored-restarts` | The first item of the list |
+/// | `group-failure` | The JSON field `leader` |
+/// | `worker-uids` | The annotation `worker-uids-leader`, since upstream defines the value's format |
+/// | An entry of `group-restart-counts` | The same key in `group-restart-charged-leaders`, as a digest |
+///
+/// In the last case the count outlives the pod. Only the fact that it includes this pod is bound.
+#[derive(Clone, Copy, Debug)]
+pub struct UidBinding<'a>(&'a Uid);
+
+impl<'a> UidBinding<'a> {
+    /// Creates the binding to the pod with this UID.
+    pub fn new(pod: &'a Uid) -> Self {
+        Self(pod)
+    }
+
+    /// Returns the text to store with the value.
+    pub fn encode(self) -> String {
+        self.0.as_str().to_owned()
+    }
+
+    /// Returns whether `stored` is the result of [`Self::encode`] for this pod.
+    pub fn matches(self, stored: &str) -> bool {
+        stored == self.0.as_str()
+    }
+
+    /// Returns a shorter form, 16 hex digits, for an annotation that has one binding per group.
+    pub fn encode_digest(self) -> String {
+        sha256_hex(self.0.as_str()).chars().take(16).collect()
+    }
+
+    /// Returns whether `stored` is the result of [`Self::encode_digest`] for this pod.
+    pub fn matches_digest(self, stored: &str) -> bool {
+        stored == self.encode_digest()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,52 @@
+//! The marks on a leader pod that record the stages of its group's life.
+
+use jiff::Timestamp;
+use lws_api::names::annotation;
+
+use super::{Entry, UidBinding};
+use crate::model::Meta;
+
+/// Returns whether all pods of the leader's group have been ready at the same time. It is recorded
+/// only under a `failurePolicy` with deadlines.
+pub fn was_ready(leader: &Meta) -> bool {
+    UidBinding::new(&leader.uid).matches(leader.annotation(annotation::GROUP_WAS_READY))
+}
+
+/// Encodes [`was_ready`] for this leader.
+pub fn encode_was_ready(leader: &Meta) -> Entry {
+    let binding = UidBinding::new(&leader.uid);
+    (annotation::GROUP_WAS_READY, binding.encode())
+}
+
+/// Returns whether the leader's group is recreated once its restart backoff ends. Any value counts,
+/// because the backoff runs from the creation of the leader.
+pub fn is_recreate_pending(leader: &Meta) -> bool {
+    !leader
+        .annotation(annotation::GROUP_RECREATE_PENDING)
+        .is_empty()
+}
+
+/// Encodes [`is_recreate_pending`] as the time of the decision, in RFC 3339 with whole seconds.
+pub fn encode_recreate_pending(now: Timestamp) -> Entry {
+    (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))
+}
+
+/// Returns whether `maxGroupRestarts` or a `FailGroup` rule has stopped the leader's group.
+pub fn is_exhausted(leader: &Meta) -> bool {
+    leader.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
+}
+
+/// Encodes [`is_exhausted`].
+pub fn encode_exhausted() -> Entry {
+    (annotation::RESTART_BUDGET_EXHAUSTED, "true".to_owned())
+}
+
+/// Returns whether the user has asked to recreate the leader's exhausted group.
+pub fn is_recovery_requested(leader: &Meta) -> bool {
+    leader.annotation(annotation::RECOVER) == "true"
+}
+
+/// Encodes [`is_recovery_requested`].
+pub fn encode_recovery_request() -> Entry {
+    (annotation::RECOVER, "true".to_owned())
+}

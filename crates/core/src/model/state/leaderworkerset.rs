@@ -1,0 +1,49 @@
+//! The state on the leader workload, ControllerRevisions and claims of a LeaderWorkerSet.
+
+use lws_api::names::annotation;
+
+use super::Entry;
+use crate::model::Meta;
+
+/// Returns `spec.replicas` of the LeaderWorkerSet as of the last write of its leader workload. The
+/// workload's own replica count can include surge groups.
+pub fn applied_replicas(workload: &Meta) -> Option<u32> {
+    workload.annotation(annotation::REPLICAS).parse().ok()
+}
+
+/// Encodes [`applied_replicas`].
+pub fn encode_applied_replicas(replicas: u32) -> Entry {
+    (annotation::REPLICAS, replicas.to_string())
+}
+
+/// Returns the number of groups before the rollout of a leader workload.
+pub fn rollout_baseline(workload: &Meta) -> Option<u32> {
+    let value = workload.annotation(annotation::ROLLOUT_BASELINE);
+    value.parse().ok()
+}
+
+/// Encodes [`rollout_baseline`].
+pub fn encode_rollout_baseline(groups: u32) -> Entry {
+    (annotation::ROLLOUT_BASELINE, groups.to_string())
+}
+
+/// Returns whether the data of a ControllerRevision includes `placementPolicy` if one was set.
+pub fn records_placement(revision: &Meta) -> bool {
+    revision.annotation(annotation::PLACEMENT_RECORDED) == "true"
+}
+
+/// Encodes [`records_placement`].
+pub fn encode_records_placement() -> Entry {
+    (annotation::PLACEMENT_RECORDED, "true".to_owned())
+}
+
+/// Returns whether `set`, a LeaderWorkerSet or DisaggregatedSet, has marked a claim for deletion
+/// on scale-down. The value is its UID, so a later set of the same name does not inherit the mark.
+pub fn is_deleted_when_scaled(claim: &Meta, set: &Meta) -> bool {
+    claim.annotation(annotation::DELETE_WHEN_SCALED) == set.uid.as_str()
+}
+
+/// Encodes [`is_deleted_when_scaled`].
+pub fn encode_deleted_when_scaled(set: &Meta) -> Entry {
+    (annotation::DELETE_WHEN_SCALED, set.uid.to_string())
+}
