@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use kube::core::Status;
+use lws_core::plan::denial::Denial;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 
@@ -57,9 +58,7 @@ fn error_kind(request: &Request, code: StatusCode, status: &Status) -> ErrorKind
         StatusCode::TOO_MANY_REQUESTS => ErrorKind::Throttled,
         // Server-side apply returns 500 for duplicate list keys, although a retry cannot succeed.
         StatusCode::INTERNAL_SERVER_ERROR
-            if status
-                .message
-                .contains("failed to create typed patch object") =>
+            if Denial::from_message(&status.message) == Denial::MalformedApply =>
         {
             ErrorKind::Rejected
         }

@@ -99,7 +99,7 @@ impl CreateFailures {
             messages.retain(|uid, _| incomplete.contains_key(uid));
             messages.iter().find_map(|(uid, message)| {
                 let (kind, message) = (*incomplete.get(uid)?, message.clone());
-                Some(CreateFailure { kind, message })
+                Some(CreateFailure::new(kind, message))
             })
         };
         self.lookups.lock().insert(lws.key().clone(), lookup);

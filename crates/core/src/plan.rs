@@ -5,6 +5,7 @@
 
 pub(crate) mod batch;
 mod cause;
+pub mod denial;
 pub mod events;
 pub mod executor;
 mod intent;
@@ -19,6 +20,7 @@ mod step;
 use std::time::Duration;
 
 pub use self::cause::{CauseEvent, PodFailureCause};
+use self::denial::Denial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
 pub use self::reason::Reason;
@@ -61,6 +63,8 @@ pub struct FailedWrite {
     pub event: Event,
     /// The error message.
     pub error: String,
+    /// The reason for which the API server rejected the write, if it did.
+    pub denial: Option<Denial>,
 }
 
 /// An error found during planning. It is logged and the key is requeued.

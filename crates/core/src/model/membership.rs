@@ -27,7 +27,7 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
         .filter(|pod| is_leader(lws, pod))
         .filter_map(|leader| {
             let size = state::group_size(&leader)?;
-Some((leader.label(label::GROUP_INDEX).to_owned(), size))
+            Some((leader.label(label::GROUP_INDEX).to_owned(), size))
         })
         .collect();
     pods.retain(|pod| {

@@ -76,7 +76,7 @@ pub use self::pod_template::{
     encode_parallel_termination, group_size, has_hash_identity, has_own_service,
     has_parallel_termination, leader_name,
 };
-pub use self::restart_counts::{RestartCountsError, RestartCounts};
+pub use self::restart_counts::{RestartCounts, RestartCountsError};
 pub use self::worker_record::WorkerRecord;
 use super::identity::sha256_hex;
 use super::{Meta, Uid};

@@ -15,10 +15,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
-use crate::plan::outcome::{
-    ErrorKind, Expectation, Failure, Outcome, StepResult, Written, exceeds_quota,
-    is_template_error, lacks_permission,
-};
+use crate::plan::denial::Denial;
+use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, Step, Subresource};
 
@@ -291,22 +289,8 @@ impl Executor {
                     self.handle_unmet_requirement(step)
                 }
             }
-            (
-                Intent::DryRun {
-                    on_unauthorized, ..
-                },
-                ErrorKind::Rejected,
-            ) if lacks_permission(&failure.message) => {
-                let warning = on_unauthorized.clone().with_cause(&failure.message);
-                self.outcome.events.push(warning);
-                self.handle_success(step, Value::Null)
-            }
-            (Intent::DryRun { .. }, ErrorKind::Rejected) if is_template_error(&failure.message) => {
-                let context = step.context.as_deref().unwrap_or_default();
-                self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
-                self.fail_with_event(step, failure);
-            }
-            (Intent::DryRun { .. }, ErrorKind::AlreadyExists | ErrorKind::Rejected) => {
+            (_, ErrorKind::Rejected) => self.handle_rejection(step, failure),
+            (Intent::DryRun { .. }, ErrorKind::AlreadyExists) => {
                 self.handle_success(step, Value::Null)
             }
             (
@@ -326,25 +310,40 @@ impl Executor {
             {
                 self.state = State::ReadingExisting
             }
-            (Intent::Create { target, .. }, ErrorKind::Rejected)
-                if exceeds_quota(&failure.message) =>
-            {
-                self.over_quota.push(target.kind);
-                self.fail_with_event(step, failure);
-            }
             (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
                 self.outcome.written.extend(conflicting_version(intent));
                 self.stop_on_conflict();
             }
             (_, ErrorKind::NamespaceTerminating) => self.stop(),
-            (
-                _,
-                ErrorKind::AlreadyExists
-                | ErrorKind::Rejected
-                | ErrorKind::Throttled
-                | ErrorKind::Unknown,
-            ) => self.fail_with_event(step, failure),
+            (_, ErrorKind::AlreadyExists | ErrorKind::Throttled | ErrorKind::Unknown) => {
+                self.fail_with_event(step, failure, None)
+            }
         }
+    }
+
+    fn handle_rejection(&mut self, step: &Step, failure: Failure) {
+        let denial = Denial::from_message(&failure.message);
+        match &step.intent {
+            Intent::DryRun {
+                on_unauthorized, ..
+            } if denial == Denial::MissingPermission => {
+                let warning = on_unauthorized.clone().with_cause(&failure.message);
+                self.outcome.events.push(warning);
+                return self.handle_success(step, Value::Null);
+            }
+            Intent::DryRun { .. } if !denial.is_template_error() => {
+                return self.handle_success(step, Value::Null);
+            }
+            Intent::DryRun { .. } => {
+                let context = step.context.as_deref().unwrap_or_default();
+                self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
+            }
+            Intent::Create { target, .. } if denial.exceeds_quota() => {
+                self.over_quota.push(target.kind);
+            }
+            _ => {}
+        }
+        self.fail_with_event(step, failure, Some(denial));
     }
 
     fn handle_unmet_requirement(&mut self, step: &Step) {
@@ -381,7 +380,7 @@ impl Executor {
                     step.intent.target().kind.name(),
                     meta.key
                 );
-                self.fail_with_event(step, already_exists(message));
+                self.fail_with_event(step, already_exists(message), None);
             }
             (OnAlreadyExists::AcceptUnlessTerminating { .. }, Ownership::Owned)
                 if meta.is_terminating() =>
@@ -392,7 +391,7 @@ impl Executor {
             (_, Ownership::Leftover) => self.stop_on_conflict(),
             (OnAlreadyExists::AcceptUnlessTerminating { foreign, .. }, Ownership::Foreign) => {
                 self.outcome.events.push((**foreign).clone());
-                self.fail(step, already_exists(foreign.note.clone()));
+                self.fail(step, already_exists(foreign.note.clone()), None);
             }
             // The Service may lack the label that the watch selects, so the next reconcile must not
             // wait for the cache to observe it.
@@ -406,7 +405,7 @@ impl Executor {
                 OnAlreadyExists::AcceptIfControlled { foreign, .. }
                 | OnAlreadyExists::AcceptIfSelectorMatches { foreign, .. },
                 Ownership::Foreign,
-            ) => self.fail_with_event(step, already_exists(foreign.clone())),
+            ) => self.fail_with_event(step, already_exists(foreign.clone()), None),
         }
     }
 
@@ -417,18 +416,22 @@ impl Executor {
         self.advance();
     }
 
-    fn fail_with_event(&mut self, step: &Step, failure: Failure) {
+    fn fail_with_event(&mut self, step: &Step, failure: Failure, denial: Option<Denial>) {
         if let Some(event) = &step.on_failure {
             self.outcome
                 .events
                 .push(event.clone().with_cause(&failure.message));
         }
-        self.fail(step, failure);
+        self.fail(step, failure, denial);
     }
 
     /// Records a failure without an event, and applies the step's error policy.
-    fn fail(&mut self, step: &Step, failure: Failure) {
-        self.record(StepResult::Failed(failure.message.clone()));
+    fn fail(&mut self, step: &Step, failure: Failure, denial: Option<Denial>) {
+        let message = failure.message.clone();
+        self.record(match denial {
+            Some(denial) => StepResult::Rejected(denial, message),
+            None => StepResult::Failed(message),
+        });
         if self.outcome.failure.is_none() {
             let message = match &step.context {
                 Some(context) => format!("{context}: {}", failure.message),

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::model::{Target, Uid};
 use crate::plan::Step;
+use crate::plan::denial::Denial;
 use crate::plan::events::Event;
 
 /// The category of a failed request, which determines how it is retried.
@@ -37,12 +38,6 @@ pub struct Failure {
     pub message: String,
     /// The server's `Retry-After`.
     pub retry_after: Option<Duration>,
-}
-
-/// Returns whether an error message of the API server reports an exceeded ResourceQuota, for which
-/// it has no structured cause.
-pub fn exceeds_quota(message: &str) -> bool {
-    message.contains("exceeded quota")
 }
 
 /// A write that the cache must observe before its key is reconciled again.
@@ -118,7 +113,9 @@ pub enum StepResult {
     Performed(Value),
     /// A create found this object and accepted it. Its content may differ from the desired one.
     Found(Value),
-    /// The step failed with this message. A write may still have been stored.
+    /// The API server refused the request for this reason, with this message.
+    Rejected(Denial, String),
+    /// The step failed otherwise, with this message. A write may still have been stored.
     Failed(String),
 }
 
@@ -127,7 +124,7 @@ impl StepResult {
     pub fn response(&self) -> Option<&Value> {
         match self {
             Self::Performed(object) | Self::Found(object) => Some(object),
-            Self::Skipped | Self::Failed(_) => None,
+            Self::Skipped | Self::Rejected(..) | Self::Failed(_) => None,
         }
     }
 
@@ -141,28 +138,16 @@ impl StepResult {
     /// Returns the error message of a failed step.
     pub(crate) fn error(&self) -> Option<&str> {
         match self {
-            Self::Failed(message) => Some(message),
+            Self::Rejected(_, message) | Self::Failed(message) => Some(message),
             Self::Skipped | Self::Performed(_) | Self::Found(_) => None,
         }
     }
-}
 
-/// Parts of the messages of dry-run denials that are unrelated to the pod template. The API server
-/// has no structured cause for them.
-const UNRELATED: [&str; 3] = [
-    // Quota is checked after all other admission, and the pods of the old revision still use it.
-    "exceeded quota:",
-    "status unknown for quota:",
-    "does not support dry run",
-];
-
-/// Returns whether the message of a denied dry run indicates an error in the pod template.
-pub fn is_template_error(message: &str) -> bool {
-    !lacks_permission(message) && !UNRELATED.iter().any(|part| message.contains(part))
-}
-
-/// Returns whether a dry run was denied because the client may not create the object, as when the
-/// manager was upgraded without its ClusterRole.
-pub(crate) fn lacks_permission(message: &str) -> bool {
-    message.contains("cannot create resource")
+    /// Returns the reason for which the API server refused the step, if it did.
+    pub(crate) fn denial(&self) -> Option<Denial> {
+        match self {
+            Self::Rejected(denial, _) => Some(*denial),
+            Self::Skipped | Self::Performed(_) | Self::Found(_) | Self::Failed(_) => None,
+        }
+    }
 }

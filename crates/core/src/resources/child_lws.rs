@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::{
     LeaderWorkerSet, LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy,
 };
-use lws_api::names::{ds_label};
+use lws_api::names::ds_label;
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 

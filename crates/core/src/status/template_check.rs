@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
+use crate::plan::denial::Denial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
@@ -42,16 +43,6 @@ pub(crate) struct Rejection {
     /// It is a validation error, which lasts until the template changes. A denial by an admission
     /// policy can end without a change to the template.
     pub is_permanent: bool,
-}
-
-impl Rejection {
-    fn from_response(message: &str) -> Self {
-        Self {
-            message: message.to_owned(),
-            // The status code does not tell: a ValidatingAdmissionPolicy also denies with 422.
-            is_permanent: message.contains("\" is invalid: "),
-        }
-    }
 }
 
 /// The status fields that report the dry runs of a revision.
@@ -154,7 +145,11 @@ impl DryRunResult {
             return Self::NotPlanned;
         };
         if let Some(message) = &outcome.rejected_dry_run {
-            return Self::Rejected(Rejection::from_response(message));
+            let denial = dry_runs.iter().rev().find_map(|result| result.denial());
+            return Self::Rejected(Rejection {
+                message: message.clone(),
+                is_permanent: denial == Some(Denial::Invalid),
+            });
         }
         if last.response().is_some() {
             return Self::Passed;
@@ -219,6 +214,7 @@ impl DryRunResult {
             purpose: None,
             event: Event::warning(lws, "FailedUpdate", Action::Update, prefix(revision)),
             error: error.clone(),
+            denial: None,
         })
     }
 }

@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
@@ -260,26 +261,27 @@ fn check_dry_run(area: &'static str, result: &DryRunResult) -> Check {
         DryRunResult::Mutated => Check::good(area, "responds and mutates objects"),
         DryRunResult::Unchanged => Check::broken(area, "was not called")
             .advise("check the rules and selectors of the webhook configurations"),
-        DryRunResult::Rejected(message) if message.contains("failed calling webhook") => {
-            Check::broken(area, message.as_str()).advise(webhook_advice(message))
-        }
-        // A denial shows that the webhook is reachable.
-        DryRunResult::Rejected(message) if message.contains("denied the request") => {
-            Check::good(area, "responds")
-        }
-        DryRunResult::Rejected(message) => Check::unknown(area, message.as_str()),
+        DryRunResult::Rejected(message) => match WebhookFailure::from_message(message) {
+            Some(WebhookFailure::CallFailed(error)) => {
+                Check::broken(area, message.as_str()).advise(webhook_advice(error))
+            }
+            // A denial shows that the webhook is reachable.
+            Some(WebhookFailure::Denied) => Check::good(area, "responds"),
+            None => Check::unknown(area, message.as_str()),
+        },
     }
 }
 
-fn webhook_advice(message: &str) -> &'static str {
-    if message.contains("x509") || message.contains("certificate") {
-        "the API server does not trust the certificate; compare caBundle with the manager's Secret"
-    } else if message.contains("no endpoints") || message.contains("connection refused") {
-        "no manager is ready; check its pods and logs"
-    } else if message.contains("deadline") || message.contains("timeout") {
-        "the API server cannot reach the manager; check network policies and firewalls for port 9443"
-    } else {
-        "check the manager's logs"
+fn webhook_advice(error: WebhookCallError) -> &'static str {
+    match error {
+        WebhookCallError::Certificate => {
+            "the API server does not trust the certificate; compare caBundle with the manager's Secret"
+        }
+        WebhookCallError::NoServer => "no manager is ready; check its pods and logs",
+        WebhookCallError::Timeout => {
+            "the API server cannot reach the manager; check network policies and firewalls for port 9443"
+        }
+        WebhookCallError::Other => "check the manager's logs",
     }
 }
 

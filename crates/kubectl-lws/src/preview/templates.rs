@@ -3,6 +3,7 @@
 use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use lws_core::model::Lws;
+use lws_core::plan::denial::Denial;
 use lws_core::resources::child_lws::{ChildLws, child_lws};
 use lws_core::status::template_check;
 use serde_json::Value;
@@ -36,7 +37,7 @@ pub async fn check(
                 Err(error) => return Err(error.into()),
             };
             let message = &status.message;
-            if is_caused_by_template(status.code, message) {
+            if is_caused_by_template(status.code, Denial::from_message(message)) {
                 return Ok(Some(format!(
                     "the cluster rejects a pod template: {message}"
                 )));
@@ -50,12 +51,12 @@ pub async fn check(
     Ok(None)
 }
 
-fn is_caused_by_template(code: u16, message: &str) -> bool {
+fn is_caused_by_template(code: u16, denial: Denial) -> bool {
     // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the manifest.
-    if code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass")) {
+    if code == 403 && denial == Denial::MissingDependency {
         return false;
     }
-    matches!(code, 400 | 403 | 422) && lws_core::plan::outcome::is_template_error(message)
+    matches!(code, 400 | 403 | 422) && denial.is_template_error()
 }
 
 /// Returns a LeaderWorkerSet itself, or the one that a DisaggregatedSet creates for each role.

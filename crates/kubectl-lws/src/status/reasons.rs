@@ -12,6 +12,7 @@ use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
+use lws_core::plan::denial::{Denial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
@@ -433,9 +434,9 @@ fn create_failure(snapshot: &Snapshot, workload: &ObjectMeta) -> Option<String> 
 }
 
 fn describe_create_failure(message: &str) -> String {
-    let what = if message.contains("failed calling webhook") {
+    let what = if let Some(WebhookFailure::CallFailed(_)) = WebhookFailure::from_message(message) {
         "a webhook is failing (run `kubectl lws doctor`)"
-    } else if message.contains("exceeded quota") {
+    } else if Denial::from_message(message).exceeds_quota() {
         "resource quota exceeded"
     } else {
         "pods cannot be created"

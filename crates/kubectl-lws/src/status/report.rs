@@ -165,8 +165,7 @@ pub fn report(snapshot: &Snapshot) -> Report {
     let revision = leader_workload
         .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
-    let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata))
-    .unwrap_or_default();
+    let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata)).unwrap_or_default();
     let (pods, omitted) = pods_by_group(snapshot);
     let groups = pods
         .into_iter()
@@ -307,7 +306,10 @@ fn group(
     let revision = meta.as_ref().map_or("", |meta| meta.label(label::REVISION));
     let spec = &snapshot.lws.spec.leader_worker_template;
     // A group of an old revision may have another size than the spec.
-    let size = match meta.as_ref().and_then(state::group_size) { Some(size) => usize::try_from(size).unwrap_or_default(), None => usize::try_from(spec.size()).unwrap_or_default(), };
+    let size = match meta.as_ref().and_then(state::group_size) {
+        Some(size) => usize::try_from(size).unwrap_or_default(),
+        None => usize::try_from(spec.size()).unwrap_or_default(),
+    };
     let restarts = counts.get(revision, index);
     pods.sort_by_key(|pod| {
         label_value(&pod.metadata, label::WORKER_INDEX)

@@ -11,8 +11,8 @@ use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
+use crate::plan::denial::Denial;
 use crate::plan::events::{Action, Event};
-use crate::plan::outcome::exceeds_quota;
 use crate::plan::{FailedWrite, Purpose};
 use crate::status::conditions::{
     ConditionDetail, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
@@ -26,6 +26,20 @@ pub struct CreateFailure {
     pub kind: Kind,
     /// The message of the `FailedCreate` event.
     pub message: String,
+    /// The reason that the message gives.
+    pub denial: Denial,
+}
+
+impl CreateFailure {
+    /// Creates a failure from the message of a `FailedCreate` event about an object of `kind`.
+    pub fn new(kind: Kind, message: String) -> Self {
+        let denial = Denial::from_message(&message);
+        Self {
+            kind,
+            message,
+            denial,
+        }
+    }
 }
 
 /// Returns the StatefulSets, ReplicaSets and leader pods that have yet to get a pod, worker
@@ -107,8 +121,8 @@ pub(super) fn diagnose(
     };
     summary.exceeds_quota = failed_writes
         .iter()
-        .any(|write| exceeds_quota(&write.error))
-        || other_failure.is_some_and(|failure| exceeds_quota(&failure.message));
+        .any(|write| write.denial.is_some_and(Denial::exceeds_quota))
+        || other_failure.is_some_and(|failure| failure.denial.exceeds_quota());
     // Without their Service, ready pods cannot resolve each other.
     let lacks_service = failed_writes
         .iter()
@@ -127,7 +141,11 @@ pub(super) fn diagnose(
 
 /// Describes a failed write, keeping the stored message if it names that write already. A status
 /// write triggers a reconcile, so an error that differs on every attempt would otherwise bypass the
-/// backoff. The comparison chooses only the text: any other stored message is replaced once.
+/// backoff.
+///
+/// The reason cannot replace this comparison: different writes fail with `FailedCreate`, and the
+/// condition would keep naming one that has since succeeded. The comparison chooses only the text,
+/// so a stored message in any other wording is replaced once.
 fn stable_cause(lws: &Lws, write: &FailedWrite) -> ConditionDetail {
     let prefix = format!("{}: ", write.event.note);
     let message = match find_true(&lws.status.conditions, REPLICA_FAILURE) {

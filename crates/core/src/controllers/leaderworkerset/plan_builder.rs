@@ -306,6 +306,7 @@ impl<'a> PlanBuilder<'a> {
             purpose: Some(purpose),
             event,
             error,
+            denial: None,
         });
     }
 

@@ -65,6 +65,7 @@ impl<'a> WriteResults<'a> {
                     purpose: step.purpose,
                     event: event.clone(),
                     error: error.to_owned(),
+                    denial: result.denial(),
                 });
             }
         }

@@ -160,7 +160,7 @@ pub(crate) fn patched_scaler(
 /// Adds the annotation with each role's `maxUnavailable`, as the first reconcile would.
 fn with_recorded_max_unavailable(mut ds: Ds, children: &Children) -> Ds {
     let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| Some(1))).unwrap_or_default();
-    if let Some(value) = MaxUnavailable::update(&ds, &roles, children) {
+    if let Some((_, value)) = MaxUnavailable::update(&ds, &roles, children) {
         let mut annotations = json!({ds_annotation::REVISION_HASH_VERSION: null});
         for (key, value) in ds.meta.annotations.iter() {
             annotations[key] = json!(value);

@@ -195,10 +195,7 @@ fn exceeded_quota_is_timed_apart_from_other_failures() {
         (80, "exceeded quota: memory", true, Some(60)),
         (90, "denied by a webhook", true, None),
     ] {
-        snapshot.create_failure = Some(CreateFailure {
-            kind: Kind::Pod,
-            message: pod_error.to_owned(),
-        });
+        snapshot.create_failure = Some(CreateFailure::new(Kind::Pod, pod_error.to_owned()));
         if is_service_denied {
             snapshot.service = None;
         }
@@ -273,7 +270,7 @@ fn only_a_failure_to_create_pods_is_repeated_as_an_event() {
     for (kind, expected) in [(Kind::Pod, true), (Kind::StatefulSet, false)] {
         let mut snapshot = steady_state();
         let message = "exceeded quota".to_owned();
-        snapshot.create_failure = Some(CreateFailure { kind, message });
+        snapshot.create_failure = Some(CreateFailure::new(kind, message));
         let result = reconcile(&snapshot);
         let mut events = result.status_plan.steps[0].on_success.iter();
         assert_eq!(events.any(|event| event.reason == "FailedCreate"), expected);

@@ -170,10 +170,10 @@ fn lws_scales_while_the_dry_run_keeps_failing() {
 #[test]
 fn server_errors_are_not_timed_from_an_earlier_failure() {
     let mut snapshot = two_ready_groups(default_lws());
-    snapshot.create_failure = Some(CreateFailure {
-        kind: Kind::Pod,
-        message: "exceeded quota: gpus".to_owned(),
-    });
+    snapshot.create_failure = Some(CreateFailure::new(
+        Kind::Pod,
+        "exceeded quota: gpus".to_owned(),
+    ));
     let over_quota = reconcile(&snapshot);
     record(&mut snapshot, &over_quota);
     edit(&mut snapshot, 2, 4);

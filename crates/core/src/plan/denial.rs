@@ -1,0 +1,208 @@
+//! Classifies the error messages of the API server.
+//!
+//! A `Status` has a code and a reason, but they are too coarse. A missing permission, an exceeded
+//! quota and a violation of Pod Security are all `403 Forbidden`, and a ValidatingAdmissionPolicy
+//! denies with `422 Invalid`, as validation does. A `FailedCreate` event has only the message. This
+//! module is the only place that knows the wording. Callers classify a message when it arrives,
+//! and decide on the result.
+
+/// The reason for which the API server refused a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Denial {
+    /// Server-side apply cannot interpret the object, for example because of duplicate list keys.
+    MalformedApply,
+    /// The client may not create the object, as when the manager was upgraded without its
+    /// ClusterRole.
+    MissingPermission,
+    /// The object would exceed a ResourceQuota.
+    QuotaExceeded,
+    /// The usage of a ResourceQuota has not been calculated yet.
+    QuotaUnknown,
+    /// An admission webhook has side effects, so the request cannot be a dry run.
+    DryRunUnsupported,
+    /// The object failed validation, so no retry of the same object can succeed.
+    Invalid,
+    /// An exceeded quota is reported in other words than those of ResourceQuota admission, for
+    /// example by a webhook.
+    OtherQuotaExceeded,
+    /// The object refers to a missing one, such as a ServiceAccount or a PriorityClass.
+    MissingDependency,
+    /// Any other reason, typically an admission policy.
+    Other,
+}
+
+impl Denial {
+    /// Classifies the message of a `Status`, or of an event that quotes one.
+    pub fn from_message(message: &str) -> Self {
+        if message.contains("failed to create typed patch object") {
+            Self::MalformedApply
+        } else if message.contains("cannot create resource") {
+            Self::MissingPermission
+        } else if message.contains("exceeded quota:") {
+            Self::QuotaExceeded
+        } else if message.contains("status unknown for quota:") {
+            Self::QuotaUnknown
+        } else if message.contains("does not support dry run") {
+            Self::DryRunUnsupported
+        } else if message.contains("\" is invalid: ") {
+            Self::Invalid
+        } else if message.contains("exceeded quota") {
+            Self::OtherQuotaExceeded
+        } else if message.ends_with("not found") || message.contains("no PriorityClass") {
+            Self::MissingDependency
+        } else {
+            Self::Other
+        }
+    }
+
+    /// Returns whether the request exceeded a quota.
+    pub fn exceeds_quota(self) -> bool {
+        matches!(self, Self::QuotaExceeded | Self::OtherQuotaExceeded)
+    }
+
+    /// Returns whether this denial of a dry run indicates an error in the pod template.
+    pub fn is_template_error(self) -> bool {
+        match self {
+            // The API server did not finish checking the object.
+            Self::MissingPermission | Self::DryRunUnsupported => false,
+            // A ResourceQuota is checked after all other admission, and the pods of the old
+            // revision still use it.
+            Self::QuotaExceeded | Self::QuotaUnknown => false,
+            Self::MalformedApply
+            | Self::Invalid
+            | Self::OtherQuotaExceeded
+            | Self::MissingDependency
+            | Self::Other => true,
+        }
+    }
+}
+
+/// The part of an admission webhook in a failed request. It is independent of the [`Denial`],
+/// because a webhook can deny a request for any of those reasons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WebhookFailure {
+    /// The API server got no answer from the webhook.
+    CallFailed(WebhookCallError),
+    /// The webhook answered with a denial.
+    Denied,
+}
+
+/// The reason for which the API server could not call a webhook.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WebhookCallError {
+    /// It does not trust the serving certificate.
+    Certificate,
+    /// The Service has no endpoints, or they refuse the connection.
+    NoServer,
+    /// The call timed out.
+    Timeout,
+    /// Any other reason.
+    Other,
+}
+
+impl WebhookFailure {
+    /// Classifies a message. Returns `None` if no webhook caused the failure.
+    pub fn from_message(message: &str) -> Option<Self> {
+        if message.contains("failed calling webhook") {
+            Some(Self::CallFailed(WebhookCallError::from_message(message)))
+        } else if message.contains("denied the request") {
+            Some(Self::Denied)
+        } else {
+            None
+        }
+    }
+}
+
+impl WebhookCallError {
+    fn from_message(message: &str) -> Self {
+        if message.contains("x509") || message.contains("certificate") {
+            Self::Certificate
+        } else if message.contains("no endpoints") || message.contains("connection refused") {
+            Self::NoServer
+        } else if message.contains("deadline") || message.contains("timeout") {
+            Self::Timeout
+        } else {
+            Self::Other
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_denials_that_depend_on_the_template_are_template_errors() {
+        for (message, denial, is_template_error) in [
+            (
+                r#"User "manager" cannot create resource "pods""#,
+                Denial::MissingPermission,
+                false,
+            ),
+            (
+                r#"pods "a" is forbidden: exceeded quota: gpus"#,
+                Denial::QuotaExceeded,
+                false,
+            ),
+            (
+                "status unknown for quota: gpus",
+                Denial::QuotaUnknown,
+                false,
+            ),
+            (
+                r#"admission webhook "w" does not support dry run"#,
+                Denial::DryRunUnsupported,
+                false,
+            ),
+            (
+                "failed to create typed patch object",
+                Denial::MalformedApply,
+                true,
+            ),
+            (
+                r#"Pod "a" is invalid: volume not found"#,
+                Denial::Invalid,
+                true,
+            ),
+            (
+                "denied the request: the team exceeded quota",
+                Denial::OtherQuotaExceeded,
+                true,
+            ),
+            (
+                r#"serviceaccount "s" not found"#,
+                Denial::MissingDependency,
+                true,
+            ),
+            (
+                "no PriorityClass with name p was found",
+                Denial::MissingDependency,
+                true,
+            ),
+            ("violates PodSecurity", Denial::Other, true),
+        ] {
+            assert_eq!(Denial::from_message(message), denial, "{message}");
+            assert_eq!(denial.is_template_error(), is_template_error, "{message}");
+        }
+    }
+
+    #[test]
+    fn failed_webhook_call_is_distinguished_from_a_denial() {
+        for (detail, error) in [
+            ("x509: unknown authority", WebhookCallError::Certificate),
+            ("no endpoints available", WebhookCallError::NoServer),
+            ("context deadline exceeded", WebhookCallError::Timeout),
+            ("EOF", WebhookCallError::Other),
+        ] {
+            let message = format!(r#"failed calling webhook "w": {detail}"#);
+            let expected = Some(WebhookFailure::CallFailed(error));
+            assert_eq!(WebhookFailure::from_message(&message), expected);
+        }
+        let denied = r#"admission webhook "w" denied the request: Pod "a" is invalid: no image"#;
+        assert_eq!(
+            WebhookFailure::from_message(denied),
+            Some(WebhookFailure::Denied)
+        );
+        assert_eq!(WebhookFailure::from_message("violates PodSecurity"), None);
+    }
+}
