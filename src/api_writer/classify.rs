@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use kube::core::Status;
-use lws_core::plan::denial::Denial;
+use lws_core::plan::denial::ApiDenial;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 
@@ -58,7 +58,7 @@ fn error_kind(request: &Request, code: StatusCode, status: &Status) -> ErrorKind
         StatusCode::TOO_MANY_REQUESTS => ErrorKind::Throttled,
         // Server-side apply returns 500 for duplicate list keys, although a retry cannot succeed.
         StatusCode::INTERNAL_SERVER_ERROR
-            if Denial::from_message(&status.message) == Denial::MalformedApply =>
+            if ApiDenial::from_message(&status.message) == ApiDenial::MalformedApply =>
         {
             ErrorKind::Rejected
         }

@@ -20,7 +20,7 @@ mod step;
 use std::time::Duration;
 
 pub use self::cause::{CauseEvent, PodFailureCause};
-use self::denial::Denial;
+use self::denial::ApiDenial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
 pub use self::reason::Reason;
@@ -64,7 +64,7 @@ pub struct FailedWrite {
     /// The error message.
     pub error: String,
     /// The reason for which the API server rejected the write, if it did.
-    pub denial: Option<Denial>,
+    pub denial: Option<ApiDenial>,
 }
 
 /// An error found during planning. It is logged and the key is requeued.

@@ -2,7 +2,7 @@
 //!
 //! A manager can stop at any time, so whatever a later reconcile must know is stored in an
 //! annotation or a status field. Each value has a function that reads it and, next to it, one named
-//! `encode` or `encode_*` that returns the [`Entry`] to write. A value that is valid for only one
+//! `encode` or `encode_*` that returns the [`Annotation`] to write. A value that is valid for only one
 //! pod has a [`UidBinding`].
 //!
 //! The formats are part of the API: running groups keep their annotations across an upgrade, and
@@ -82,10 +82,10 @@ use super::identity::sha256_hex;
 use super::{Meta, Uid};
 
 /// The key of an annotation and its encoded value.
-pub type Entry = (&'static str, String);
+pub type Annotation = (&'static str, String);
 
 /// Returns whether `object` has exactly this entry, so that writing it would change nothing.
-pub fn is_stored(object: &Meta, (key, value): &Entry) -> bool {
+pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
     object.annotations.get(key) == Some(value.as_str())
 }
 

@@ -8,7 +8,7 @@
 
 /// The reason for which the API server refused a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Denial {
+pub enum ApiDenial {
     /// Server-side apply cannot interpret the object, for example because of duplicate list keys.
     MalformedApply,
     /// The client may not create the object, as when the manager was upgraded without its
@@ -31,7 +31,7 @@ pub enum Denial {
     Other,
 }
 
-impl Denial {
+impl ApiDenial {
     /// Classifies the message of a `Status`, or of an event that quotes one.
     pub fn from_message(message: &str) -> Self {
         if message.contains("failed to create typed patch object") {
@@ -77,7 +77,7 @@ impl Denial {
     }
 }
 
-/// The part of an admission webhook in a failed request. It is independent of the [`Denial`],
+/// The part of an admission webhook in a failed request. It is independent of the [`ApiDenial`],
 /// because a webhook can deny a request for any of those reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WebhookFailure {
@@ -136,52 +136,52 @@ mod tests {
         for (message, denial, is_template_error) in [
             (
                 r#"User "manager" cannot create resource "pods""#,
-                Denial::MissingPermission,
+                ApiDenial::MissingPermission,
                 false,
             ),
             (
                 r#"pods "a" is forbidden: exceeded quota: gpus"#,
-                Denial::QuotaExceeded,
+                ApiDenial::QuotaExceeded,
                 false,
             ),
             (
                 "status unknown for quota: gpus",
-                Denial::QuotaUnknown,
+                ApiDenial::QuotaUnknown,
                 false,
             ),
             (
                 r#"admission webhook "w" does not support dry run"#,
-                Denial::DryRunUnsupported,
+                ApiDenial::DryRunUnsupported,
                 false,
             ),
             (
                 "failed to create typed patch object",
-                Denial::MalformedApply,
+                ApiDenial::MalformedApply,
                 true,
             ),
             (
                 r#"Pod "a" is invalid: volume not found"#,
-                Denial::Invalid,
+                ApiDenial::Invalid,
                 true,
             ),
             (
                 "denied the request: the team exceeded quota",
-                Denial::OtherQuotaExceeded,
+                ApiDenial::OtherQuotaExceeded,
                 true,
             ),
             (
                 r#"serviceaccount "s" not found"#,
-                Denial::MissingDependency,
+                ApiDenial::MissingDependency,
                 true,
             ),
             (
                 "no PriorityClass with name p was found",
-                Denial::MissingDependency,
+                ApiDenial::MissingDependency,
                 true,
             ),
-            ("violates PodSecurity", Denial::Other, true),
+            ("violates PodSecurity", ApiDenial::Other, true),
         ] {
-            assert_eq!(Denial::from_message(message), denial, "{message}");
+            assert_eq!(ApiDenial::from_message(message), denial, "{message}");
             assert_eq!(denial.is_template_error(), is_template_error, "{message}");
         }
     }

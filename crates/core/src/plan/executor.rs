@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
-use crate::plan::denial::Denial;
+use crate::plan::denial::ApiDenial;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, Step, Subresource};
@@ -322,11 +322,11 @@ impl Executor {
     }
 
     fn handle_rejection(&mut self, step: &Step, failure: Failure) {
-        let denial = Denial::from_message(&failure.message);
+        let denial = ApiDenial::from_message(&failure.message);
         match &step.intent {
             Intent::DryRun {
                 on_unauthorized, ..
-            } if denial == Denial::MissingPermission => {
+            } if denial == ApiDenial::MissingPermission => {
                 let warning = on_unauthorized.clone().with_cause(&failure.message);
                 self.outcome.events.push(warning);
                 return self.handle_success(step, Value::Null);
@@ -416,7 +416,7 @@ impl Executor {
         self.advance();
     }
 
-    fn fail_with_event(&mut self, step: &Step, failure: Failure, denial: Option<Denial>) {
+    fn fail_with_event(&mut self, step: &Step, failure: Failure, denial: Option<ApiDenial>) {
         if let Some(event) = &step.on_failure {
             self.outcome
                 .events
@@ -426,7 +426,7 @@ impl Executor {
     }
 
     /// Records a failure without an event, and applies the step's error policy.
-    fn fail(&mut self, step: &Step, failure: Failure, denial: Option<Denial>) {
+    fn fail(&mut self, step: &Step, failure: Failure, denial: Option<ApiDenial>) {
         let message = failure.message.clone();
         self.record(match denial {
             Some(denial) => StepResult::Rejected(denial, message),

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::model::state::Entry;
+use crate::model::state::Annotation;
 
 /// Changes to labels or annotations. `None` removes the key, which `ObjectMeta` cannot express.
 pub(crate) type Changes = BTreeMap<&'static str, Option<String>>;
@@ -27,7 +27,7 @@ impl MetadataPatch {
     }
 
     /// Sets several annotations.
-    pub fn annotations(entries: impl IntoIterator<Item = Entry>) -> Self {
+    pub fn annotations(entries: impl IntoIterator<Item = Annotation>) -> Self {
         let changes = entries.into_iter().map(|(key, value)| (key, Some(value)));
         Self::Annotations(changes.collect())
     }

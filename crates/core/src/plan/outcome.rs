@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::model::{Target, Uid};
 use crate::plan::Step;
-use crate::plan::denial::Denial;
+use crate::plan::denial::ApiDenial;
 use crate::plan::events::Event;
 
 /// The category of a failed request, which determines how it is retried.
@@ -114,7 +114,7 @@ pub enum StepResult {
     /// A create found this object and accepted it. Its content may differ from the desired one.
     Found(Value),
     /// The API server refused the request for this reason, with this message.
-    Rejected(Denial, String),
+    Rejected(ApiDenial, String),
     /// The step failed otherwise, with this message. A write may still have been stored.
     Failed(String),
 }
@@ -144,7 +144,7 @@ impl StepResult {
     }
 
     /// Returns the reason for which the API server refused the step, if it did.
-    pub(crate) fn denial(&self) -> Option<Denial> {
+    pub(crate) fn denial(&self) -> Option<ApiDenial> {
         match self {
             Self::Rejected(denial, _) => Some(*denial),
             Self::Skipped | Self::Performed(_) | Self::Found(_) | Self::Failed(_) => None,

@@ -73,7 +73,7 @@ impl TemplatePatch {
     }
 
     /// Adds an annotation that the controllers read back from the pods.
-    pub fn store(&mut self, (key, value): state::Entry) {
+    pub fn store(&mut self, (key, value): state::Annotation) {
         self.annotate(key, value);
     }
 

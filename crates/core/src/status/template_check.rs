@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
-use crate::plan::denial::Denial;
+use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
@@ -148,7 +148,7 @@ impl DryRunResult {
             let denial = dry_runs.iter().rev().find_map(|result| result.denial());
             return Self::Rejected(Rejection {
                 message: message.clone(),
-                is_permanent: denial == Some(Denial::Invalid),
+                is_permanent: denial == Some(ApiDenial::Invalid),
             });
         }
         if last.response().is_some() {

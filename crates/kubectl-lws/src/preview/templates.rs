@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use lws_core::model::Lws;
-use lws_core::plan::denial::Denial;
+use lws_core::plan::denial::ApiDenial;
 use lws_core::resources::child_lws::{ChildLws, child_lws};
 use lws_core::status::template_check;
 use serde_json::Value;
@@ -37,7 +37,7 @@ pub async fn check(
                 Err(error) => return Err(error.into()),
             };
             let message = &status.message;
-            if is_caused_by_template(status.code, Denial::from_message(message)) {
+            if is_caused_by_template(status.code, ApiDenial::from_message(message)) {
                 return Ok(Some(format!(
                     "the cluster rejects a pod template: {message}"
                 )));
@@ -51,9 +51,9 @@ pub async fn check(
     Ok(None)
 }
 
-fn is_caused_by_template(code: u16, denial: Denial) -> bool {
+fn is_caused_by_template(code: u16, denial: ApiDenial) -> bool {
     // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the manifest.
-    if code == 403 && denial == Denial::MissingDependency {
+    if code == 403 && denial == ApiDenial::MissingDependency {
         return false;
     }
     matches!(code, 400 | 403 | 422) && denial.is_template_error()

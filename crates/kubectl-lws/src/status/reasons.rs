@@ -12,7 +12,7 @@ use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
-use lws_core::plan::denial::{Denial, WebhookFailure};
+use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
@@ -436,7 +436,7 @@ fn create_failure(snapshot: &Snapshot, workload: &ObjectMeta) -> Option<String> 
 fn describe_create_failure(message: &str) -> String {
     let what = if let Some(WebhookFailure::CallFailed(_)) = WebhookFailure::from_message(message) {
         "a webhook is failing (run `kubectl lws doctor`)"
-    } else if Denial::from_message(message).exceeds_quota() {
+    } else if ApiDenial::from_message(message).exceeds_quota() {
         "resource quota exceeded"
     } else {
         "pods cannot be created"

@@ -39,7 +39,7 @@ impl MaxUnavailable {
     }
 
     /// Returns the annotation's next value, if it differs from the stored one.
-    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<state::Entry> {
+    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<state::Annotation> {
         let Self(mut entries) = Self::recorded(ds);
         let kept = children.list.iter().flat_map(keys);
         let mut next: BTreeMap<_, _> = kept.filter_map(|key| entries.remove_entry(&key)).collect();

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::context::GroupContext;
 use super::detect::{FailureKind, PodFailure};
 use super::steps;
-use crate::model::state::{Entry, UidBinding};
+use crate::model::state::{Annotation, UidBinding};
 use crate::model::{Kind, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, PodFailureCause, Reason, Step, Subresource};
@@ -41,7 +41,7 @@ impl RecordedFailure {
     }
 
     /// Encodes the record of a failure for `leader`, as a JSON object.
-    fn encode(leader: &Pod, failed: &PodFailure<'_>, now: Timestamp) -> Entry {
+    fn encode(leader: &Pod, failed: &PodFailure<'_>, now: Timestamp) -> Annotation {
         let record = Self {
             leader: UidBinding::new(&leader.meta.uid).encode(),
             time: Time(now),

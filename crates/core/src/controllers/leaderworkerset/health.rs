@@ -11,7 +11,7 @@ use super::snapshot::Snapshot;
 use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
-use crate::plan::denial::Denial;
+use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
 use crate::status::conditions::{
@@ -27,13 +27,13 @@ pub struct CreateFailure {
     /// The message of the `FailedCreate` event.
     pub message: String,
     /// The reason that the message gives.
-    pub denial: Denial,
+    pub denial: ApiDenial,
 }
 
 impl CreateFailure {
     /// Creates a failure from the message of a `FailedCreate` event about an object of `kind`.
     pub fn new(kind: Kind, message: String) -> Self {
-        let denial = Denial::from_message(&message);
+        let denial = ApiDenial::from_message(&message);
         Self {
             kind,
             message,
@@ -121,7 +121,7 @@ pub(super) fn diagnose(
     };
     summary.exceeds_quota = failed_writes
         .iter()
-        .any(|write| write.denial.is_some_and(Denial::exceeds_quota))
+        .any(|write| write.denial.is_some_and(ApiDenial::exceeds_quota))
         || other_failure.is_some_and(|failure| failure.denial.exceeds_quota());
     // Without their Service, ready pods cannot resolve each other.
     let lacks_service = failed_writes

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lws_api::names::ds_annotation;
 use serde_json::json;
 
-use super::Entry;
+use super::Annotation;
 use crate::model::Meta;
 
 /// Returns the desired replicas of a child's role while the child's revision was the current one.
@@ -19,7 +19,7 @@ pub fn initial_replicas(child: &Meta) -> Option<u32> {
 }
 
 /// Encodes [`initial_replicas`].
-pub fn encode_initial_replicas(replicas: u64) -> Entry {
+pub fn encode_initial_replicas(replicas: u64) -> Annotation {
     (ds_annotation::INITIAL_REPLICAS, replicas.to_string())
 }
 
@@ -29,7 +29,7 @@ pub fn content_hash(object: &Meta) -> Option<&str> {
 }
 
 /// Encodes [`content_hash`].
-pub fn encode_content_hash(hash: &str) -> Entry {
+pub fn encode_content_hash(hash: &str) -> Annotation {
     (ds_annotation::CONTENT_HASH, hash.to_owned())
 }
 
@@ -45,7 +45,7 @@ pub fn max_unavailable(ds: &Meta) -> BTreeMap<String, u64> {
 }
 
 /// Encodes [`max_unavailable`] as a JSON object.
-pub fn encode_max_unavailable(by_role: &BTreeMap<String, u64>) -> Entry {
+pub fn encode_max_unavailable(by_role: &BTreeMap<String, u64>) -> Annotation {
     (ds_annotation::MAX_UNAVAILABLE, json!(by_role).to_string())
 }
 
@@ -58,6 +58,6 @@ pub fn has_hash_version(ds: &Meta) -> bool {
 }
 
 /// Encodes [`has_hash_version`] as the current version.
-pub fn encode_hash_version() -> Entry {
+pub fn encode_hash_version() -> Annotation {
     (ds_annotation::REVISION_HASH_VERSION, "v2".to_owned())
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use lws_api::names::annotation;
 
-use super::{Entry, UidBinding};
+use super::{Annotation, UidBinding};
 use crate::model::Meta;
 
 /// Returns whether all pods of the leader's group have been ready at the same time. It is recorded
@@ -13,7 +13,7 @@ pub fn was_ready(leader: &Meta) -> bool {
 }
 
 /// Encodes [`was_ready`] for this leader.
-pub fn encode_was_ready(leader: &Meta) -> Entry {
+pub fn encode_was_ready(leader: &Meta) -> Annotation {
     let binding = UidBinding::new(&leader.uid);
     (annotation::GROUP_WAS_READY, binding.encode())
 }
@@ -27,7 +27,7 @@ pub fn is_recreate_pending(leader: &Meta) -> bool {
 }
 
 /// Encodes [`is_recreate_pending`] as the time of the decision, in RFC 3339 with whole seconds.
-pub fn encode_recreate_pending(now: Timestamp) -> Entry {
+pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
     (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))
 }
 
@@ -37,7 +37,7 @@ pub fn is_exhausted(leader: &Meta) -> bool {
 }
 
 /// Encodes [`is_exhausted`].
-pub fn encode_exhausted() -> Entry {
+pub fn encode_exhausted() -> Annotation {
     (annotation::RESTART_BUDGET_EXHAUSTED, "true".to_owned())
 }
 
@@ -47,6 +47,6 @@ pub fn is_recovery_requested(leader: &Meta) -> bool {
 }
 
 /// Encodes [`is_recovery_requested`].
-pub fn encode_recovery_request() -> Entry {
+pub fn encode_recovery_request() -> Annotation {
     (annotation::RECOVER, "true".to_owned())
 }

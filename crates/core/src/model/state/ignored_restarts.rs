@@ -2,7 +2,7 @@
 
 use lws_api::names::annotation;
 
-use super::{Entry, UidBinding};
+use super::{Annotation, UidBinding};
 use crate::model::{Meta, Pod, Restart};
 
 /// The container restarts of a pod that matched an `Ignore` rule of the `failurePolicy`.
@@ -25,7 +25,7 @@ impl<'a> IgnoredRestarts<'a> {
     }
 
     /// Encodes the list that has the latest restart of each container of `pod`.
-    pub fn encode(pod: &Pod) -> Entry {
+    pub fn encode(pod: &Pod) -> Annotation {
         let mut items = vec![UidBinding::new(&pod.meta.uid).encode()];
         items.extend(pod.restarts.iter().map(item));
         (annotation::IGNORED_RESTARTS, items.join(","))

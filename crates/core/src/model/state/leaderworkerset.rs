@@ -2,7 +2,7 @@
 
 use lws_api::names::annotation;
 
-use super::Entry;
+use super::Annotation;
 use crate::model::Meta;
 
 /// Returns `spec.replicas` of the LeaderWorkerSet as of the last write of its leader workload. The
@@ -12,7 +12,7 @@ pub fn applied_replicas(workload: &Meta) -> Option<u32> {
 }
 
 /// Encodes [`applied_replicas`].
-pub fn encode_applied_replicas(replicas: u32) -> Entry {
+pub fn encode_applied_replicas(replicas: u32) -> Annotation {
     (annotation::REPLICAS, replicas.to_string())
 }
 
@@ -23,7 +23,7 @@ pub fn rollout_baseline(workload: &Meta) -> Option<u32> {
 }
 
 /// Encodes [`rollout_baseline`].
-pub fn encode_rollout_baseline(groups: u32) -> Entry {
+pub fn encode_rollout_baseline(groups: u32) -> Annotation {
     (annotation::ROLLOUT_BASELINE, groups.to_string())
 }
 
@@ -33,7 +33,7 @@ pub fn records_placement(revision: &Meta) -> bool {
 }
 
 /// Encodes [`records_placement`].
-pub fn encode_records_placement() -> Entry {
+pub fn encode_records_placement() -> Annotation {
     (annotation::PLACEMENT_RECORDED, "true".to_owned())
 }
 
@@ -44,6 +44,6 @@ pub fn is_deleted_when_scaled(claim: &Meta, set: &Meta) -> bool {
 }
 
 /// Encodes [`is_deleted_when_scaled`].
-pub fn encode_deleted_when_scaled(set: &Meta) -> Entry {
+pub fn encode_deleted_when_scaled(set: &Meta) -> Annotation {
     (annotation::DELETE_WHEN_SCALED, set.uid.to_string())
 }

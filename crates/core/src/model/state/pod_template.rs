@@ -3,7 +3,7 @@
 
 use lws_api::names::annotation;
 
-use super::Entry;
+use super::Annotation;
 use crate::model::{CompactMap, Meta};
 
 /// Returns the number of pods in the pod's group, including the leader.
@@ -12,7 +12,7 @@ pub fn group_size(pod: &Meta) -> Option<u32> {
 }
 
 /// Encodes [`group_size`].
-pub fn encode_group_size(size: u32) -> Entry {
+pub fn encode_group_size(size: u32) -> Annotation {
     (annotation::SIZE, size.to_string())
 }
 
@@ -22,7 +22,7 @@ pub fn has_hash_identity(pod: &Meta) -> bool {
 }
 
 /// Encodes [`has_hash_identity`].
-pub fn encode_hash_identity() -> Entry {
+pub fn encode_hash_identity() -> Annotation {
     (annotation::GROUP_IDENTITY, "Hash".to_owned())
 }
 
@@ -33,7 +33,7 @@ pub fn has_own_service(leader: &Meta) -> bool {
 }
 
 /// Encodes [`has_own_service`].
-pub fn encode_own_service() -> Entry {
+pub fn encode_own_service() -> Annotation {
     (annotation::SUBDOMAIN_POLICY, "UniquePerReplica".to_owned())
 }
 
@@ -44,7 +44,7 @@ pub fn has_parallel_termination(annotations: &CompactMap) -> bool {
 }
 
 /// Encodes [`has_parallel_termination`].
-pub fn encode_parallel_termination() -> Entry {
+pub fn encode_parallel_termination() -> Annotation {
     (annotation::POD_TERMINATION_POLICY, "Parallel".to_owned())
 }
 
@@ -56,6 +56,6 @@ pub fn leader_name(annotations: &CompactMap) -> Option<&str> {
 }
 
 /// Encodes [`leader_name`].
-pub fn encode_leader_name(name: &str) -> Entry {
+pub fn encode_leader_name(name: &str) -> Annotation {
     (annotation::LEADER_NAME, name.to_owned())
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::model::{Pod, wire};
 
 /// Builds a pod of revision `r` whose container `app` has restarted twice.
-fn pod(uid: &str, annotations: impl IntoIterator<Item = Entry>) -> Pod {
+fn pod(uid: &str, annotations: impl IntoIterator<Item = Annotation>) -> Pod {
     let annotations: BTreeMap<_, _> = annotations.into_iter().collect();
     let object = json!({
         "metadata": {"uid": uid, "labels": {label::REVISION: "r"}, "annotations": annotations},

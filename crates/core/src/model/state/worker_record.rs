@@ -2,7 +2,7 @@
 
 use lws_api::names::{annotation, label};
 
-use super::{Entry, UidBinding};
+use super::{Annotation, UidBinding};
 use crate::model::identity::sha256_hex;
 use crate::model::{Meta, Pod};
 
@@ -48,7 +48,7 @@ impl<'a> WorkerRecord<'a> {
     }
 
     /// Encodes the record of `workers` for `leader`.
-    pub fn encode(leader: &Meta, workers: &[&Pod], started: bool) -> [Entry; 2] {
+    pub fn encode(leader: &Meta, workers: &[&Pod], started: bool) -> [Annotation; 2] {
         let revision = leader.label(label::REVISION);
         let (digest, count) = (digest(workers), workers.len());
         let suffix = if started { ":started" } else { "" };
