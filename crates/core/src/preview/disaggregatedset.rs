@@ -1,9 +1,7 @@
 //! Predicts the effect of a DisaggregatedSet change on each slice (one copy of all roles).
 //!
 //! Uses the same planner as the controller, but reads readiness from each child's status instead of
-//! its pods. A *child* is the LeaderWorkerSet of one slice, revision and role. A *leaf* is a
-//! sub-role, or a role that has none. A *scaler* is a DisaggregatedSetRoleScaler. A *baseline* is
-//! the number of groups before the rollout.
+//! its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,11 +12,12 @@ use lws_api::names::ds_annotation::SUBROLE_REPLICAS;
 use super::slice::{SliceSimulation, simulate};
 use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
+use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::revision::Target;
-use crate::controllers::disaggregatedset::slice::{Readiness, Slice, planner_input};
-use crate::controllers::disaggregatedset::sub_roles::{Counts, LabeledGroup, SubRoleState};
+use crate::controllers::disaggregatedset::slice::{ChildSummary, Slice, planner_input};
+use crate::controllers::disaggregatedset::sub_roles::SubRoleState;
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
-use crate::controllers::disaggregatedset::{scalers, slice, targets};
+use crate::controllers::disaggregatedset::{scalers, targets};
 use crate::model::{Ds, Lws};
 use crate::resources::child_lws::{ChildLws, child_lws};
 
@@ -27,7 +26,7 @@ const MAX_GROUPS: u64 = 10_000;
 
 /// The reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PreviewError {
+pub enum SlicePreviewError {
     /// The status of the named child does not show which sub-roles its unready groups belong to.
     #[error("{0} has sub-roles, and not all of its groups are ready")]
     Unready(Arc<str>),
@@ -68,7 +67,7 @@ pub enum SliceOutcome {
     Rolled {
         /// Current replicas of all old revisions.
         from: Vec<u64>,
-        /// The steps.
+        /// The steps, and the availability during them.
         simulation: SliceSimulation,
     },
     /// The slice already matches the spec.
@@ -87,7 +86,7 @@ pub fn preview(
     ds: &Ds,
     children: &Children,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
-) -> Result<Vec<SlicePreview>, PreviewError> {
+) -> Result<Vec<SlicePreview>, SlicePreviewError> {
     let revision = Target::resolve(ds, children).revision;
     let initial =
         |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
@@ -108,7 +107,7 @@ pub fn preview(
     let present = children.list.iter().map(|child| child.slice);
     let slices: BTreeSet<u32> = present.chain(0..desired).collect();
     let previews = slices.into_iter().map(|index| {
-        let summaries: Result<Vec<_>, PreviewError> =
+        let summaries: Result<Vec<_>, SlicePreviewError> =
             children.in_slice(index).map(summarize).collect();
         let slice = slice(ds, &revision, &roles, summaries?);
         Ok(preview_slice(index, desired, &slice))
@@ -121,7 +120,10 @@ pub fn preview(
 ///
 /// # Errors
 /// Fails if a replica count is invalid or there are too many groups.
-pub fn preview_from_steady_state(old: &Ds, new: &Ds) -> Result<Vec<SlicePreview>, PreviewError> {
+pub fn preview_from_steady_state(
+    old: &Ds,
+    new: &Ds,
+) -> Result<Vec<SlicePreview>, SlicePreviewError> {
     let current = Target::resolve(old, &Children::default()).revision;
     let before = resolved(old, |_| Some(1))?;
     let running = first_slice(old, &current, &before);
@@ -132,9 +134,14 @@ pub fn preview_from_steady_state(old: &Ds, new: &Ds) -> Result<Vec<SlicePreview>
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
     let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();
     let previews = (0..slices(old).max(slices(new))).map(|index| {
-        let exists = index < slices(old);
-        let existing = before.iter().filter(|_| exists);
-        let children = existing.map(|role| ready_child(&current, role)).collect();
+        let children = if index < slices(old) {
+            before
+                .iter()
+                .map(|role| ready_child(&current, role))
+                .collect()
+        } else {
+            Vec::new()
+        };
         let slice = Slice {
             max_unavailable: MaxUnavailable::from_roles(&before).into(),
             ..slice(new, &target, &after, children)
@@ -152,9 +159,9 @@ fn total_groups(ds: &Ds, roles: &[RoleTarget]) -> u64 {
         .saturating_mul(ds.spec.slices().unsigned_abs().into())
 }
 
-fn check_size(groups: u64) -> Result<(), PreviewError> {
+fn check_size(groups: u64) -> Result<(), SlicePreviewError> {
     if groups > MAX_GROUPS {
-        return Err(PreviewError::TooLarge);
+        return Err(SlicePreviewError::TooLarge);
     }
     Ok(())
 }
@@ -162,26 +169,33 @@ fn check_size(groups: u64) -> Result<(), PreviewError> {
 /// Builds the children of slice 0 as they exist outside a rollout. The controller's own functions
 /// can then tell whether a new spec keeps them, and at which size a new scaler starts.
 fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> Children {
-    let roles = ds.spec.roles.iter().zip(targets);
-    let children = roles.filter_map(|(role, target)| {
-        let replicas = u32::try_from(target.replicas).ok()?;
-        let body = child_lws(&ChildLws {
-            ds,
-            role,
-            slice: 0,
-            revision,
-            content_hash: revision,
-            replicas,
-            initial_replicas: replicas,
-            budget: (0, 1),
+    let children = ds
+        .spec
+        .roles
+        .iter()
+        .zip(targets)
+        .filter_map(|(role, target)| {
+            let replicas = u32::try_from(target.replicas).ok()?;
+            let body = child_lws(&ChildLws {
+                ds,
+                role,
+                slice: 0,
+                revision,
+                content_hash: revision,
+                replicas,
+                initial_replicas: replicas,
+                budget: (0, 1),
+            });
+            let mut lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
+            if role.has_sub_roles() {
+                let annotations = lws.metadata.annotations.get_or_insert_default();
+                annotations.insert(
+                    SUBROLE_REPLICAS.to_owned(),
+                    target.sub_role_counts().to_json(),
+                );
+            }
+            Child::from_lws(&Arc::new(Lws::from(lws)))
         });
-        let mut lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
-        if role.has_sub_roles() {
-            let annotations = lws.metadata.annotations.get_or_insert_default();
-            annotations.insert(SUBROLE_REPLICAS.to_owned(), target.counts().to_json());
-        }
-        Child::from_lws(&Arc::new(Lws::from(lws)))
-    });
     Children {
         list: children.collect(),
         without_slice: Vec::new(),
@@ -192,13 +206,13 @@ fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> Children {
 fn resolved(
     ds: &Ds,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
-) -> Result<Vec<RoleTarget>, PreviewError> {
+) -> Result<Vec<RoleTarget>, SlicePreviewError> {
     let desired = targets::desired_roles(&ds.spec, scaler);
     targets::targets(&ds.spec, &desired)
-        .ok_or_else(|| PreviewError::Unresolved(targets::unresolved(&desired).join(", ")))
+        .ok_or_else(|| SlicePreviewError::Unresolved(targets::unresolved(&desired).join(", ")))
 }
 
-fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Child>) -> Slice {
+fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSummary>) -> Slice {
     Slice {
         policy: ds.spec.scale_down_policy(),
         revision: revision.into(),
@@ -209,41 +223,36 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Chi
 }
 
 /// Summarizes a child from its status and annotations.
-fn summarize(child: &Child) -> Result<slice::Child, PreviewError> {
-    let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
-    let ready = ready.min(child.replicas().into());
-    // The status does not show which groups are unready. Assume that they are the newest, as after
-    // a scale-up, so that a scale-down removes them first.
-    let unready = u64::from(child.replicas()) - ready;
-    let mut summary = child.summary(Some(Readiness {
+fn summarize(child: &Child) -> Result<ChildSummary, SlicePreviewError> {
+    let mut summary = ChildSummary::new(child);
+    let ready = u64::try_from(child.lws.status.ready_replicas)
+        .unwrap_or_default()
+        .min(summary.replicas);
+    let unready = summary.replicas - ready;
+    summary.counts = Some(ReplicaCounts {
+        initial: summary.initial.unwrap_or(summary.replicas),
+        replicas: summary.replicas,
+        ready,
+        committed: ready,
         unready,
+        // The status does not show which groups are unready. Assume that they are the newest, as
+        // after a scale-up, so that a scale-down removes them first.
         unready_tail: unready,
-        ..all_committed(ready)
-    }));
+    });
     if let Some(counts) = child.sub_role_replicas() {
         if ready < summary.replicas {
-            return Err(PreviewError::Unready(summary.name));
+            return Err(SlicePreviewError::Unready(summary.name));
         }
         let baseline = child.sub_role_baseline().unwrap_or_else(|| counts.clone());
-        summary.sub_role_state = Some(Ok(sub_role_state(counts, baseline)));
+        summary.sub_role_state = Some(Ok(SubRoleState::all_ready(counts, baseline)));
     }
     Ok(summary)
 }
 
-/// Describes groups that are all *committed*: ready, and not about to be removed by a scale-down.
-fn all_committed(groups: u64) -> Readiness {
-    Readiness {
-        ready: groups,
-        committed: groups,
-        ..Readiness::default()
-    }
-}
-
-fn ready_child(revision: &str, role: &RoleTarget) -> slice::Child {
+fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
     let groups = role.replicas;
-    let counts = role.counts();
-    let has_sub_roles = !counts.is_empty();
-    slice::Child {
+    let counts = role.sub_role_counts();
+    ChildSummary {
         name: format!("{revision}-{}", role.role).into(),
         role: role.role.clone(),
         revision: revision.into(),
@@ -251,27 +260,12 @@ fn ready_child(revision: &str, role: &RoleTarget) -> slice::Child {
         is_terminating: false,
         replicas: groups,
         initial: Some(groups),
-        readiness: Some(all_committed(groups)),
+        counts: Some(ReplicaCounts::all_ready(groups)),
+        is_unscheduled: false,
         has_unschedulable_pod: false,
-        sub_role_state: has_sub_roles.then(|| Ok(sub_role_state(counts.clone(), counts))),
-    }
-}
-
-/// Builds the state of a child whose groups are all ready and labeled.
-fn sub_role_state(counts: Counts, baseline: Counts) -> SubRoleState {
-    let names = counts.iter().flat_map(|(name, count)| {
-        let groups = usize::try_from(count).unwrap_or(usize::MAX);
-        std::iter::repeat_n(name.clone(), groups)
-    });
-    let group = |name| LabeledGroup::healthy(Some(name));
-    SubRoleState {
-        replicas: counts.sum(),
-        initial: Some(baseline.sum()),
-        groups: (0..).zip(names.map(group)).collect(),
-        current_counts: Some(counts),
-        baseline: Some(baseline),
-        is_observed: true,
-        ..SubRoleState::default()
+        sub_role_state: counts
+            .non_empty()
+            .map(|counts| Ok(SubRoleState::all_ready(counts.clone(), counts))),
     }
 }
 
@@ -323,15 +317,15 @@ fn replica_changes(slice: &Slice) -> (Vec<LeafKey>, Vec<u64>, Vec<u64>) {
 
 fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
     let (roles, rollout) = planner_input(slice);
-    let outcome = rollout.map_or(SliceOutcome::Unchanged, |rollout| {
-        let sum = |at: usize| -> u64 {
-            let old_roles = rollout.old.iter().filter_map(|old| old.get(at));
-            old_roles.map(|role| role.groups.replicas).sum()
-        };
-        let from = (0..rollout.roles.len()).map(sum).collect();
-        let simulation = simulate(rollout);
-        SliceOutcome::Rolled { from, simulation }
-    });
+    let outcome = match rollout {
+        Some(rollout) => SliceOutcome::Rolled {
+            from: (0..roles.len())
+                .map(|role| rollout.old_replicas(role))
+                .collect(),
+            simulation: simulate(rollout),
+        },
+        None => SliceOutcome::Unchanged,
+    };
     SlicePreview {
         slice: index,
         roles,
@@ -434,7 +428,10 @@ mod tests {
         let external = json!({"mode": "External"});
         ds.spec.roles[0].scaling = serde_json::from_value(external).unwrap();
         let result = preview(&ds, &Children::default(), |_| Some(-1));
-        assert_eq!(result, Err(PreviewError::Unresolved("prefill".to_owned())));
+        assert_eq!(
+            result,
+            Err(SlicePreviewError::Unresolved("prefill".to_owned()))
+        );
         assert!(preview(&ds, &Children::default(), |_| Some(4)).is_ok());
     }
 
@@ -519,7 +516,7 @@ mod tests {
         );
         let result = preview(&ds, &running(1), |_| None);
         assert!(
-            matches!(result, Err(PreviewError::Unready(_))),
+            matches!(result, Err(SlicePreviewError::Unready(_))),
             "{result:?}"
         );
     }
@@ -529,18 +526,18 @@ mod tests {
         let (old, new) = (huge(50, "a"), huge(50, "b"));
         assert_eq!(
             preview_from_steady_state(&old, &new),
-            Err(PreviewError::TooLarge)
+            Err(SlicePreviewError::TooLarge)
         );
         let mut children = Children::default();
         assert_eq!(preview(&new, &children, |_| None).unwrap().len(), 50);
         assert_eq!(
             preview(&huge(i32::MAX, "a"), &children, |_| None),
-            Err(PreviewError::TooLarge)
+            Err(SlicePreviewError::TooLarge)
         );
         children.list.push(built_child(&old, 0, "old", "r0"));
         assert_eq!(
             preview(&new, &children, |_| None),
-            Err(PreviewError::TooLarge)
+            Err(SlicePreviewError::TooLarge)
         );
     }
 }

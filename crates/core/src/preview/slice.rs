@@ -1,12 +1,13 @@
 //! Simulates the rollout of one DisaggregatedSet slice with the controller's planner.
 //!
-//! Assumes that the spec does not change and that every new group is ready before the next step. A
-//! *slice* is one copy of all roles, and a *baseline* is a number of groups before the rollout.
-//! `docs/design/disaggregatedset.md` defines *target*, *active*, *committed* and the step kinds.
+//! Assumes that the spec does not change and that every new group is ready before the next step.
 
-use crate::controllers::disaggregatedset::planner::bounds::{Bounds, RoleBounds};
+use std::iter::zip;
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
 use crate::controllers::disaggregatedset::planner::{
-    Decision, Groups, OldRole, Role, Rollout, Step, StepKind, decide,
+    ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
 };
 
 /// The steps that a simulation may take beyond one for each old and each new group.
@@ -28,7 +29,7 @@ pub struct SliceSimulation {
 /// The state of a slice after one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SliceStep {
-    /// The kind of step.
+    /// The limit that the step exceeds, if any.
     pub kind: StepKind,
     /// Replicas per role of each old revision, newest first.
     pub old: Vec<Vec<u64>>,
@@ -39,124 +40,12 @@ pub struct SliceStep {
     pub serving: Vec<u64>,
 }
 
-impl Rollout {
-    /// Builds the start of a rollout from one revision with `before` ready groups per role.
-    pub fn from_steady_state(before: &[u64], roles: Vec<Role>) -> Self {
-        let ready = |initial: &u64| OldRole {
-            initial: *initial,
-            groups: Groups::all_ready(*initial),
-        };
-        Self {
-            policy: Default::default(),
-            old: vec![before.iter().map(ready).collect()],
-            roles,
-            is_rollback: false,
-        }
-    }
-
-    /// Returns an upper bound for the number of steps, which the planner's property tests check.
-    fn max_steps(&self) -> u64 {
-        let old = self.old.iter().flatten().map(|role| role.baseline());
-        let new = self.roles.iter().map(|role| role.desired);
-        old.chain(new).sum::<u64>() + STEP_MARGIN
-    }
-
-    fn apply(&mut self, step: &Step) {
-        let active = step.active.and_then(|index| self.old.get_mut(index));
-        for (role, count) in active.into_iter().flatten().zip(&step.old) {
-            role.groups.resize(*count);
-        }
-        for (role, count) in self.roles.iter_mut().zip(&step.target) {
-            role.target.resize(*count);
-        }
-    }
-
-    fn mark_all_ready(&mut self) {
-        let old = self.old.iter_mut().flatten().map(|role| &mut role.groups);
-        let new = self.roles.iter_mut().map(|role| &mut role.target);
-        for groups in old.chain(new) {
-            *groups = Groups::all_ready(groups.replicas);
-        }
-    }
-
-    fn serving(&self) -> Vec<u64> {
-        let mut serving = vec![0; self.roles.len()];
-        for revision in self.old_revisions().iter().chain([&self.target_revision()]) {
-            for (sum, groups) in serving
-                .iter_mut()
-                .zip(revision.serving(|groups| groups.committed))
-            {
-                *sum += groups;
-            }
-        }
-        serving
-    }
-
-    /// Returns the full size of the largest old revision, summed over its roles.
-    fn old_size(&self) -> u64 {
-        let size = |old_roles: &Vec<OldRole>| old_roles.iter().map(|role| role.baseline()).sum();
-        self.old.iter().map(size).max().unwrap_or_default()
-    }
-
-    fn replicas(&self) -> u64 {
-        Bounds::new(self, None)
-            .rows
-            .iter()
-            .map(RoleBounds::total_replicas)
-            .sum()
-    }
-
-    fn outage_roles(&self) -> Vec<usize> {
-        if self
-            .target_revision()
-            .serving(|groups| groups.committed)
-            .any(|groups| groups > 0)
-        {
-            return Vec::new();
-        }
-        let rows = Bounds::new(self, None).rows.into_iter().enumerate();
-        let rows = rows.filter(|(_, row)| row.old_replicas > 0 && row.role.allows_outage());
-        rows.map(|(index, _)| index).collect()
-    }
-
-    fn slice_step(&self, kind: StepKind) -> SliceStep {
-        let replicas =
-            |old_roles: &Vec<OldRole>| old_roles.iter().map(|role| role.groups.replicas).collect();
-        SliceStep {
-            kind,
-            old: self.old.iter().map(replicas).collect(),
-            target: self.roles.iter().map(|role| role.target.replicas).collect(),
-            serving: self.serving(),
-        }
-    }
-}
-
-impl Groups {
-    pub(crate) fn all_ready(replicas: u64) -> Self {
-        Self {
-            replicas,
-            ready: replicas,
-            committed: replicas,
-            ..Self::default()
-        }
-    }
-
-    fn resize(&mut self, replicas: u64) {
-        *self = Self {
-            replicas,
-            ready: self.ready.min(replicas),
-            committed: self.committed.min(replicas),
-            ..*self
-        };
-    }
-}
-
 /// Simulates `rollout` until no step remains.
-pub fn simulate(mut rollout: Rollout) -> SliceSimulation {
+pub fn simulate(mut rollout: SliceRollout) -> SliceSimulation {
     let mut simulation = SliceSimulation {
         steps: Vec::new(),
-        min_serving: rollout.serving(),
-        outage_roles: rollout.outage_roles(),
+        min_serving: serving(&rollout),
+        outage_roles: outage_roles(&rollout),
         extra_groups: 0,
     };
     if !simulation.outage_roles.is_empty() {
@@ -164,85 +53,181 @@ pub fn simulate(mut rollout: Rollout) -> SliceSimulation {
         // assume that it does.
         simulation.min_serving.fill(0);
     }
-    let desired: u64 = rollout.roles.iter().map(|role| role.desired).sum();
-    let surge: u64 = rollout.roles.iter().map(|role| role.max_surge).sum();
-    let capacity = rollout
-        .replicas()
-        .max(desired + surge)
-        .max(rollout.old_size() + surge);
-    if decide(&rollout) == Decision::Blocked {
-        rollout.mark_all_ready();
+    let capacity = expected_capacity(&rollout);
+    if decide(&rollout) == Ok(RolloutDecision::Blocked) {
+        mark_all_ready(&mut rollout);
     }
-    for _ in 0..rollout.max_steps() {
-        let Decision::Step(step) = decide(&rollout) else {
+    for _ in 0..max_steps(&rollout) {
+        let Ok(RolloutDecision::Step(step)) = decide(&rollout) else {
             break;
         };
-        rollout.apply(&step);
-        simulation.extra_groups = simulation
-            .extra_groups
-            .max(rollout.replicas().saturating_sub(capacity));
-        let state = rollout.slice_step(step.kind);
-        for (min_serving, serving) in simulation.min_serving.iter_mut().zip(&state.serving) {
+        apply(&mut rollout, &step);
+        let extra_groups = total_replicas(&rollout).saturating_sub(capacity);
+        simulation.extra_groups = simulation.extra_groups.max(extra_groups);
+        let state = slice_step(&rollout, step.kind);
+        for (min_serving, serving) in zip(&mut simulation.min_serving, &state.serving) {
             *min_serving = (*min_serving).min(*serving);
         }
         simulation.steps.push(state);
-        rollout.mark_all_ready();
+        mark_all_ready(&mut rollout);
     }
     simulation
+}
+
+/// Builds the start of a rollout from one revision with `before` ready groups per role.
+pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout {
+    SliceRollout {
+        policy: ScaleDownPolicy::default(),
+        roles,
+        old: vec![
+            before
+                .iter()
+                .copied()
+                .map(ReplicaCounts::all_ready)
+                .collect(),
+        ],
+        shared_children: Vec::new(),
+        is_rollback: false,
+    }
+}
+
+/// Returns the groups that a user expects the cluster to fit: those that exist, or the old or new
+/// size of the slice plus `maxSurge`.
+fn expected_capacity(rollout: &SliceRollout) -> u64 {
+    let desired: u64 = rollout.roles.iter().map(|role| role.desired).sum();
+    let surge: u64 = rollout.roles.iter().map(|role| role.max_surge).sum();
+    let old_size = rollout
+        .old
+        .iter()
+        .map(|revision| revision.iter().map(|old| old.baseline()).sum())
+        .max()
+        .unwrap_or_default();
+    total_replicas(rollout).max(desired.max(old_size) + surge)
+}
+
+/// Returns an upper bound for the number of steps, which the planner's property tests check.
+fn max_steps(rollout: &SliceRollout) -> u64 {
+    let old = rollout.old.iter().flatten().map(|old| old.baseline());
+    let new = rollout.roles.iter().map(|role| role.desired);
+    old.chain(new).sum::<u64>() + STEP_MARGIN
+}
+
+/// Returns the roles that may lose their last old group before the target serves.
+fn outage_roles(rollout: &SliceRollout) -> Vec<usize> {
+    if rollout.target_serving().iter().any(|groups| *groups > 0) {
+        return Vec::new();
+    }
+    rollout
+        .roles
+        .iter()
+        .enumerate()
+        .filter(|(index, role)| role.allows_outage() && rollout.old_replicas(*index) > 0)
+        .map(|(index, _)| index)
+        .collect()
+}
+
+/// Returns the serving groups of each role, over all revisions.
+fn serving(rollout: &SliceRollout) -> Vec<u64> {
+    let mut total = rollout.target_serving();
+    for revision in &rollout.old {
+        let serving = ReplicaCounts::serving(revision, |counts| counts.committed);
+        for (total, groups) in zip(&mut total, serving) {
+            *total += groups;
+        }
+    }
+    total
+}
+
+fn total_replicas(rollout: &SliceRollout) -> u64 {
+    let old = rollout.old.iter().flatten().map(|old| old.replicas);
+    let new = rollout.roles.iter().map(|role| role.target.replicas);
+    old.chain(new).sum()
+}
+
+fn slice_step(rollout: &SliceRollout, kind: StepKind) -> SliceStep {
+    SliceStep {
+        kind,
+        old: rollout
+            .old
+            .iter()
+            .map(|revision| revision.iter().map(|old| old.replicas).collect())
+            .collect(),
+        target: rollout
+            .roles
+            .iter()
+            .map(|role| role.target.replicas)
+            .collect(),
+        serving: serving(rollout),
+    }
+}
+
+/// Scales the revisions. New groups are not ready yet.
+fn apply(rollout: &mut SliceRollout, step: &ReplicaStep) {
+    let resize = |counts: &mut ReplicaCounts, replicas: u64| {
+        counts.replicas = replicas;
+        counts.ready = counts.ready.min(replicas);
+        counts.committed = counts.committed.min(replicas);
+    };
+    if let Some(active) = step.active.and_then(|index| rollout.old.get_mut(index)) {
+        for (counts, replicas) in zip(active, &step.old) {
+            resize(counts, *replicas);
+        }
+    }
+    for (role, replicas) in zip(&mut rollout.roles, &step.target) {
+        resize(&mut role.target, *replicas);
+    }
+}
+
+fn mark_all_ready(rollout: &mut SliceRollout) {
+    let old = rollout.old.iter_mut().flatten();
+    let new = rollout.roles.iter_mut().map(|role| &mut role.target);
+    for counts in old.chain(new) {
+        *counts = ReplicaCounts {
+            initial: counts.initial,
+            ..ReplicaCounts::all_ready(counts.replicas)
+        };
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn simulate_change(
-        before: &[u64],
-        after: &[u64],
-        (surge, unavailable): (u64, u64),
-    ) -> SliceSimulation {
-        let role = |desired: &u64| Role {
-            desired: *desired,
-            max_surge: surge,
-            max_unavailable: unavailable,
-            ..Role::default()
-        };
-        let roles = after.iter().map(role).collect();
-        simulate(Rollout::from_steady_state(before, roles))
-    }
+    use crate::testing::slice::SliceModel;
 
     #[test]
     fn surge_keeps_single_groups_serving() {
-        let SliceSimulation {
-            steps, min_serving, ..
-        } = simulate_change(&[1, 1], &[1, 1], (1, 0));
+        let simulation = simulate(SliceModel::template_change([1, 1]).surge_only(1).rollout());
         let state = |old: [u64; 2], target: [u64; 2]| SliceStep {
             kind: StepKind::Ordinary,
             old: vec![old.to_vec()],
             target: target.to_vec(),
             serving: vec![1, 1],
         };
-        assert_eq!(steps, [state([1, 1], [1, 1]), state([0, 0], [1, 1])]);
-        assert_eq!(min_serving, [1, 1]);
+        assert_eq!(
+            simulation.steps,
+            [state([1, 1], [1, 1]), state([0, 0], [1, 1])]
+        );
+        assert_eq!(simulation.min_serving, [1, 1]);
     }
 
     #[test]
     fn predicts_step_count_and_minimum_availability() {
-        // Each list has one count per role. `limits` is `(maxSurge, maxUnavailable)`.
-        for (before, after, limits, steps, min_serving) in [
-            (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
-            (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),
-            (vec![1, 2], vec![1, 2], (1, 0), 4, vec![1, 2]),
-            (vec![3, 7], vec![3, 7], (0, 1), 14, vec![2, 6]),
-            (vec![3, 7], vec![3, 7], (1, 0), 14, vec![3, 7]),
-            (vec![8, 4], vec![8, 4], (2, 2), 4, vec![6, 2]),
-            (vec![2, 4], vec![0, 0], (1, 0), 1, vec![0, 0]),
-            (vec![6, 14], vec![6, 14], (0, 1), 28, vec![5, 13]),
+        let change = SliceModel::template_change;
+        for (slice, steps, min_serving) in [
+            (change([1, 1]), 2, [0, 0]),
+            (change([1, 2]), 4, [0, 0]),
+            (change([1, 2]).surge_only(1), 4, [1, 2]),
+            (change([3, 7]), 14, [2, 6]),
+            (change([3, 7]).surge_only(1), 14, [3, 7]),
+            (change([8, 4]).max_surge(2).max_unavailable(2), 4, [6, 2]),
+            (change([2, 4]).scaled_to([0, 0]).surge_only(1), 1, [0, 0]),
+            (change([6, 14]), 28, [5, 13]),
         ] {
-            let simulation = simulate_change(&before, &after, limits);
-            let case = format!("{before:?} to {after:?}, {limits:?}");
-            assert_eq!(simulation.steps.len(), steps, "{case}");
-            assert_eq!(simulation.min_serving, min_serving, "{case}");
-            assert_eq!(simulation.steps.last().unwrap().target, after);
+            let simulation = simulate(slice.rollout());
+            assert_eq!(simulation.steps.len(), steps, "{slice:?}");
+            assert_eq!(simulation.min_serving, min_serving, "{slice:?}");
+            let desired = Vec::from_iter(slice.roles.iter().map(|role| role.desired));
+            assert_eq!(simulation.steps.last().unwrap().target, desired);
         }
     }
 }

@@ -325,7 +325,7 @@ impl Report {
     fn preview_slices(
         &mut self,
         ds: &Ds,
-        previews: Result<Vec<SlicePreview>, disaggregatedset::PreviewError>,
+        previews: Result<Vec<SlicePreview>, disaggregatedset::SlicePreviewError>,
     ) {
         match previews {
             Ok(previews) => {

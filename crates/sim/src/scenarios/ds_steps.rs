@@ -6,8 +6,7 @@
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_core::controllers::disaggregatedset::planner;
-use lws_core::controllers::disaggregatedset::planner::Rollout;
-use lws_core::preview::slice::simulate;
+use lws_core::preview::slice::{from_steady_state, simulate};
 
 use super::ds::{first_child, steps};
 use super::prelude::*;
@@ -131,7 +130,7 @@ fn matches_preview(rng: &mut Rng) -> Case {
     for name in names {
         let desired = 1 + rng.u64(..6);
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0)]);
-        planned.push(planner::Role {
+        planned.push(planner::RoleState {
             desired,
             max_surge: surge,
             max_unavailable: unavailable,
@@ -146,10 +145,13 @@ fn matches_preview(rng: &mut Rng) -> Case {
     }
     let spec = DsSpec::new(roles);
     let mut case = lockstep(&spec);
-    let mut rollout = Rollout::from_steady_state(&sizes, planned);
+    let mut rollout = from_steady_state(&sizes, planned);
     if names.len() > 1 && rng.random_bool(0.3) {
         case = case.then([Patch(first_child(&spec), json!({"spec": {"replicas": 0}}))]);
-        rollout.old[0][0].groups = Default::default();
+        rollout.old[0][0] = planner::ReplicaCounts {
+            initial: sizes[0],
+            ..Default::default()
+        };
         sizes[0] = 0;
     }
     let format = |old: &[u64], new: &[u64]| {

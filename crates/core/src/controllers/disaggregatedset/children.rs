@@ -9,9 +9,7 @@ use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
 
-use super::slice;
-use super::slice::Readiness;
-use super::sub_roles::Counts;
+use super::sub_roles::SubRoleCounts;
 use crate::model::{Lws, Uid, state};
 use crate::plan::batch::BATCH_SIZE;
 
@@ -49,22 +47,6 @@ impl Child {
     /// Returns the object's name.
     pub fn name(&self) -> &Arc<str> {
         &self.lws.key().name
-    }
-
-    /// Converts the child for slice planning. The caller adds scheduling and sub-role state.
-    pub fn summary(&self, ready: Option<Readiness>) -> slice::Child {
-        slice::Child {
-            name: self.name().clone(),
-            role: self.role().into(),
-            revision: self.revision().into(),
-            created: self.lws.meta.creation_timestamp,
-            is_terminating: self.is_terminating(),
-            replicas: self.replicas().into(),
-            initial: self.initial_replicas().map(Into::into),
-            readiness: ready,
-            has_unschedulable_pod: false,
-            sub_role_state: None,
-        }
     }
 
     /// Returns the value of an annotation, if it is present.
@@ -113,13 +95,13 @@ impl Child {
     }
 
     /// Returns `spec.replicas` per sub-role, or `None` if the annotation is missing or invalid.
-    pub fn sub_role_replicas(&self) -> Option<Counts> {
-        Counts::parse(self.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
+    pub fn sub_role_replicas(&self) -> Option<SubRoleCounts> {
+        SubRoleCounts::parse(self.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
     }
 
     /// Returns the full size per sub-role, or `None` if the annotation is missing or invalid.
-    pub fn sub_role_baseline(&self) -> Option<Counts> {
-        Counts::parse(self.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
+    pub fn sub_role_baseline(&self) -> Option<SubRoleCounts> {
+        SubRoleCounts::parse(self.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
     }
 
     /// Checks whether any sub-role annotation is present.

@@ -1,9 +1,7 @@
 //! Records each role's `maxUnavailable` in an annotation on the DisaggregatedSet, so that the limit
 //! still applies while a role that was removed from the spec is scaled down.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::children::{Child, Children};
 use super::targets::{LeafKey, RoleLimits, RoleTarget};
@@ -21,9 +19,10 @@ impl MaxUnavailable {
 
     /// Collects the values of the current roles.
     pub fn from_roles(roles: &[RoleTarget]) -> Self {
-        let leaves = roles.iter().flat_map(|role| &role.leaves);
         Self(
-            leaves
+            roles
+                .iter()
+                .flat_map(|role| &role.leaves)
                 .map(|leaf| (leaf.key.to_string(), leaf.limits.max_unavailable))
                 .collect(),
         )
@@ -40,9 +39,9 @@ impl MaxUnavailable {
 
     /// Returns the annotation's next value, if it differs from the stored one.
     pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<state::Annotation> {
-        let Self(mut entries) = Self::recorded(ds);
-        let kept = children.list.iter().flat_map(keys);
-        let mut next: BTreeMap<_, _> = kept.filter_map(|key| entries.remove_entry(&key)).collect();
+        let in_use: BTreeSet<String> = children.list.iter().flat_map(keys).collect();
+        let Self(mut next) = Self::recorded(ds);
+        next.retain(|key, _| in_use.contains(key));
         next.extend(Self::from_roles(roles).0);
         let entry = state::encode_max_unavailable(&next);
         if state::is_stored(&ds.meta, &entry) {

@@ -8,7 +8,6 @@ mod orphans;
 mod patches;
 mod slice_decision;
 mod slices;
-mod sub_roles;
 mod template_check;
 mod verdict;
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::{Role, ScalingMode};
 
 use super::children::{Child, Children};
-use super::sub_roles::{Counts, distribute};
+use super::sub_roles::{SubRoleCounts, distribute};
 use super::targets::{LeafKey, external_leaves};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
@@ -151,7 +151,7 @@ fn initial_sub_role_replicas(
     let current = role_children
         .iter()
         .filter(|child| child.revision() == revision);
-    let mut recorded: Vec<Counts> = current
+    let mut recorded: Vec<SubRoleCounts> = current
         .filter_map(|child| child.sub_role_baseline())
         .collect();
     if recorded.is_empty() {
@@ -169,11 +169,11 @@ fn initial_sub_role_replicas(
 }
 
 /// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
-fn recorded_size(role: &Role, recorded: &[Counts], sub_role: &str) -> u32 {
+fn recorded_size(role: &Role, recorded: &[SubRoleCounts], sub_role: &str) -> u32 {
     let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
     // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
     // added again, so it does not count as running.
-    let running = (recorded.iter().flat_map(Counts::iter))
+    let running = (recorded.iter().flat_map(SubRoleCounts::iter))
         .map(|(name, count)| (&**name, count))
         .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
         .map(|(name, _)| name)
@@ -195,7 +195,7 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
     let fixed = sum(fixed
         .iter()
         .map(|entry| u32::try_from(entry.replicas()).unwrap_or_default()));
-    let one_each: Counts = external
+    let one_each: SubRoleCounts = external
         .iter()
         .map(|entry| (entry.name.as_str().into(), 1))
         .collect();

@@ -2,12 +2,15 @@
 //!
 //! Sub-roles share a pod template and differ only in a pod label, so a group can move between them
 //! without a restart. Annotations on the child record the replicas of each sub-role.
+//!
+//! [`SubRoleState`] reads the labels and annotations, and [`sync()`] chooses their next change.
 
 mod assignment;
 mod counts;
 mod state;
 mod sync;
+pub(super) mod writes;
 
-pub use counts::{Counts, CountsError, assign_sticky, distribute};
+pub use counts::{SubRoleCounts, SubRoleCountsError, assign_sticky, distribute};
 pub use state::{LabeledGroup, SubRoleState};
 pub use sync::{ChildPatch, SyncRequest, SyncResult, SyncStep, sync};

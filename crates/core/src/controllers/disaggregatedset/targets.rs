@@ -1,9 +1,4 @@
 //! Resolves the desired replicas and rollout limits of each role from the spec and the scalers.
-//!
-//! A *leaf* is the unit that has a replica count: a sub-role, or a role without sub-roles. A role
-//! is *unresolved* if a scaler is missing, a count is negative or the sum exceeds `int32`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *scaler* and related terms.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,20 +7,21 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
-use super::sub_roles::Counts;
+use super::sub_roles::SubRoleCounts;
 use crate::model::{IntOrPercent, Round};
 
-/// The name of a sub-role, or of a role without sub-roles. Displayed as `role[/subRole]`.
+/// The name of a *leaf*, the unit that has a replica count: a sub-role, or a role without
+/// sub-roles. Displayed as `role[/subRole]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeafKey {
-    /// The role.
+    /// The name of the role in the spec.
     pub role: Arc<str>,
     /// The sub-role; `None` if the role has none.
     pub sub_role: Option<Arc<str>>,
 }
 
 impl LeafKey {
-    pub(super) fn new(role: &str, sub_role: Option<&str>) -> Self {
+    pub(crate) fn new(role: &str, sub_role: Option<&str>) -> Self {
         Self {
             role: role.into(),
             sub_role: sub_role.map(Into::into),
@@ -42,10 +38,12 @@ impl fmt::Display for LeafKey {
     }
 }
 
-/// The desired replicas of a role per slice, which may be unresolved.
+/// The desired replicas of a role per slice.
+///
+/// They are *unresolved* if a scaler is missing, a count is negative or the sum exceeds `int32`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredRole {
-    /// The role.
+    /// The name of the role in the spec.
     pub role: Arc<str>,
     /// The sum over its leaves; `None` if unresolved.
     pub replicas: Option<u64>,
@@ -53,7 +51,7 @@ pub struct DesiredRole {
     pub leaves: Vec<DesiredLeaf>,
 }
 
-/// The desired replicas of a leaf per slice, which may be unresolved.
+/// The desired replicas of a leaf per slice, which may be [unresolved](DesiredRole).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredLeaf {
     /// The role and sub-role.
@@ -67,7 +65,7 @@ pub struct DesiredLeaf {
 /// A role whose desired replicas are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleTarget {
-    /// The role.
+    /// The name of the role in the spec.
     pub role: Arc<str>,
     /// Groups per slice: the sum over its leaves.
     pub replicas: u64,
@@ -77,10 +75,11 @@ pub struct RoleTarget {
 
 impl RoleTarget {
     /// Returns the replicas per sub-role, which is empty for a role without sub-roles.
-    pub fn counts(&self) -> Counts {
-        let leaves = self.leaves.iter();
-        let counts = leaves.filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas)));
-        counts.collect()
+    pub fn sub_role_counts(&self) -> SubRoleCounts {
+        self.leaves
+            .iter()
+            .filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas)))
+            .collect()
     }
 }
 
@@ -93,7 +92,7 @@ pub struct LeafTarget {
     pub replicas: u64,
     /// The count comes from a scaler.
     pub is_external: bool,
-    /// The rollout limits.
+    /// `maxSurge` and `maxUnavailable`, resolved for `replicas`.
     pub limits: RoleLimits,
 }
 
@@ -134,26 +133,32 @@ impl RoleLimits {
                 u64::from(IntOrPercent::resolve(value, total, round).unwrap_or_default())
             })
         };
-        let surge = sub_role.and_then(|sub_role| sub_role.max_surge.as_ref());
-        let surge = number(surge.or_else(|| limits?.max_surge.as_ref()), 0, Round::Up);
-        let unavailable = sub_role.and_then(|sub_role| sub_role.max_unavailable.as_ref());
-        let unavailable = unavailable.or_else(|| limits?.max_unavailable.as_ref());
-        let unavailable = number(unavailable, 1, Round::Down);
-        if surge == 0 && unavailable == 0 {
+        let surge = sub_role
+            .and_then(|sub_role| sub_role.max_surge.as_ref())
+            .or_else(|| limits?.max_surge.as_ref());
+        let unavailable = sub_role
+            .and_then(|sub_role| sub_role.max_unavailable.as_ref())
+            .or_else(|| limits?.max_unavailable.as_ref());
+        let max_surge = number(surge, 0, Round::Up);
+        let max_unavailable = number(unavailable, 1, Round::Down);
+        if max_surge == 0 && max_unavailable == 0 {
             return Self::DEFAULT;
         }
         Self {
-            max_surge: surge,
-            max_unavailable: unavailable,
+            max_surge,
+            max_unavailable,
         }
     }
 }
 
 /// Lists the externally scaled leaves in spec order.
 pub fn external_leaves(spec: &DisaggregatedSetSpec) -> Vec<LeafKey> {
-    let leaves = spec.roles.iter().flat_map(leaves);
-    let external = leaves.filter(|(_, source)| *source == Source::Scaler);
-    external.map(|(key, _)| key).collect()
+    spec.roles
+        .iter()
+        .flat_map(leaves)
+        .filter(|(_, source)| *source == ReplicaSource::Scaler)
+        .map(|(key, _)| key)
+        .collect()
 }
 
 /// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a leaf's scaler.
@@ -161,19 +166,19 @@ pub fn desired_roles(
     spec: &DisaggregatedSetSpec,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
 ) -> Vec<DesiredRole> {
-    let resolve_leaf = |(key, source): (LeafKey, Source)| {
+    let resolve_leaf = |(key, source): (LeafKey, ReplicaSource)| {
         let replicas = match source {
-            Source::Spec(replicas) => Some(replicas),
-            Source::Scaler => scaler(&key),
+            ReplicaSource::Spec(replicas) => Some(replicas),
+            ReplicaSource::Scaler => scaler(&key),
         };
         DesiredLeaf {
             key,
             replicas: replicas.and_then(|replicas| u64::try_from(replicas).ok()),
-            is_external: source == Source::Scaler,
+            is_external: source == ReplicaSource::Scaler,
         }
     };
     let resolve_role = |role: &Role| {
-        let leaves: Vec<DesiredLeaf> = leaves(role).map(resolve_leaf).collect();
+        let leaves: Vec<DesiredLeaf> = leaves(role).into_iter().map(resolve_leaf).collect();
         let sum: Option<u64> = leaves.iter().map(|leaf| leaf.replicas).sum();
         DesiredRole {
             role: role.name.as_str().into(),
@@ -186,14 +191,16 @@ pub fn desired_roles(
 
 /// Returns the names of the unresolved roles.
 pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
-    let unresolved = desired.iter().filter(|role| role.replicas.is_none());
-    unresolved.map(|role| role.role.clone()).collect()
+    desired
+        .iter()
+        .filter(|role| role.replicas.is_none())
+        .map(|role| role.role.clone())
+        .collect()
 }
 
 /// Adds the rollout limits to each role. Returns `None` if any role is unresolved.
 pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
-    let roles = spec.roles.iter().zip(desired);
-    let roles = roles.map(|(role, desired)| {
+    let target = |(role, desired): (&Role, &DesiredRole)| {
         let leaves = desired.leaves.iter().enumerate().map(|(index, leaf)| {
             let replicas = leaf.replicas?;
             Some(LeafTarget {
@@ -212,18 +219,18 @@ pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<V
             replicas: desired.replicas?,
             leaves: leaves.collect::<Option<_>>()?,
         })
-    });
-    roles.collect()
+    };
+    spec.roles.iter().zip(desired).map(target).collect()
 }
 
 /// The source of a leaf's replica count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
+enum ReplicaSource {
     Spec(i32),
     Scaler,
 }
 
-impl Source {
+impl ReplicaSource {
     fn new(mode: ScalingMode, replicas: i32) -> Self {
         match mode {
             ScalingMode::Static => Self::Spec(replicas),
@@ -232,17 +239,17 @@ impl Source {
     }
 }
 
-fn leaves(role: &Role) -> impl Iterator<Item = (LeafKey, Source)> {
-    let whole = (!role.has_sub_roles()).then(|| {
+fn leaves(role: &Role) -> Vec<(LeafKey, ReplicaSource)> {
+    if !role.has_sub_roles() {
         let replicas = role.spec.as_ref().map_or(1, LeaderWorkerSetSpec::replicas);
-        let source = Source::new(role.scaling_mode(), replicas);
-        (LeafKey::new(&role.name, None), source)
-    });
-    let sub_roles = role.sub_roles().iter().map(move |sub_role| {
-        let source = Source::new(sub_role.scaling_mode(), sub_role.replicas());
+        let source = ReplicaSource::new(role.scaling_mode(), replicas);
+        return vec![(LeafKey::new(&role.name, None), source)];
+    }
+    let leaf = |sub_role: &SubRole| {
+        let source = ReplicaSource::new(sub_role.scaling_mode(), sub_role.replicas());
         (LeafKey::new(&role.name, Some(&sub_role.name)), source)
-    });
-    whole.into_iter().chain(sub_roles)
+    };
+    role.sub_roles().iter().map(leaf).collect()
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@ use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
+use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::slice::{
-    self, Readiness, Slice, SliceAction, SliceError, SlicePlan,
+    self, ChildSummary, Slice, SliceAction, SliceError, SlicePlan, SliceVerdict,
 };
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
-use crate::controllers::disaggregatedset::sub_roles::{CountsError, SubRoleState};
+use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
 use crate::controllers::disaggregatedset::timing::{is_slice_soaking, is_soaking};
 use crate::model::Lws;
@@ -66,13 +67,13 @@ impl<'a> SliceDecision<'a> {
     }
 
     pub fn is_in_progress(&self) -> bool {
-        self.plan.needs_requeue || self.is_deferred
+        self.plan.verdict.needs_requeue() || self.is_deferred
     }
 
     /// Returns whether the slice counts for the alert about blocked rollouts, which a long
     /// `minReadySeconds` must not fire.
     pub fn is_blocked(&self) -> bool {
-        self.plan.is_blocked() && !self.awaits_min_ready
+        self.plan.verdict == SliceVerdict::Blocked && !self.awaits_min_ready
     }
 
     /// Explains why the existing children cannot be planned.
@@ -109,7 +110,7 @@ pub(super) fn decide<'a>(
         });
         // One reconcile creates a limited number of children. Defer whole slices, because a slice
         // can serve only with all its roles.
-        let is_deferred = batch.is_full() && plan.creates_children();
+        let is_deferred = batch.is_full() && plan.verdict.creates_children();
         let creations = if is_deferred {
             BTreeMap::new()
         } else {
@@ -119,7 +120,8 @@ pub(super) fn decide<'a>(
             index,
             creations,
             is_deferred,
-            awaits_min_ready: plan.is_blocked() && is_slice_soaking(snapshot, index, now),
+            awaits_min_ready: plan.verdict == SliceVerdict::Blocked
+                && is_slice_soaking(snapshot, index, now),
             plan,
         };
         for child in decision.new_children() {
@@ -173,11 +175,13 @@ fn creations<'a>(
 }
 
 /// Converts a child and the observed state of its pods into the input of slice planning.
-fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> slice::Child {
+fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> ChildSummary {
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
     let known = observation.filter(|observed| !observed.is_stale);
-    let ready = known.map(|observed| Readiness {
+    let counts = known.map(|observed| ReplicaCounts {
+        initial: child.full_size().into(),
+        replicas: child.replicas().into(),
         ready: observed.ready().into(),
         committed: observed
             .committed_where(|group| !is_soaking(snapshot, child, group, now))
@@ -186,13 +190,14 @@ fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> slice::Child
         unready_tail: observed
             .unready_tail(child.lws.spec.group_identity())
             .into(),
-        is_unscheduled: observed.is_unscheduled(),
     });
-    slice::Child {
+    ChildSummary {
+        counts,
+        is_unscheduled: known.is_some_and(Observation::is_unscheduled),
         has_unschedulable_pod: unschedulable_since
             .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
         sub_role_state: sub_role_state(snapshot, child, now),
-        ..child.summary(ready)
+        ..ChildSummary::new(child)
     }
 }
 
@@ -201,7 +206,7 @@ fn sub_role_state(
     snapshot: &Snapshot,
     child: &Child,
     now: Timestamp,
-) -> Option<Result<SubRoleState, CountsError>> {
+) -> Option<Result<SubRoleState, SubRoleCountsError>> {
     if !snapshot.has_sub_roles(child) && !child.has_sub_role_state() {
         return None;
     }

@@ -20,6 +20,7 @@ use super::{PlanBuilder, StaleSpecRisk, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
+use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::model::{Kind, state};
 use crate::plan::events::Event;
@@ -42,7 +43,7 @@ impl<'a> PlanBuilder<'a> {
             self.report_slice(&decision, templates);
             let mut slice = SliceWrites {
                 batch: decision.index + 1,
-                on_error: decision.plan.on_error,
+                on_error: decision.plan.verdict.on_error(),
                 targets,
                 by_name: self
                     .snapshot
@@ -170,6 +171,35 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
+    /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
+    fn add_sub_role_writes(
+        &self,
+        child: &'a Child,
+        step: &SyncStep,
+        emits_event: bool,
+        slice: &mut SliceWrites<'a, '_>,
+    ) {
+        if let Some(observation) = self.snapshot.observation(child) {
+            for patch in sub_roles::writes::pod_patches(child, observation, step) {
+                slice.push(patch);
+            }
+        }
+        let Some(write) = &step.write else { return };
+        let counts = MetadataPatch::Annotations(sub_roles::writes::annotations(child, write));
+        slice
+            .patches
+            .merge(child, &counts.body(), Reason::ChildDiffers);
+        let from = child.replicas().into();
+        if write.replicas != from {
+            let scale = Scale {
+                from,
+                to: write.replicas,
+                emits_event,
+            };
+            self.scale(child, scale, slice);
+        }
+    }
+
     fn create_child(&self, child: NewChild<'_>) -> Step {
         let (ds, name) = (self.ds(), &child.name);
         let foreign = events::foreign_child(ds, name);
@@ -179,7 +209,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
-    pub(super) fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
+    fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
         let reason = patch_reason(Some(scale));
         let scaled = LeaderWorkerSetSpec {
             replicas: Some(int32(saturating_u32(scale.to))),
@@ -236,13 +266,13 @@ impl<'a> PlanBuilder<'a> {
 }
 
 /// The writes of one slice.
-pub(super) struct SliceWrites<'a, 'b> {
+struct SliceWrites<'a, 'b> {
     batch: u32,
     on_error: OnError,
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a Child>,
     creations: BTreeMap<Arc<str>, Creation<'a>>,
-    pub patches: Patches<'a>,
+    patches: Patches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
     others: Vec<Step>,
     /// Whether a child is deleted or a pod is patched.
@@ -251,7 +281,7 @@ pub(super) struct SliceWrites<'a, 'b> {
 
 impl SliceWrites<'_, '_> {
     /// Adds the deletion of a child or the patch of a pod.
-    pub fn push(&mut self, step: Step) {
+    fn push(&mut self, step: Step) {
         self.is_destructive = true;
         self.others
             .push(step.in_batch(self.batch).on_error(self.on_error));

@@ -1,137 +1,137 @@
-//! Derives the per-role sums, floors and ceilings that apply while one old revision drains.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *baseline* and related terms.
+//! Derives each role's floor, ceiling and sums over the revisions, for one choice of the
+//! [active](super::ReplicaStep) revision.
+
+use std::iter::zip;
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use super::rename::Rename;
-use super::{Groups, OldRole, Role, Rollout};
+use super::rename::{self, Rename, RenamePart};
+use super::state::{ReplicaCounts, RoleState, SliceRollout};
 
-/// A revision with an entry for every role.
+/// The bounds of all roles.
 #[derive(Clone, Debug)]
-pub(crate) struct Revision {
-    /// Full sizes, before any drain. The revision requires the roles whose size is above 0.
-    pub baselines: Vec<u64>,
-    /// Current groups.
-    pub groups: Vec<Groups>,
+pub(super) struct Bounds {
+    /// One row per role, indexed like [`SliceRollout::roles`].
+    pub rows: Vec<RoleBounds>,
+    /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
+    pub allows_outage: bool,
+    /// The progress of a rename; `None` if there is none, or if it is finished.
+    pub rename: Option<Rename>,
 }
 
-impl Revision {
-    fn old(old_roles: &[OldRole], roles: usize) -> Self {
-        let old_roles = (0..roles).map(|role| old_roles.get(role).copied().unwrap_or_default());
-        let (baselines, groups) = old_roles
-            .map(|old_role| (old_role.baseline(), old_role.groups))
-            .unzip();
-        Self { baselines, groups }
-    }
+/// The limits of one role, and its groups in all revisions.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RoleBounds {
+    pub role: RoleState,
+    pub rename_part: RenamePart,
 
-    fn has_replicas(&self) -> bool {
-        self.groups.iter().any(|groups| groups.replicas > 0)
-    }
+    /// The *floor*: groups that must stay available over all revisions. It is normally
+    /// `desired - maxUnavailable`.
+    pub floor: u64,
+    /// The *ceiling*: the most replicas over all revisions. It is normally `desired + maxSurge`.
+    pub ceiling: u64,
+    /// Replicas above the ceiling that may drain regardless of the other roles' progress.
+    pub excess: u64,
 
-    /// Returns `count` for each role, or zeros if it is 0 for a required role: such a revision
-    /// cannot serve.
-    pub fn serving(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
-        let required = self.groups.iter().zip(&self.baselines);
-        let mut required = required.filter(|(_, size)| **size > 0).peekable();
-        let serves = required.peek().is_some() && required.all(|(groups, _)| count(groups) > 0);
-        self.groups
-            .iter()
-            .map(move |groups| u64::from(serves) * count(groups))
-    }
+    /// Groups of the active revision.
+    pub active: ReplicaCounts,
+    /// Full size in the active revision.
+    pub baseline: u64,
+    /// Committed serving groups of the active revision.
+    pub active_serving: u64,
+    /// Committed groups of the parked revisions, whether or not they serve.
+    pub parked_committed: u64,
+    /// Committed serving groups of the parked revisions.
+    pub parked_serving: u64,
+    /// Groups of the target.
+    pub target: ReplicaCounts,
+    /// Committed serving groups of the target.
+    pub target_serving: u64,
 
-    /// Checks whether the target both drops a role of this revision and adds another one.
-    pub fn is_renamed(&self, roles: &[Role]) -> bool {
-        let sizes = || roles.iter().zip(&self.baselines);
-        self.has_replicas()
-            && sizes().any(|(role, size)| *size > 0 && role.desired == 0)
-            && sizes().any(|(role, size)| *size == 0 && role.desired > 0)
-    }
+    /// Replicas of all old revisions.
+    pub old_replicas: u64,
+    /// Largest baseline among the old revisions that have replicas.
+    pub old_size: u64,
+    /// Ready groups of all revisions, whether or not they serve or are committed.
+    pub total_ready: u64,
+    /// Serving groups of all revisions, whether or not they are committed.
+    pub total_serving: u64,
 }
 
-impl Rollout {
-    pub(crate) fn old_revisions(&self) -> Vec<Revision> {
-        let old = self.old.iter();
-        old.map(|old_roles| Revision::old(old_roles, self.roles.len()))
-            .collect()
-    }
+impl Bounds {
+    /// Computes the bounds for draining the old revision at index `active`, if any.
+    pub fn new(rollout: &SliceRollout, active: Option<usize>) -> Self {
+        let parts = rename::parts(rollout);
+        let rename = Rename::detect(rollout, &parts);
+        let mut rows = target_rows(rollout, &parts);
+        for (index, revision) in rollout.old.iter().enumerate() {
+            add_old_revision(&mut rows, rollout, revision, Some(index) == active);
+        }
+        set_ceilings(&mut rows, rollout.policy);
 
-    pub(crate) fn target_revision(&self) -> Revision {
-        Revision {
-            baselines: self.roles.iter().map(|role| role.desired).collect(),
-            groups: self.roles.iter().map(|role| role.target).collect(),
+        let drains_replaced_roles = active
+            .and_then(|index| rollout.old.get(index))
+            .is_some_and(|revision| rename::is_renamed(rollout, revision));
+        for row in &mut rows {
+            row.floor = match (rename, row.rename_part) {
+                // Its desired size is 0, but it serves until the successors take over.
+                (Some(rename), RenamePart::Replaced(replaced)) if drains_replaced_roles => {
+                    rename.floor(replaced)
+                }
+                // Based on the desired size, so that old groups keep serving during a scale-up.
+                _ => row.role.desired.saturating_sub(row.role.max_unavailable),
+            };
+        }
+        Self {
+            allows_outage: allows_outage(&rows),
+            rows,
+            rename,
         }
     }
 
-    /// Checks whether unready old groups are more likely to serve again than their replacements.
-    fn keeps_unready(&self) -> bool {
-        let roles = || self.roles.iter();
-        let is_pending = roles().any(|role| role.target.committed < role.target.replicas);
-        let lacks_capacity = roles().any(|role| role.is_unschedulable);
-        let target = self.target_revision();
-        let serves = target
-            .serving(|groups| groups.committed)
-            .any(|count| count > 0);
-        // A target that has worked may need the capacity that the unready groups hold.
-        let is_starved = lacks_capacity && (serves || self.is_rollback);
-        let is_old_down = (self.old.iter().flatten()).all(|role| role.groups.ready == 0);
-        let has_available = roles().any(|role| role.target.committed > 0);
-        let is_restored = self.is_rollback && (serves || is_old_down && has_available);
-        is_pending && !is_starved && !is_restored
+    /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
+    /// that the availability rules of a drain apply to it.
+    pub fn for_target(rollout: &SliceRollout) -> Self {
+        let mut bounds = Self::new(rollout, None);
+        let replaced: Vec<_> = (bounds.rows.iter())
+            .filter_map(|row| Some((row.rename_part.replaced()?, row.parked_serving)))
+            .collect();
+        for row in &mut bounds.rows {
+            row.baseline = row.role.desired;
+            row.active = std::mem::take(&mut row.target);
+            row.active_serving = std::mem::take(&mut row.target_serving);
+            if row.rename_part.is_successor() {
+                let exchanged = rename::successor_floor(row.role, &replaced);
+                row.floor = row.floor.max(exchanged);
+            }
+        }
+        bounds
+    }
+
+    /// Returns the current replicas of the active revision.
+    pub fn active_replicas(&self) -> Vec<u64> {
+        self.rows.iter().map(|row| row.active.replicas).collect()
+    }
+
+    /// Returns the current replicas of the target.
+    pub fn target_replicas(&self) -> Vec<u64> {
+        self.rows.iter().map(|row| row.target.replicas).collect()
     }
 }
 
-/// The part that a revision plays in a step.
-enum Position {
-    Active,
-    Parked,
-    Target,
-}
-
-/// The counts and limits of one role. The *active* revision is the one to drain; the other old ones
-/// are *parked*.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RoleBounds {
-    /// Desired size, `maxSurge` and `maxUnavailable`.
-    pub role: Role,
-    /// Full size in the active revision.
-    pub baseline: u64,
-    /// Groups of the active revision.
-    pub active: Groups,
-    /// Groups of the target.
-    pub target: Groups,
-    /// Replicas of all old revisions.
-    pub old_replicas: u64,
-    /// Committed serving groups of the active revision.
-    pub active_serving: u64,
-    /// Committed serving groups of the parked revisions.
-    pub parked_serving: u64,
-    /// Committed serving groups of the target.
-    pub target_serving: u64,
-    /// Serving groups of all revisions, including those that are terminating.
-    pub total_serving: u64,
-    /// Committed groups outside the active revision, whether or not their revision serves.
-    pub committed_elsewhere: u64,
-    /// Ready groups of all revisions, whether or not their revision serves.
-    pub total_ready: u64,
-    /// Largest baseline among the old revisions that have replicas.
-    pub old_size: u64,
-    /// Baseline of a role that a rename removes; 0 for other roles.
-    pub replaced_size: u64,
-    /// Replicas that a rename has yet to drain.
-    pub replaced_replicas: u64,
-    /// The role is added by a rename, to take over from a removed role.
-    pub is_successor: bool,
-    /// The size that `maxSurge` is added to.
-    pub surge_base: u64,
-    /// Groups that must stay available.
-    pub floor: u64,
-}
-
 impl RoleBounds {
-    /// Returns the serving groups outside the active revision.
+    /// Returns the committed serving groups outside the active revision.
     pub fn serving_elsewhere(&self) -> u64 {
         self.parked_serving + self.target_serving
+    }
+
+    /// Returns the committed groups outside the active revision, whether or not they serve.
+    pub fn committed_elsewhere(&self) -> u64 {
+        if self.role.desired == 0 {
+            // The target is about to lose its groups of this role.
+            return self.parked_committed;
+        }
+        self.parked_committed + self.target.committed
     }
 
     /// Returns the replicas of all revisions.
@@ -139,154 +139,138 @@ impl RoleBounds {
         self.old_replicas + self.target.replicas
     }
 
-    /// Returns the most replicas that `maxSurge` allows over all revisions.
-    pub fn ceiling(&self) -> u64 {
-        self.surge_base + self.role.max_surge
+    /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.
+    pub fn is_surge_stuck(&self) -> bool {
+        self.role.is_unschedulable && self.total_replicas() > self.ceiling
     }
 }
 
-/// The bounds of all roles, for one choice of the active revision.
-#[derive(Clone, Debug)]
-pub(crate) struct Bounds {
-    /// One row per role, indexed like `Rollout::roles`.
-    pub rows: Vec<RoleBounds>,
-    /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
-    pub allows_outage: bool,
-    /// The active revision keeps the unready groups that a floor depends on, because they may
-    /// recover, whereas some groups of the target may never become available.
-    pub keeps_unready: bool,
-    /// Replicas above a role's ceiling may drain ahead of the other roles.
-    drains_excess_first: bool,
-    /// Set while new roles replace removed ones.
-    pub rename: Option<Rename>,
+/// Checks whether the user accepts that the active revision stops serving.
+///
+/// Without surge, a role with one group can only be replaced by stopping that group, and the
+/// revision with it. A `maxUnavailable` that covers the whole role permits this.
+fn allows_outage(rows: &[RoleBounds]) -> bool {
+    rows.iter()
+        .any(|row| row.baseline > 0 && row.role.allows_outage())
 }
 
-impl Bounds {
-    /// Computes the bounds for draining the old revision at index `active`, if any.
-    pub fn new(rollout: &Rollout, active: Option<usize>) -> Self {
-        let mut parked = rollout.old_revisions();
-        let active = active.filter(|index| *index < parked.len()).map_or_else(
-            || Revision::old(&[], rollout.roles.len()),
-            |index| parked.remove(index),
-        );
-        let mut bounds = Self::sum(rollout, &active, &parked, &rollout.target_revision());
-        // Without surge, a role with one group can only be replaced by stopping that group, and the
-        // revision with it. A maxUnavailable that covers the whole role permits this.
-        bounds.allows_outage = bounds
-            .rows
-            .iter()
-            .any(|row| row.baseline > 0 && row.role.allows_outage());
-        bounds.keeps_unready = rollout.keeps_unready();
-        bounds.set_ceilings(rollout.policy);
-        let old = parked.iter().chain([&active]);
-        let renamed = old.filter(|revision| revision.is_renamed(&rollout.roles));
-        bounds.rename = Rename::detect(&mut bounds.rows, renamed);
-        if let Some(rename) = bounds.rename.filter(|_| active.is_renamed(&rollout.roles)) {
-            for row in bounds.rows.iter_mut().filter(|row| row.replaced_size > 0) {
-                row.floor = rename.floor(row);
-            }
+/// Builds one row per role with the groups of the target.
+fn target_rows(rollout: &SliceRollout, parts: &[RenamePart]) -> Vec<RoleBounds> {
+    let serving = zip(
+        rollout.target_serving_of(|counts| counts.ready),
+        rollout.target_serving(),
+    );
+    let mut rows = Vec::new();
+    for ((role, part), (serving, committed_serving)) in zip(zip(&rollout.roles, parts), serving) {
+        let mut row = RoleBounds {
+            role: *role,
+            rename_part: *part,
+            target: role.target,
+            ..RoleBounds::default()
+        };
+        if role.desired > 0 {
+            row.target_serving = committed_serving;
+            row.total_serving = serving;
+            row.total_ready = role.target.ready;
         }
-        bounds
+        rows.push(row);
     }
+    rows
+}
 
-    /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
-    /// that the availability rules of a drain apply to it.
-    pub fn for_target(rollout: &Rollout) -> Self {
-        let nothing = Revision::old(&[], rollout.roles.len());
-        let parked = rollout.old_revisions();
-        let mut bounds = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
-        // Only `Self::new` identifies the successors of a rename.
-        let regular = Self::new(rollout, None).rows;
-        for (row, successor) in bounds.rows.iter_mut().zip(&regular) {
-            if successor.is_successor {
-                row.floor = row.floor.max(Rename::successor_floor(successor, &regular));
-            }
+/// Adds the groups of one old revision to the sums.
+fn add_old_revision(
+    rows: &mut [RoleBounds],
+    rollout: &SliceRollout,
+    revision: &[ReplicaCounts],
+    is_active: bool,
+) {
+    let has_replicas = revision.iter().any(|counts| counts.replicas > 0);
+    let is_renamed = rename::is_renamed(rollout, revision);
+    let serving = zip(
+        ReplicaCounts::serving(revision, |counts| counts.ready),
+        ReplicaCounts::serving(revision, |counts| counts.committed),
+    );
+    for ((row, counts), (serving, committed_serving)) in zip(zip(rows, revision), serving) {
+        if is_active {
+            row.active = *counts;
+            row.baseline = counts.baseline();
+            row.active_serving = committed_serving;
         }
-        bounds
-    }
-
-    /// Returns how many groups of a role may drain regardless of the other roles' progress.
-    pub fn excess(&self, row: &RoleBounds) -> u64 {
-        if self.drains_excess_first && row.role.desired > 0 {
-            row.total_replicas().saturating_sub(row.ceiling())
-        } else {
-            0
+        if has_replicas {
+            row.old_replicas += counts.replicas;
+            row.old_size = row.old_size.max(counts.baseline());
         }
-    }
-
-    /// Adds up the groups of each role over the revisions.
-    fn sum(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
-        let ready = |groups: &Groups| groups.ready;
-        let committed = |groups: &Groups| groups.committed;
-        let groups = active.groups.iter().zip(&target.groups);
-        let rows = rollout
-            .roles
-            .iter()
-            .zip(groups)
-            .map(|(role, (active, target))| RoleBounds {
-                role: *role,
-                active: *active,
-                target: *target,
-                // Based on the desired size, so that old groups keep serving during a scale-up.
-                floor: role.desired.saturating_sub(role.max_unavailable),
-                ..RoleBounds::default()
-            });
-        let mut rows: Vec<RoleBounds> = rows.collect();
-        let sizes = active.baselines.iter().zip(active.serving(committed));
-        for (row, (baseline, serving)) in rows.iter_mut().zip(sizes) {
-            row.baseline = *baseline;
-            row.active_serving = serving;
+        // The availability of a removed role matters only where a successor replaces it.
+        if row.role.desired == 0 && !is_renamed {
+            continue;
         }
-        let old = parked.iter().chain([active]);
-        for revision in old.filter(|old| old.has_replicas()) {
-            let sizes = revision.groups.iter().zip(&revision.baselines);
-            for (row, (groups, size)) in rows.iter_mut().zip(sizes) {
-                row.old_replicas += groups.replicas;
-                row.old_size = row.old_size.max(*size);
-            }
-        }
-        let parked = parked.iter().map(|revision| (revision, Position::Parked));
-        let others = [(active, Position::Active), (target, Position::Target)];
-        for (revision, position) in parked.chain(others) {
-            let is_renamed = revision.is_renamed(&rollout.roles);
-            let serving = revision.serving(ready).zip(revision.serving(committed));
-            let counts = revision.groups.iter().zip(serving);
-            for (row, (groups, (serving, committed_serving))) in rows.iter_mut().zip(counts) {
-                // A removed role counts only in revisions in which a successor replaces it.
-                if row.role.desired == 0 && !is_renamed {
-                    continue;
-                }
-                row.total_serving += serving;
-                row.total_ready += groups.ready;
-                match position {
-                    Position::Active => continue,
-                    Position::Parked => row.parked_serving += committed_serving,
-                    Position::Target => row.target_serving += committed_serving,
-                }
-                row.committed_elsewhere += groups.committed;
-            }
-        }
-        Self {
-            rows,
-            allows_outage: false,
-            keeps_unready: false,
-            drains_excess_first: false,
-            rename: None,
+        row.total_ready += counts.ready;
+        row.total_serving += serving;
+        if !is_active {
+            row.parked_committed += counts.committed;
+            row.parked_serving += committed_serving;
         }
     }
+}
 
-    fn set_ceilings(&mut self, policy: ScaleDownPolicy) {
-        let is_immediate = policy == ScaleDownPolicy::Immediate;
-        let grows = self.rows.iter().any(|row| row.role.desired > row.old_size);
-        self.drains_excess_first = is_immediate || grows;
-        for row in &mut self.rows {
+/// Sets the ceilings, and the excess above them.
+///
+/// A role that shrinks from 8 to 4 groups already holds the capacity for 8, so its ceiling is
+/// `8 + maxSurge`. It is `4 + maxSurge` only if that capacity is wanted back during the rollout.
+fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
+    let is_immediate = policy == ScaleDownPolicy::Immediate;
+    let some_role_grows = rows.iter().any(|row| row.role.desired > row.old_size);
+    for row in rows {
+        let size = if is_immediate {
+            row.role.desired
+        } else if some_role_grows && row.role.max_surge == 0 {
             // Without surge the cluster may be full, and then the role that grows needs the
             // capacity of the role that shrinks.
-            row.surge_base = if is_immediate || (grows && row.role.max_surge == 0) {
-                row.role.desired
-            } else {
-                row.baseline.max(row.role.desired)
-            };
+            row.role.desired
+        } else {
+            row.baseline.max(row.role.desired)
+        };
+        row.ceiling = size + row.role.max_surge;
+        if (is_immediate || some_role_grows) && row.role.desired > 0 {
+            row.excess = row.total_replicas().saturating_sub(row.ceiling);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::slice::{SliceModel, ready};
+
+    #[test]
+    fn groups_of_roles_that_nothing_requires_do_not_count_as_serving() {
+        let drained = ReplicaCounts {
+            ready: 1,
+            ..ReplicaCounts::default()
+        };
+        assert_eq!(
+            ReplicaCounts::serving(&[drained], |counts| counts.ready),
+            [0]
+        );
+        let removed = SliceModel::desired([0, 2])
+            .surge_only(1)
+            .old(ready([2, 2]).baseline([2, 2]));
+        let rows = Bounds::new(&removed.rollout(), Some(0)).rows;
+        assert_eq!(
+            Vec::from_iter(rows.iter().map(|row| row.total_serving)),
+            [0, 2]
+        );
+    }
+
+    #[test]
+    fn ceiling_of_a_shrinking_role_is_based_on_its_old_size_unless_the_capacity_is_needed() {
+        let ceiling = |slice: SliceModel| Bounds::new(&slice.rollout(), Some(0)).rows[0].ceiling;
+        let shrinks = SliceModel::desired([4, 4]).old(ready([8, 4]).baseline([8, 4]));
+        let other_grows = SliceModel::desired([4, 6]).old(ready([8, 4]).baseline([8, 4]));
+        assert_eq!(ceiling(shrinks.clone()), 8);
+        assert_eq!(ceiling(shrinks.immediate()), 4);
+        assert_eq!(ceiling(other_grows.clone()), 4);
+        assert_eq!(ceiling(other_grows.max_surge(1)), 9);
     }
 }

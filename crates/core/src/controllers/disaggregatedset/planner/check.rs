@@ -1,11 +1,14 @@
 //! Validates a step before it is applied.
 //!
 //! The checks inspect the resulting counts, so a bug in choosing a step causes a reconcile error
-//! instead of an outage. The terms are defined in the parent module.
+//! instead of an outage.
+
+use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
+use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::window::Window;
-use super::{Rollout, Step, StepKind, drain, scale_down, scale_up, step};
+use super::{drain, scale_down, scale_up, step};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,89 +36,165 @@ pub enum Violation {
     WrongKind,
 }
 
-/// Validates `step` against the state that it was planned from.
-///
-/// # Errors
-/// Returns the first invariant that the step breaks.
-pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
-    check_as(Origin::Planner, rollout, step)
+/// Validates `step` against the state that it was planned from, and returns the first invariant
+/// that it breaks.
+pub(super) fn check(rollout: &SliceRollout, step: &ReplicaStep) -> Result<(), Violation> {
+    StepChecker::new(rollout, step, Strictness::Full).check()
 }
 
-/// Validates `step`, lets `adjust` replace or postpone it, and validates the result, which is the
-/// step to apply.
-///
-/// # Errors
-/// Returns the first invariant that either step breaks.
-pub fn finalize(
-    rollout: &Rollout,
-    step: Step,
-    adjust: impl FnOnce(Step) -> Option<Step>,
-) -> Result<Option<Step>, Violation> {
-    check(rollout, &step)?;
-    let Some(adjusted) = adjust(step) else {
-        return Ok(None);
-    };
-    check_as(Origin::Adjusted, rollout, &adjusted)?;
-    Ok(Some(adjusted))
+/// Validates a step that protects sub-roles from each other.
+pub(super) fn check_with_sub_roles(
+    rollout: &SliceRollout,
+    step: &ReplicaStep,
+) -> Result<(), Violation> {
+    StepChecker::new(rollout, step, Strictness::UserLimits).check()
 }
 
-/// The source of a step. The limits that users set apply to both.
+/// The rules that apply to a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    Planner,
-    /// The step accounts for sub-roles that share a child, which the planner takes for independent.
-    /// Holding one back lets the others leave the window, and draining one can free the capacity
-    /// that another needs. Rejecting either would stall the rollout.
-    Adjusted,
+enum Strictness {
+    Full,
+    /// The limits that users set, but not the window or the purpose of a fallback. Holding one
+    /// sub-role back lets the others leave the window, and draining one can free the capacity that
+    /// another needs. Rejecting either would stall the rollout.
+    UserLimits,
 }
 
-fn check_as(origin: Origin, rollout: &Rollout, step: &Step) -> Result<(), Violation> {
-    let mut bounds = Bounds::new(rollout, step.active);
-    if step.kind == StepKind::Fallback {
-        step::lower_floors(&mut bounds);
+struct StepChecker<'a> {
+    rollout: &'a SliceRollout,
+    step: &'a ReplicaStep,
+    strictness: Strictness,
+    bounds: Bounds,
+}
+
+impl<'a> StepChecker<'a> {
+    fn new(rollout: &'a SliceRollout, step: &'a ReplicaStep, strictness: Strictness) -> Self {
+        let mut bounds = Bounds::new(rollout, step.active);
+        if step.kind == StepKind::Fallback {
+            bounds = step::fallback_bounds(bounds);
+        }
+        Self {
+            rollout,
+            step,
+            strictness,
+            bounds,
+        }
     }
-    let roles = bounds.rows.len();
-    let has_old = step.old.len() == roles || step.active.is_none() && step.old.is_empty();
-    if !has_old || step.target.len() != roles {
-        return Err(Violation::Direction);
+
+    fn check(&self) -> Result<(), Violation> {
+        let require = |holds: bool, violation| if holds { Ok(()) } else { Err(violation) };
+        require(self.has_all_counts(), Violation::Direction)?;
+        require(
+            self.drains() || self.grows() || self.shrinks(),
+            Violation::Empty,
+        )?;
+        require(self.keeps_direction(), Violation::Direction)?;
+        require(self.keeps_ceiling(), Violation::Ceiling)?;
+        if self.strictness == Strictness::Full {
+            require(self.grows_within_window(), Violation::Window)?;
+            require(self.drains_within_window(), Violation::Window)?;
+        }
+        require(self.keeps_complete(), Violation::Completeness)?;
+        require(self.keeps_available(), Violation::Availability)?;
+        require(self.matches_kind(), Violation::WrongKind)
     }
-    let checker = Checker {
-        origin,
-        rollout,
-        step,
-        bounds: &bounds,
-    };
-    let rules = [
-        (Violation::Empty, checker.changes()),
-        (Violation::Direction, checker.keeps_direction()),
-        (Violation::Ceiling, checker.keeps_ceiling()),
-        (Violation::Window, checker.keeps_window()),
-        (Violation::Completeness, checker.keeps_complete()),
-        (Violation::Availability, checker.keeps_available()),
-        (Violation::WrongKind, checker.matches_kind()),
-    ];
-    let broken = rules.into_iter().find(|(_, holds)| !holds);
-    broken.map_or(Ok(()), |(violation, _)| Err(violation))
-}
 
-struct Checker<'a> {
-    origin: Origin,
-    rollout: &'a Rollout,
-    step: &'a Step,
-    bounds: &'a Bounds,
-}
+    fn has_all_counts(&self) -> bool {
+        let (step, roles) = (self.step, self.bounds.rows.len());
+        let has_no_old_revision = step.active.is_none() && step.old.is_empty();
+        step.target.len() == roles && (step.old.len() == roles || has_no_old_revision)
+    }
 
-impl Checker<'_> {
+    /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
+    fn keeps_direction(&self) -> bool {
+        if self.old().any(|(row, count)| count > row.active.replicas) {
+            return false;
+        }
+        if self.drains() {
+            // If both shrank, each would rely on the other's ready groups.
+            return !self.shrinks();
+        }
+        self.target().all(|(row, count)| {
+            let lowest = scale_down::scaled_down(self.rollout.policy, row)
+                .min(scale_down::trimmed(&self.bounds, row));
+            count >= lowest
+        })
+    }
+
+    fn keeps_ceiling(&self) -> bool {
+        let extra = u64::from(self.step.kind == StepKind::Bootstrap);
+        self.target().all(|(row, count)| {
+            let highest = row.ceiling.max(row.total_replicas()) + extra;
+            count <= row.target.replicas || row.old_replicas + count <= highest
+        })
+    }
+
+    fn grows_within_window(&self) -> bool {
+        if self.step.kind == StepKind::GrowOnly {
+            return true;
+        }
+        let needed = |row: &RoleBounds| scale_up::needed_replicas(&self.bounds, row);
+        let window = Window::new(
+            self.target()
+                .map(|(row, count)| (needed(row), count.max(row.target.replicas))),
+        );
+        self.target().all(|(row, count)| {
+            count <= row.target.replicas
+                || window.is_some_and(|window| count <= window.max_progress(needed(row)))
+        })
+    }
+
+    fn drains_within_window(&self) -> bool {
+        let window = drain::window(&self.bounds, &self.step.old);
+        let released = u64::from(self.step.kind == StepKind::Release);
+        self.old().all(|(row, count)| {
+            count >= drain::lowest_in_window(window, row, row.excess.max(released))
+        })
+    }
+
+    /// Checks that the active revision keeps a group of every required role, or of none.
+    fn keeps_complete(&self) -> bool {
+        let running = || self.old().filter(|(row, _)| row.active.replicas > 0);
+        self.bounds.allows_outage
+            || running().all(|(_, count)| count == 0)
+            || running().all(|(_, count)| count > 0)
+    }
+
+    fn keeps_available(&self) -> bool {
+        if !drain::is_safe(&self.bounds, &self.step.old) {
+            return false;
+        }
+        if !self.shrinks() {
+            return true;
+        }
+        let shrunk: Vec<u64> = self
+            .target()
+            .map(|(row, count)| count.min(row.target.replicas))
+            .collect();
+        drain::is_safe(&Bounds::for_target(self.rollout), &shrunk)
+    }
+
+    fn matches_kind(&self) -> bool {
+        let only_drains = !self.grows() && !self.shrinks();
+        match (self.step.kind, self.strictness) {
+            (StepKind::Ordinary, _) => true,
+            (StepKind::Release, _) | (StepKind::Fallback, Strictness::UserLimits) => only_drains,
+            (StepKind::Fallback, Strictness::Full) => {
+                only_drains && step::frees_capacity(&self.bounds, &self.step.old)
+            }
+            (StepKind::Bootstrap, _) => !self.drains() && !self.shrinks(),
+            (StepKind::GrowOnly, _) => self.bounds.rows.iter().all(|row| row.old_replicas == 0),
+        }
+    }
+
     /// Pairs each role with its next count in the active revision.
     fn old(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
-        self.bounds.rows.iter().zip(self.step.old.iter().copied())
+        zip(&self.bounds.rows, self.step.old.iter().copied())
     }
 
+    /// Pairs each role with its next count in the target.
     fn target(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
-        self.bounds
-            .rows
-            .iter()
-            .zip(self.step.target.iter().copied())
+        zip(&self.bounds.rows, self.step.target.iter().copied())
     }
 
     fn drains(&self) -> bool {
@@ -130,100 +209,5 @@ impl Checker<'_> {
     fn shrinks(&self) -> bool {
         self.target()
             .any(|(row, count)| count < row.target.replicas)
-    }
-
-    fn changes(&self) -> bool {
-        self.drains() || self.grows() || self.shrinks()
-    }
-
-    /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
-    /// They never shrink together, because each would rely on the other's ready groups.
-    fn keeps_direction(&self) -> bool {
-        let keeps = |(row, count): (&RoleBounds, u64)| {
-            let lowest = scale_down::scaled_down(self.rollout.policy, row)
-                .min(scale_down::trimmed(self.bounds, row));
-            count >= row.target.replicas || (!self.drains() && count >= lowest)
-        };
-        self.old().all(|(row, count)| count <= row.active.replicas) && self.target().all(keeps)
-    }
-
-    fn keeps_ceiling(&self) -> bool {
-        let extra = u64::from(self.step.kind == StepKind::Bootstrap);
-        let keeps = |(row, count): (&RoleBounds, u64)| {
-            let highest = row.ceiling().max(row.total_replicas()) + extra;
-            count <= row.target.replicas || row.old_replicas + count <= highest
-        };
-        self.target().all(keeps)
-    }
-
-    fn keeps_window(&self) -> bool {
-        if self.origin == Origin::Adjusted {
-            return true;
-        }
-        let size_and_progress = |(row, count): (&RoleBounds, u64)| {
-            let progress = count.max(row.target.replicas);
-            (scale_up::needed_replicas(self.bounds, row), progress)
-        };
-        let sizes: Vec<(u64, u64)> = self.target().map(size_and_progress).collect();
-        let window = Window::new(sizes.iter().copied());
-        let mut grown = self.target().zip(&sizes);
-        let is_within = self.step.kind == StepKind::GrowOnly
-            || grown.all(|((row, count), (size, _))| {
-                count <= row.target.replicas
-                    || window.is_some_and(|range| count <= range.max_progress(*size))
-            });
-        let drained =
-            |(row, count): (&RoleBounds, u64)| (row.baseline, row.baseline.saturating_sub(count));
-        let window = Window::new(self.old().map(drained));
-        let mut old = self.old();
-        is_within && old.all(|(row, count)| count >= self.lowest_in_window(window, row))
-    }
-
-    /// Returns the lowest count to which the step may drain a role of the active revision.
-    fn lowest_in_window(&self, window: Option<Window>, row: &RoleBounds) -> u64 {
-        let max_progress = window.map_or(0, |window| window.max_progress(row.baseline));
-        let held = row
-            .baseline
-            .saturating_sub(max_progress)
-            .min(row.active.replicas);
-        let ahead = self
-            .bounds
-            .excess(row)
-            .max((self.step.kind == StepKind::Release).into());
-        held.min(row.active.replicas.saturating_sub(ahead))
-    }
-
-    /// Checks that the active revision keeps a group of every required role, or of none.
-    fn keeps_complete(&self) -> bool {
-        let required_roles = || {
-            let required = |row: &RoleBounds| row.baseline > 0 && row.active.replicas > 0;
-            self.old().filter(move |(row, _)| required(row))
-        };
-        self.bounds.allows_outage
-            || required_roles().all(|(_, count)| count == 0)
-            || required_roles().all(|(_, count)| count > 0)
-    }
-
-    fn keeps_available(&self) -> bool {
-        let keeps_old = self.step.old.is_empty() || drain::is_safe(self.bounds, &self.step.old);
-        let shrunk = self
-            .target()
-            .map(|(row, count)| count.min(row.target.replicas));
-        let shrunk: Vec<u64> = shrunk.collect();
-        let as_active = Bounds::for_target(self.rollout);
-        keeps_old && (!self.shrinks() || drain::is_safe(&as_active, &shrunk))
-    }
-
-    fn matches_kind(&self) -> bool {
-        let has_old = self.bounds.rows.iter().any(|row| row.old_replicas > 0);
-        let helps_scheduling =
-            || self.origin == Origin::Adjusted || step::frees_capacity(self.bounds, &self.step.old);
-        match self.step.kind {
-            StepKind::Ordinary => true,
-            StepKind::Release => !self.grows() && !self.shrinks(),
-            StepKind::Bootstrap => !self.drains() && !self.shrinks(),
-            StepKind::Fallback => !self.grows() && !self.shrinks() && helps_scheduling(),
-            StepKind::GrowOnly => !has_old,
-        }
     }
 }

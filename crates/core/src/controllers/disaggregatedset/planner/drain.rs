@@ -1,14 +1,24 @@
 //! Scales down the active revision as far as availability allows.
-//!
-//! The terms are defined in the parent module.
+
+use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
+use super::state::{ReplicaCounts, SliceRollout};
 use super::window::Window;
 
 /// Returns the next replicas of the active revision, never more than it has.
-pub(super) fn next_replicas(bounds: &Bounds) -> Vec<u64> {
+///
+/// It starts from the lowest counts that keep the floors, and each further rule only raises them.
+///
+/// For example, prefill and decode have 8 and 4 groups and `maxUnavailable: 2`, so their floors are
+/// 6 and 2. Once 2 new groups of each serve, 4 and 0 old groups would meet the floors. But prefill
+/// would then be 2/4 drained and decode 4/4, and old prefill groups cannot serve without an old
+/// decode group. The result is 4 and 1.
+pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
-    keep_unready(bounds, &mut counts);
+    if unready_old_groups(rollout) == UnreadyOldGroups::Keep {
+        keep_unready(bounds, &mut counts);
+    }
     keep_within_window(bounds, &mut counts);
     keep_complete(bounds, &mut counts);
     // Keeping a role's last group reduces its progress, which moves the window back.
@@ -18,125 +28,138 @@ pub(super) fn next_replicas(bounds: &Bounds) -> Vec<u64> {
     if is_safe(bounds, &counts) {
         counts
     } else {
-        bounds.rows.iter().map(|row| row.active.replicas).collect()
-    }
-}
-
-/// Checks that a scale-down leaves every role at its floor, or no worse off than it is.
-///
-/// The second case lets a rollout replace a revision that is already broken. The requirement counts
-/// all ready groups, but only committed ones can meet it, so a group that the previous drain is
-/// still removing cannot justify the next drain.
-pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
-    let pairs = || bounds.rows.iter().zip(counts);
-    if pairs().all(|(row, count)| row.active.lost_at(*count) == 0) {
-        return true;
-    }
-    let left = serving_after(bounds, counts);
-    pairs().zip(left).all(|((row, count), left)| {
-        let removed = row.active.lost_at(*count);
-        let committed_left = row.committed_elsewhere + row.active.committed.saturating_sub(removed);
-        // A role that loses no group itself still stops serving if another role loses its last.
-        let keeps_serving = removed == 0 && left > 0
-            || row.serving_elsewhere() + left >= row.total_serving.min(row.floor);
-        // Ready groups are protected even while their revision does not serve: they can take
-        // minutes to start, and serve again as soon as the missing role recovers.
-        let keeps_ready = removed == 0 || committed_left >= row.total_ready.min(row.floor);
-        (bounds.allows_outage || keeps_serving) && keeps_ready
-    })
-}
-
-/// Returns the serving groups of the active revision at `counts`. All are 0 if a required role
-/// loses its last ready group.
-fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
-    let left = |(row, count): (&RoleBounds, &u64)| {
-        let removed = row.active.lost_at(*count);
-        row.active_serving.saturating_sub(removed)
-    };
-    let left: Vec<u64> = bounds.rows.iter().zip(counts).map(left).collect();
-    let mut required = bounds.rows.iter().zip(counts).zip(&left);
-    let is_complete =
-        required.all(|((row, count), left)| row.baseline == 0 || *count > 0 && *left > 0);
-    if is_complete {
-        left
-    } else {
-        vec![0; left.len()]
+        bounds.active_replicas()
     }
 }
 
 /// Returns the lowest count of each role that keeps the serving and ready groups that [`is_safe`]
 /// requires.
 pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
-    let needs = bounds.rows.iter().map(|row| {
-        let kept = if bounds.allows_outage {
-            0
-        } else {
-            row.total_serving.min(row.floor)
-        };
-        kept.saturating_sub(row.serving_elsewhere())
-    });
-    let needs: Vec<u64> = needs.collect();
+    let needed_serving = |row: &RoleBounds| {
+        if bounds.allows_outage {
+            return 0;
+        }
+        required_serving(row).saturating_sub(row.serving_elsewhere())
+    };
     // If any role depends on this revision, every required role must keep a ready group in it.
-    let must_serve = needs.iter().any(|need| *need > 0);
-    let lowest = bounds.rows.iter().zip(needs).map(|(row, need)| {
-        let stays_complete = must_serve && row.baseline > 0;
-        let serving = need.max(u64::from(stays_complete));
-        let needed_ready = row.total_ready.min(row.floor);
-        let needed_ready = needed_ready.saturating_sub(row.committed_elsewhere);
-        let for_serving = min_replicas(row, row.active_serving, serving);
-        for_serving.max(min_replicas(row, row.active.committed, needed_ready))
-    });
-    lowest.collect()
+    let must_serve = bounds.rows.iter().any(|row| needed_serving(row) > 0);
+    let lowest = |row: &RoleBounds| {
+        let serving = if must_serve && row.baseline > 0 {
+            needed_serving(row).max(1)
+        } else {
+            needed_serving(row)
+        };
+        let ready = required_ready(row).saturating_sub(row.committed_elsewhere());
+        u64::max(
+            min_replicas(row.active, row.active_serving, serving),
+            min_replicas(row.active, row.active.committed, ready),
+        )
+    };
+    bounds.rows.iter().map(lowest).collect()
+}
+
+/// Returns the serving groups that a role must keep over all revisions: its floor, or what it has
+/// if that is less. The second case lets a rollout replace a revision that is already broken.
+fn required_serving(row: &RoleBounds) -> u64 {
+    row.floor.min(row.total_serving)
+}
+
+/// Returns the ready groups that a role must keep, even in revisions that do not serve. They can
+/// take minutes to start, and serve again as soon as the missing role recovers.
+fn required_ready(row: &RoleBounds) -> u64 {
+    row.floor.min(row.total_ready)
 }
 
 /// Returns the lowest count that is sure to leave `needed` of the `ready` groups.
-fn min_replicas(row: &RoleBounds, ready: u64, needed: u64) -> u64 {
+///
+/// The StatefulSet or ReplicaSet picks the groups to remove. Beyond the unready tail, assume that
+/// each is ready. To leave 2 ready groups of 3 replicas with 2 ready, the count is therefore 2 if
+/// the unready group has the highest ordinal, and 3 otherwise.
+fn min_replicas(active: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
         return 0;
     }
-    // The StatefulSet or ReplicaSet picks the groups to remove. Beyond the unready ones that it is
-    // known to pick first, assume that each was ready.
-    let removable = row.active.unready_tail + ready.saturating_sub(needed);
-    row.active.replicas.saturating_sub(removable)
+    let removable = active.unready_tail + ready.saturating_sub(needed);
+    active.replicas.saturating_sub(removable)
 }
 
-/// Keeps the replicas that each role needs for its floor, whether or not they are ready.
+/// The treatment of unready old groups that a role would need for its floor if they were ready.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum UnreadyOldGroups {
+    Keep,
+    Drain,
+}
+
+/// Decides whether unready old groups are more likely to serve again than their replacements.
 ///
 /// Draining an unready group costs nothing at that moment, but old revisions never grow again. A
 /// stalled rollout would therefore lose a group for good with every crash, eviction or failed probe.
-fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
-    if !bounds.keeps_unready {
-        return;
+fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
+    let roles = &rollout.roles;
+    if !roles.iter().any(|role| role.is_starting()) {
+        // No new group can still fail to start. This includes the first step of a rollout, so a
+        // fix can replace a broken revision on a full cluster.
+        return UnreadyOldGroups::Drain;
     }
-    let has_groups = |row: &RoleBounds| row.baseline == 0 || row.active.replicas > 0;
-    let must_serve = !bounds.allows_outage && bounds.rows.iter().all(has_groups);
-    for (row, count) in bounds.rows.iter().zip(counts) {
-        let parked = row.old_replicas.saturating_sub(row.active.replicas);
-        let replaced = if must_serve {
+    let target_serves = rollout.target_serving().iter().any(|count| *count > 0);
+    let target_has_worked = target_serves || rollout.is_rollback;
+    if target_has_worked && roles.iter().any(|role| role.is_unschedulable) {
+        // The target is known to work, and needs their capacity.
+        return UnreadyOldGroups::Drain;
+    }
+    if rollout.is_rollback && target_serves {
+        // After a rollback, the old revision is the broken one.
+        return UnreadyOldGroups::Drain;
+    }
+    if rollout.is_rollback
+        && roles.iter().any(|role| role.target.committed > 0)
+        && rollout.old.iter().flatten().all(|old| old.ready == 0)
+    {
+        // The restored revision does not serve yet, but only it has any ready group.
+        return UnreadyOldGroups::Drain;
+    }
+    UnreadyOldGroups::Keep
+}
+
+/// Keeps the replicas that each role needs for its floor, whether or not they are ready.
+fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
+    let is_complete = (bounds.rows.iter()).all(|row| row.baseline == 0 || row.active.replicas > 0);
+    for (row, count) in zip(&bounds.rows, counts) {
+        let replacements = if is_complete && !bounds.allows_outage {
+            // The old groups could serve again, so only groups that serve replace them.
             row.target_serving
         } else {
             row.target.committed
         };
-        let needed = row.floor.saturating_sub(parked + replaced);
+        let parked = row.old_replicas.saturating_sub(row.active.replicas);
+        let needed = row.floor.saturating_sub(parked + replacements);
         *count = (*count).max(needed.min(row.active.replicas));
     }
 }
 
-/// Keeps each role from draining far ahead of the others, except for replicas above its ceiling.
-/// This only raises counts, so it costs no availability.
+/// Keeps each role from draining far ahead of the others, except for its excess.
 fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
-    let drained = |(row, count): (&RoleBounds, &mut u64)| {
-        let removed = row.baseline.saturating_sub(*count);
-        (row.baseline, removed)
-    };
-    let window = Window::new(bounds.rows.iter().zip(counts.iter_mut()).map(drained));
-    for (row, count) in bounds.rows.iter().zip(counts) {
-        let before = *count;
-        let max_progress = window.map_or(0, |window| window.max_progress(row.baseline));
-        let held = before.max(row.baseline.saturating_sub(max_progress));
-        let released = row.active.replicas.saturating_sub(bounds.excess(row));
-        *count = held.min(row.active.replicas).min(before.max(released));
+    let window = window(bounds, counts);
+    for (row, count) in zip(&bounds.rows, counts) {
+        let held = lowest_in_window(window, row, row.excess);
+        *count = (*count).max(held).min(row.active.replicas);
     }
+}
+
+/// Returns the window of a drain to `counts`.
+pub(super) fn window(bounds: &Bounds, counts: &[u64]) -> Option<Window> {
+    let drained = zip(&bounds.rows, counts)
+        .map(|(row, count)| (row.baseline, row.baseline.saturating_sub(*count)));
+    Window::new(drained)
+}
+
+/// Returns the lowest count that `window` allows, if `exempt` groups may be drained in any case.
+pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt: u64) -> u64 {
+    let max_drained = window.map_or(0, |window| window.max_progress(row.baseline));
+    u64::min(
+        row.baseline.saturating_sub(max_drained),
+        row.active.replicas.saturating_sub(exempt),
+    )
 }
 
 /// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
@@ -145,7 +168,73 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
     }
-    for (row, count) in bounds.rows.iter().zip(counts) {
+    for (row, count) in zip(&bounds.rows, counts) {
         *count = (*count).max(row.active.replicas.min(1));
+    }
+}
+
+/// Checks that a scale-down to `counts` leaves every role at its floor, or no worse off than it is.
+///
+/// The requirement counts all ready groups, but only committed ones can meet it, so a group that
+/// the previous drain is still removing cannot justify the next drain.
+pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
+    if zip(&bounds.rows, counts).all(|(row, count)| row.active.lost_at(*count) == 0) {
+        return true;
+    }
+    let serving = serving_after(bounds, counts);
+    zip(zip(&bounds.rows, counts), serving).all(|((row, count), serving)| {
+        let lost = row.active.lost_at(*count);
+        keeps_ready(row, lost) && (bounds.allows_outage || keeps_serving(row, lost, serving))
+    })
+}
+
+/// Checks whether a role has enough ready groups after the active revision has `lost` some.
+fn keeps_ready(row: &RoleBounds, lost: u64) -> bool {
+    let left = row.active.committed.saturating_sub(lost);
+    lost == 0 || row.committed_elsewhere() + left >= required_ready(row)
+}
+
+/// Checks whether a role has enough serving groups once the active revision has only `left`.
+fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
+    // A role that loses no group itself is affected only if its revision stops serving.
+    if lost == 0 && left > 0 {
+        return true;
+    }
+    row.serving_elsewhere() + left >= required_serving(row)
+}
+
+/// Returns the serving groups of the active revision at `counts`. All are 0 if a required role
+/// loses its last ready group.
+fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
+    let mut serving = Vec::new();
+    for (row, count) in zip(&bounds.rows, counts) {
+        let left = row
+            .active_serving
+            .saturating_sub(row.active.lost_at(*count));
+        if row.baseline > 0 && (*count == 0 || left == 0) {
+            return vec![0; bounds.rows.len()];
+        }
+        serving.push(left);
+    }
+    serving
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::slice::{SliceModel, replicas};
+
+    #[test]
+    fn drain_that_takes_the_last_ready_group_of_a_required_role_is_unsafe() {
+        let slice = SliceModel::desired([0, 2])
+            .surge_only(1)
+            .old(replicas([2, 2]).ready([1, 2]).baseline([2, 2]));
+        let mut bounds = Bounds::new(&slice.rollout(), Some(0));
+        assert!(!is_safe(&bounds, &[1, 2]));
+        // A role without replicas has no ready group, whichever groups are known to be unready.
+        bounds.rows[0].active.unready_tail = 2;
+        bounds.rows[1].floor = 1;
+        assert!(is_safe(&bounds, &[1, 1]));
+        assert!(!is_safe(&bounds, &[0, 1]));
     }
 }

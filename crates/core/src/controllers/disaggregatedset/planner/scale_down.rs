@@ -1,46 +1,79 @@
-//! Shrinks the target while a rollout runs.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *target*, *drain* and related terms.
+//! Shrinks the target while a rollout runs, or defers that until it ends.
+
+use std::iter::zip;
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::bounds::{Bounds, RoleBounds};
-use super::{Rollout, drain};
+use super::drain;
+use super::state::SliceRollout;
 
-/// Returns the size that the `Immediate` policy reduces a role of the target to.
-pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
-    let desired = row.role.desired;
-    if policy == ScaleDownPolicy::Deferred || row.target.replicas <= desired {
-        row.target.replicas
-    } else if row.old_replicas == 0 {
-        desired
+/// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
+///
+/// The autoscaler counts old and new groups together, so its scale-down does not apply to the
+/// target until the role has no old replicas.
+pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
+    if old_replicas > 0 {
+        desired.max(target_replicas)
     } else {
-        bounded(
-            row,
-            (desired + row.role.max_surge).saturating_sub(row.old_replicas),
-        )
+        desired
     }
 }
 
-/// Returns the size that a role of the target is reduced (*trimmed*) to if the update renames all
-/// roles and the target does not serve yet. The groups that it removes may hold the quota that
-/// another role's first group needs.
-pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
-    let shares_role = bounds
-        .rows
-        .iter()
-        .any(|row| row.role.desired > 0 && row.old_size > 0);
-    match bounds.rename {
-        Some(rename) if row.is_successor && !rename.is_serving() && !shares_role => {
-            bounded(row, rename.headroom(row))
-        }
-        Some(_) | None => row.target.replicas,
+/// Returns the target's counts as close to `goal` as availability allows. Returns `None` if the
+/// goal is to change nothing, or if no scale-down is safe.
+pub(super) fn towards(
+    rollout: &SliceRollout,
+    bounds: &Bounds,
+    goal: impl Fn(&RoleBounds) -> u64,
+) -> Option<Vec<u64>> {
+    let goals: Vec<u64> = bounds.rows.iter().map(goal).collect();
+    if goals == bounds.target_replicas() {
+        return None;
     }
+    let as_active = Bounds::for_target(rollout);
+    let counts: Vec<u64> = zip(goals, drain::lowest_safe(&as_active))
+        .map(|(goal, lowest)| goal.max(lowest))
+        .collect();
+    if !drain::is_safe(&as_active, &counts) {
+        return None;
+    }
+    Some(counts)
+}
+
+/// Returns the size to which `policy` reduces a role of the target that exceeds its desired size.
+pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
+    let desired = row.role.desired;
+    if policy == ScaleDownPolicy::Deferred || row.target.replicas <= desired {
+        return row.target.replicas;
+    }
+    if row.old_replicas == 0 {
+        return desired;
+    }
+    // Surplus new groups can replace old ones, so only those above the ceiling are removed.
+    let headroom = (desired + row.role.max_surge).saturating_sub(row.old_replicas);
+    keep_started_groups(row, headroom)
+}
+
+/// Returns the size to which a [trim](super::step::trim) step reduces a role of the target.
+pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
+    let Some(rename) = bounds.rename else {
+        return row.target.replicas;
+    };
+    if !row.rename_part.is_successor() || rename.is_serving() {
+        // In a target that serves, every role already has its first group.
+        return row.target.replicas;
+    }
+    if (bounds.rows.iter()).any(|row| row.role.desired > 0 && row.old_size > 0) {
+        // A role keeps its name, so its drain can free the capacity instead.
+        return row.target.replicas;
+    }
+    keep_started_groups(row, rename.headroom(row.role))
 }
 
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
 /// are kept. If no pod is bound to a node yet, one group is enough.
-fn bounded(row: &RoleBounds, goal: u64) -> u64 {
+fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;
     let kept = if row.role.is_unscheduled {
         desired.min(1)
@@ -50,21 +83,43 @@ fn bounded(row: &RoleBounds, goal: u64) -> u64 {
     goal.max(kept).min(row.target.replicas)
 }
 
-/// Returns the target's counts as close to `goal` as availability allows.
-pub(super) fn towards(
-    rollout: &Rollout,
-    bounds: &Bounds,
-    goal: impl Fn(&RoleBounds) -> u64,
-) -> Option<Vec<u64>> {
-    if bounds
-        .rows
-        .iter()
-        .all(|row| goal(row) == row.target.replicas)
-    {
-        return None;
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::slice::{SliceModel, ready, replicas};
+
+    #[test]
+    fn target_shrinks_only_while_its_remaining_groups_are_known_to_serve() {
+        for (target, expected) in [
+            (ready([1, 2]), Some(vec![0, 2])),
+            (ready([1, 2]).committed([1, 0]), None),
+            // There is nothing to remove.
+            (ready([0, 2]), None),
+        ] {
+            let slice = SliceModel::desired([0, 2]).surge_only(1).old(ready([0, 0]));
+            let rollout = slice.target(target).rollout();
+            let bounds = Bounds::new(&rollout, Some(0));
+            let shrunk = towards(&rollout, &bounds, |row| row.role.desired);
+            assert_eq!(shrunk, expected, "{rollout:?}");
+        }
     }
-    let as_active = Bounds::for_target(rollout);
-    let lowest = bounds.rows.iter().zip(drain::lowest_safe(&as_active));
-    let counts: Vec<u64> = lowest.map(|(row, lowest)| goal(row).max(lowest)).collect();
-    drain::is_safe(&as_active, &counts).then_some(counts)
+
+    #[test]
+    fn scale_down_never_adds_groups() {
+        let slice = SliceModel::desired([2]).surge_only(1).old(ready([0]));
+        let bounds = Bounds::new(&slice.target(ready([1])).rollout(), Some(0));
+        assert_eq!(scaled_down(ScaleDownPolicy::Immediate, &bounds.rows[0]), 1);
+    }
+
+    #[test]
+    fn only_successors_of_a_target_that_does_not_serve_are_trimmed() {
+        for (target_ready, expected) in [([0, 3, 0], [1, 1, 2]), ([0, 3, 1], [1, 3, 2])] {
+            let slice = SliceModel::desired([0, 1, 3])
+                .old(ready([1, 0, 0]).baseline([1, 0, 0]))
+                .target(replicas([1, 3, 2]).ready(target_ready));
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            let actual = Vec::from_iter(bounds.rows.iter().map(|row| trimmed(&bounds, row)));
+            assert_eq!(actual, expected, "{target_ready:?}");
+        }
+    }
 }

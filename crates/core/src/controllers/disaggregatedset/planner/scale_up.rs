@@ -1,82 +1,85 @@
-//! Scales up the target revision as far as `maxSurge` allows.
-//!
-//! The terms are defined in the parent module.
+//! Scales up the target as far as `maxSurge` allows.
+
+use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
+use super::rename::RenamePart;
 use super::window::Window;
 
 /// The upper bounds for one role of the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Limit {
+pub(super) struct GrowthLimit {
     /// Replicas needed to replace the active revision.
     pub needed: u64,
     /// Replicas that the ceiling and the limit on starting groups allow.
     pub allowed: u64,
 }
 
+/// Returns the next replicas of the target, never fewer than it has.
+///
+/// The window holds every role close to the one that can grow least, so that no role takes capacity
+/// for groups that the others cannot match.
+///
+/// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
+/// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
+/// 2/4 of its size, so decode may reach only 3/4. The result is 4 and 3.
+pub(super) fn next_replicas(bounds: &Bounds, limits: &[GrowthLimit]) -> Vec<u64> {
+    let proposal = |limit: &GrowthLimit| limit.needed.min(limit.allowed);
+    let window = Window::new(limits.iter().map(|limit| (limit.needed, proposal(limit))));
+    zip(&bounds.rows, limits)
+        .map(|(row, limit)| {
+            let max_progress = window.map_or(u64::MAX, |window| window.max_progress(limit.needed));
+            proposal(limit).min(max_progress).max(row.target.replicas)
+        })
+        .collect()
+}
+
 /// Returns the limits of each role.
-pub(super) fn limits(bounds: &Bounds) -> Vec<Limit> {
+pub(super) fn limits(bounds: &Bounds) -> Vec<GrowthLimit> {
     let largest = bounds.rows.iter().map(size).max().unwrap_or_default();
-    let limit = |row: &RoleBounds| Limit {
+    let limit = |row: &RoleBounds| GrowthLimit {
         needed: needed_replicas(bounds, row),
         allowed: allowed_replicas(bounds, row, largest),
     };
     bounds.rows.iter().map(limit).collect()
 }
 
-/// Returns the next replicas of the target, never fewer than it has.
-///
-/// The window holds every role close to the one that can grow least, so that no role takes capacity
-/// for groups that the others cannot match.
-pub(super) fn next_replicas(bounds: &Bounds, limits: &[Limit]) -> Vec<u64> {
-    let proposal = |limit: &Limit| limit.needed.min(limit.allowed);
-    let window = Window::new(limits.iter().map(|limit| (limit.needed, proposal(limit))));
-    let grown = bounds.rows.iter().zip(limits).map(|(row, limit)| {
-        let max_progress = window.map_or(u64::MAX, |window| window.max_progress(limit.needed));
-        proposal(limit).min(max_progress).max(row.target.replicas)
-    });
-    grown.collect()
+/// Returns the size that the target needs to replace the active revision, at least one group.
+pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
+    let desired = row.role.desired;
+    let needed = if bounds.rename.is_some() {
+        // Only the target's groups replace a removed role, so parked ones do not count.
+        desired
+    } else {
+        desired.saturating_sub(row.parked_serving)
+    };
+    needed.max(desired.min(1)).max(row.target.replicas)
+}
+
+fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
+    let role = row.role;
+    // Old replicas count as observed, not as they will be after this step's drain, which may fail.
+    let headroom = row.ceiling.saturating_sub(row.old_replicas);
+    let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
+    let paced = match (bounds.rename, row.rename_part) {
+        // A successor has no old groups of its own, so the replaced roles set its pace.
+        (Some(rename), RenamePart::Successor) => rename
+            .limit(role)
+            .min(rename.serving_share(role.desired) + starting),
+        // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
+        _ if row.old_replicas > 0 => row.target.committed + starting,
+        // The role is new or already drained, so only the window paces it.
+        _ => headroom,
+    };
+    role.desired
+        .min(headroom)
+        .min(paced)
+        .max(row.target.replicas)
 }
 
 /// Returns the larger of a role's old and new size.
 fn size(row: &RoleBounds) -> u64 {
     row.baseline.max(row.role.desired)
-}
-
-/// Returns the size that the target needs to replace the active revision, at least one group.
-pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
-    let desired = row.role.desired;
-    // In a rename, only the target's groups replace a removed role, so parked ones do not count.
-    let parked = if bounds.rename.is_some() {
-        0
-    } else {
-        row.parked_serving
-    };
-    let needed = desired.saturating_sub(parked);
-    needed.max(desired.min(1)).max(row.target.replicas)
-}
-
-fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
-    // Old replicas count as observed, not as they will be after this step's drain, which may fail.
-    let headroom = row.ceiling().saturating_sub(row.old_replicas);
-    // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
-    let starting = max_starting(
-        size(row),
-        row.role.max_surge + row.role.max_unavailable,
-        largest,
-    );
-    let paced = match bounds.rename.filter(|_| row.is_successor) {
-        Some(rename) => rename
-            .limit(row)
-            .min(rename.replaced(row.role.desired) + starting),
-        None if row.old_replicas > 0 => row.target.committed + starting,
-        None => headroom,
-    };
-    row.role
-        .desired
-        .min(headroom)
-        .min(paced)
-        .max(row.target.replicas)
 }
 
 /// Returns how many groups of a role may be starting at a time. The largest role may start `limit`

@@ -1,22 +1,27 @@
-//! Builds each kind of step for one choice of the active revision.
+//! Builds the ordinary step, and the four exceptions for a rollout that has none.
 //!
-//! A builder returns `None` if its step would change nothing. The terms are defined in the parent
-//! module.
+//! Each function takes the position of the active revision, and returns `None` if its step does not
+//! apply or would change nothing.
+
+use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
-use super::{Rollout, Step, StepKind, drain, scale_down, scale_up};
+use super::rename::RenamePart;
+use super::state::{ReplicaStep, SliceRollout, StepKind};
+use super::{drain, scale_down, scale_up};
 
-/// Drains and grows within `maxUnavailable` and `maxSurge`.
-pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step> {
+/// Drains down to the floors and grows up to the ceilings. Both are computed from the current
+/// counts, so neither relies on the other.
+pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<ReplicaStep> {
     let bounds = Bounds::new(rollout, active);
-    let old = drain::next_replicas(&bounds);
+    let old = drain::next_replicas(rollout, &bounds);
     let mut target = scale_up::next_replicas(&bounds, &scale_up::limits(&bounds));
-    let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
     // A drain relies on the target's ready groups, so the target shrinks only without one.
-    if old == active_counts(&bounds)
+    let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
+    if old == bounds.active_replicas()
         && let Some(shrunk) = scale_down::towards(rollout, &bounds, goal)
     {
-        for ((count, shrunk), row) in target.iter_mut().zip(shrunk).zip(&bounds.rows) {
+        for ((count, shrunk), row) in zip(zip(&mut target, shrunk), &bounds.rows) {
             if shrunk < row.target.replicas {
                 *count = shrunk;
             }
@@ -25,8 +30,11 @@ pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step>
     step_if_changed(&bounds, StepKind::Ordinary, active, old, target)
 }
 
-/// Shrinks successors whose groups may hold the capacity that another one's first group needs.
-pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
+/// Shrinks the successors if an update renames all roles and the target does not serve yet.
+///
+/// The groups of one successor may hold the quota that the first group of another one needs. The
+/// step exceeds no limit, so its kind is ordinary.
+pub(super) fn trim(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     let bounds = Bounds::new(rollout, Some(active));
     let target = scale_down::towards(rollout, &bounds, |row| scale_down::trimmed(&bounds, row))?;
     resize_target(&bounds, StepKind::Ordinary, active, target)
@@ -37,51 +45,56 @@ pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
 ///
 /// The user sets `maxSurge`, whereas the window is internal, so the window is exceeded first. The
 /// floors still apply.
-pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
-    let grown = bootstrap(rollout, active)?.target;
+pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
+    let bootstrapped = bootstrap(rollout, active)?.target;
     let bounds = Bounds::new(rollout, Some(active));
-    let rows = || {
-        bounds
-            .rows
-            .iter()
-            .zip(&grown)
-            .map(|(row, count)| (row, *count > row.target.replicas))
-    };
-    let is_successor_stuck = rows().any(|(row, is_stuck)| is_stuck && row.is_successor);
-    let old = rows().enumerate().find_map(|(index, (row, is_stuck))| {
-        let helps = is_stuck || (is_successor_stuck && row.replaced_size > 0);
-        let left = row.active.replicas.checked_sub(1)?;
-        let mut old = active_counts(&bounds);
-        *old.get_mut(index)? = left;
-        (helps && (left > 0 || bounds.allows_outage) && drain::is_safe(&bounds, &old))
-            .then_some(old)
-    })?;
-    drain_active(&bounds, StepKind::Release, active, old)
+    let is_stuck: Vec<bool> = zip(&bounds.rows, bootstrapped)
+        .map(|(row, count)| count > row.target.replicas)
+        .collect();
+    let is_successor_stuck = zip(&bounds.rows, &is_stuck)
+        .any(|(row, is_stuck)| *is_stuck && row.rename_part.is_successor());
+    for (index, (row, is_stuck)) in zip(&bounds.rows, is_stuck).enumerate() {
+        // A role gets room from its own old groups, and a successor from a replaced role.
+        let makes_room = is_stuck || (is_successor_stuck && row.rename_part.is_replaced());
+        // The revision stops serving with the last group of a role.
+        let kept = if bounds.allows_outage { 0 } else { 1 };
+        if !makes_room || row.active.replicas <= kept {
+            continue;
+        }
+        let mut old = bounds.active_replicas();
+        *old.get_mut(index)? -= 1;
+        if drain::is_safe(&bounds, &old) {
+            return drain_active(&bounds, StepKind::Release, active, old);
+        }
+    }
+    None
 }
 
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
 ///
 /// This breaks the deadlock in which a drain needs a new ready group and growth needs a drain. It
 /// removes nothing, and a role gets no further such group until the whole target is ready.
-pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
+///
+/// For example, a role of 4 groups with `maxUnavailable: 1` has 3 old groups and 1 new one, which
+/// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
+/// remove the ready group 2. A second new group lets the drain continue.
+pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     // An ordinary step may become possible once the previous scale-down has been observed.
-    if rollout
-        .old
-        .iter()
-        .flatten()
-        .any(|old_role| old_role.groups.has_unobserved_write())
-    {
+    if (rollout.old.iter().flatten()).any(|old| old.has_unobserved_write()) {
         return None;
     }
     let bounds = Bounds::new(rollout, Some(active));
-    // A target in which a role has no groups cannot serve, so only that role needs a group.
-    // Otherwise a group that is still starting may yet allow a drain.
-    let is_ready =
-        |row: &RoleBounds| row.target.committed >= row.target.replicas.max(row.role.desired.min(1));
-    let is_target_ready = bounds.rows.iter().all(is_ready);
+    let is_target_ready = (bounds.rows.iter())
+        .all(|row| row.target.committed >= row.target.replicas.max(row.role.desired.min(1)));
     let mut limits = scale_up::limits(&bounds);
-    for (row, limit) in bounds.rows.iter().zip(&mut limits) {
-        if limit.allowed == row.target.replicas && (row.target.replicas == 0 || is_target_ready) {
+    for (row, limit) in zip(&bounds.rows, &mut limits) {
+        if limit.allowed > row.target.replicas {
+            // The role has room, and is held back only by the others.
+            continue;
+        }
+        // Without a first group of this role, the target can never serve. Any further group waits
+        // for those that are starting, because they may yet allow a drain.
+        if row.target.replicas == 0 || is_target_ready {
             limit.allowed += 1;
         }
     }
@@ -94,74 +107,84 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
 /// On a full cluster, only an old group can free the capacity for the group above `maxSurge` that
 /// a [`bootstrap`] step adds. The floors are recomputed from the spec for every step, so repeated
 /// fallbacks do not lower them further while the slice serves.
-pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
-    let mut bounds = Bounds::new(rollout, Some(active));
-    lower_floors(&mut bounds);
-    let old = drain::next_replicas(&bounds);
+pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
+    let bounds = fallback_bounds(Bounds::new(rollout, Some(active)));
+    let old = drain::next_replicas(rollout, &bounds);
     if !frees_capacity(&bounds, &old) {
         return None;
     }
     drain_active(&bounds, StepKind::Fallback, active, old)
 }
 
-/// Lowers the floors for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
+/// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
 /// groups.
-pub(super) fn lower_floors(bounds: &mut Bounds) {
-    let covers_role = |row: &RoleBounds| {
-        row.active.replicas > 0 && (1..=row.role.max_unavailable).contains(&row.replaced_size)
+pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
+    let allows_outage = |row: &RoleBounds| match row.rename_part {
+        RenamePart::Replaced(role) => row.active.replicas > 0 && role.size <= role.max_unavailable,
+        RenamePart::Unaffected | RenamePart::Successor => false,
     };
-    let is_serving = bounds.rename.is_some_and(|rename| rename.is_serving());
-    if !bounds.allows_outage && bounds.rows.iter().any(covers_role) {
+    if !bounds.allows_outage && bounds.rows.iter().any(allows_outage) {
+        // A replaced role permits an outage, which a rename has avoided so far. Use that
+        // permission before exceeding a limit.
         bounds.allows_outage = true;
-        return;
+        return bounds;
     }
     let is_down = bounds.allows_outage && bounds.rows.iter().all(|row| row.total_serving == 0);
+    let successors_serve = bounds.rename.is_some_and(|rename| rename.is_serving());
     for row in &mut bounds.rows {
-        // Keep each role's last group, unless a serving successor has taken over from it.
-        let lowest = u64::from(!is_serving || row.replaced_size == 0);
-        if is_down && row.role.is_unschedulable && row.total_replicas() > row.ceiling() {
-            // Keeping this group would make the outage permanent.
-            row.floor = row.floor.min(row.total_ready).saturating_sub(1);
-        } else if row.floor > lowest {
-            row.floor -= 1;
-        }
+        row.floor = if is_down && row.is_surge_stuck() {
+            // Keeping even the last ready group would make the outage permanent.
+            row.floor.min(row.total_ready).saturating_sub(1)
+        } else if successors_serve && row.rename_part.is_replaced() {
+            // The successors have taken over, so the role can lose its last group.
+            row.floor.saturating_sub(1)
+        } else if row.floor > 1 {
+            row.floor - 1
+        } else {
+            // Every other role keeps its last group.
+            row.floor
+        };
     }
+    bounds
 }
 
 /// Checks whether draining to `counts` frees capacity for unschedulable groups above `maxSurge`.
 pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
-    let rows = || bounds.rows.iter();
-    let allowed: u64 = rows()
+    zip(&bounds.rows, counts)
+        .filter(|(row, count)| **count < row.active.replicas)
+        .any(|(row, _)| match row.rename_part {
+            RenamePart::Replaced(role) => role.max_unavailable > 0 && is_rename_stuck(bounds),
+            RenamePart::Unaffected | RenamePart::Successor => row.is_surge_stuck(),
+        })
+}
+
+/// Checks whether the slice as a whole is above `maxSurge` and cannot schedule its new pods. The
+/// roles are summed, because successors use the capacity of the replaced roles.
+fn is_rename_stuck(bounds: &Bounds) -> bool {
+    let rows = &bounds.rows;
+    let replicas: u64 = rows.iter().map(RoleBounds::total_replicas).sum();
+    let allowed: u64 = (rows.iter())
         .map(|row| row.role.desired + row.role.max_surge)
         .sum();
-    let is_rename_stuck = rows().any(|row| row.role.is_unschedulable)
-        && rows().map(RoleBounds::total_replicas).sum::<u64>() > allowed;
-    let mut drained = rows()
-        .zip(counts)
-        .filter(|(row, count)| **count < row.active.replicas);
-    drained.any(|(row, _)| {
-        if row.replaced_size > 0 {
-            is_rename_stuck && row.role.max_unavailable > 0
-        } else {
-            row.role.is_unschedulable && row.total_replicas() > row.ceiling()
-        }
-    })
+    replicas > allowed && rows.iter().any(|row| row.role.is_unschedulable)
 }
 
-fn drain_active(bounds: &Bounds, kind: StepKind, active: usize, old: Vec<u64>) -> Option<Step> {
-    step_if_changed(bounds, kind, Some(active), old, target_counts(bounds))
+fn drain_active(
+    bounds: &Bounds,
+    kind: StepKind,
+    active: usize,
+    old: Vec<u64>,
+) -> Option<ReplicaStep> {
+    step_if_changed(bounds, kind, Some(active), old, bounds.target_replicas())
 }
 
-fn resize_target(bounds: &Bounds, kind: StepKind, active: usize, target: Vec<u64>) -> Option<Step> {
-    step_if_changed(bounds, kind, Some(active), active_counts(bounds), target)
-}
-
-fn target_counts(bounds: &Bounds) -> Vec<u64> {
-    bounds.rows.iter().map(|row| row.target.replicas).collect()
-}
-
-fn active_counts(bounds: &Bounds) -> Vec<u64> {
-    bounds.rows.iter().map(|row| row.active.replicas).collect()
+fn resize_target(
+    bounds: &Bounds,
+    kind: StepKind,
+    active: usize,
+    target: Vec<u64>,
+) -> Option<ReplicaStep> {
+    step_if_changed(bounds, kind, Some(active), bounds.active_replicas(), target)
 }
 
 fn step_if_changed(
@@ -170,11 +193,76 @@ fn step_if_changed(
     active: Option<usize>,
     old: Vec<u64>,
     target: Vec<u64>,
-) -> Option<Step> {
-    (old != active_counts(bounds) || target != target_counts(bounds)).then_some(Step {
+) -> Option<ReplicaStep> {
+    if old == bounds.active_replicas() && target == bounds.target_replicas() {
+        return None;
+    }
+    Some(ReplicaStep {
         kind,
         active,
         old,
         target,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::slice::{SliceModel, ready, replicas};
+
+    /// Returns the floors of a fallback, and whether it allows an outage.
+    fn fallback_floors(slice: &SliceModel) -> (Vec<u64>, bool) {
+        let bounds = fallback_bounds(Bounds::new(&slice.rollout(), Some(0)));
+        let floors = bounds.rows.iter().map(|row| row.floor).collect();
+        (floors, bounds.allows_outage)
+    }
+
+    #[test]
+    fn fallback_lowers_a_floor_to_zero_only_to_end_an_outage() {
+        // The first role allows an outage, and the second has a floor of 1.
+        for (old_ready, target, is_unschedulable, floors) in [
+            ([0, 1], [0, 2], true, vec![0, 0]),
+            ([1, 1], [0, 2], true, vec![0, 1]),
+            ([0, 1], [0, 2], false, vec![0, 1]),
+            ([0, 1], [0, 1], true, vec![0, 1]),
+        ] {
+            let mut slice = SliceModel::desired([1, 1])
+                .max_surges([0, 1])
+                .max_unavailables([1, 0])
+                .old(replicas([1, 1]).ready(old_ready))
+                .target(replicas(target));
+            slice.roles[1].is_unschedulable = is_unschedulable;
+            assert_eq!(fallback_floors(&slice), (floors, true), "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn fallback_keeps_the_last_group_of_a_successor() {
+        let slice = SliceModel::desired([0, 2])
+            .old(ready([2, 0]).baseline([2, 0]))
+            .target(ready([0, 1]));
+        assert_eq!(fallback_floors(&slice), (vec![0, 1], false));
+    }
+
+    #[test]
+    fn fallback_lowers_the_floors_unless_a_replaced_role_newly_allows_an_outage() {
+        // `maxUnavailable` covers only a replaced role that is already drained.
+        let slice = SliceModel::desired([0, 0, 2]).old(ready([0, 3, 0]).baseline([1, 3, 0]));
+        assert_eq!(fallback_floors(&slice), (vec![0, 1, 1], false));
+        // The second role allows an outage already.
+        let slice = SliceModel::desired([0, 1, 3]).old(ready([1, 1, 0]).baseline([1, 1, 0]));
+        assert_eq!(fallback_floors(&slice), (vec![0, 0, 1], true));
+    }
+
+    #[test]
+    fn replaced_role_is_released_only_for_a_successor_that_cannot_grow() {
+        let released = |slice: SliceModel| release(&slice.rollout(), 0).map(|step| step.old);
+        let slice = SliceModel::desired([0, 2]).old(ready([2, 0]).baseline([2, 0]));
+        assert_eq!(released(slice), Some(vec![1, 0]));
+        // The successor has its group, and the last role is the one that cannot grow.
+        let slice = SliceModel::desired([0, 1, 2])
+            .old(ready([2, 0, 2]).baseline([2, 0, 2]))
+            .target(replicas([0, 1, 0]));
+        assert_eq!(released(slice), Some(vec![2, 0, 1]));
+    }
 }

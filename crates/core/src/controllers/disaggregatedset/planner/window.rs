@@ -6,14 +6,14 @@
 
 /// The progress of a role, as a fraction of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Progress {
+pub(super) struct RoleProgress {
     /// Groups created or drained so far.
     pub done: u64,
     /// Size of the role, above 0.
     pub total: u64,
 }
 
-impl Progress {
+impl RoleProgress {
     fn is_behind(self, other: Self) -> bool {
         u128::from(self.done) * u128::from(other.total)
             < u128::from(other.done) * u128::from(self.total)
@@ -24,7 +24,7 @@ impl Progress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     /// The least advanced role.
-    pub slowest: Progress,
+    pub slowest: RoleProgress,
     /// The size of the smallest role.
     smallest: u64,
 }
@@ -35,7 +35,7 @@ impl Window {
         roles
             .filter(|(size, _)| *size > 0)
             .map(|(total, done)| Self {
-                slowest: Progress { done, total },
+                slowest: RoleProgress { done, total },
                 smallest: total,
             })
             .reduce(|window, next| Self {
@@ -52,7 +52,7 @@ impl Window {
     ///
     /// With sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2 groups.
     pub fn max_progress(self, size: u64) -> u64 {
-        let Progress { done, total } = self.slowest;
+        let RoleProgress { done, total } = self.slowest;
         let (wide, done, total) = (u128::from(size), u128::from(done), u128::from(total));
         let smallest = u128::from(self.smallest);
         // size * (done / total + 1 / smallest), rounded down once. The products exceed 64 bits.
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn first_role_counts_as_the_slowest_if_progress_is_equal() {
         let window = Window::new([(3, 0), (7, 0)].into_iter()).unwrap();
-        assert_eq!(window.slowest, Progress { done: 0, total: 3 });
+        assert_eq!(window.slowest, RoleProgress { done: 0, total: 3 });
         assert_eq!(window.smallest, 3);
     }
 

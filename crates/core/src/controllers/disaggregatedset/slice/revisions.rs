@@ -1,14 +1,12 @@
 //! Groups the children of a slice by revision.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Child, Slice};
+use super::state::{ChildSummary, Slice};
 
 /// One child per role.
-pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a Child>;
+pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a ChildSummary>;
 
 /// The children of a slice.
 pub(super) struct Revisions<'a> {
@@ -25,7 +23,7 @@ pub(super) struct OldRevision<'a> {
     /// The newest child of each role.
     pub by_role: ByRole<'a>,
     /// All children, including duplicates of a role.
-    pub children: Vec<&'a Child>,
+    pub children: Vec<&'a ChildSummary>,
 }
 
 impl OldRevision<'_> {
@@ -39,7 +37,7 @@ impl<'a> Revisions<'a> {
     /// Groups the children. Old revisions are ordered by their newest child and then by name.
     pub fn new(slice: &'a Slice) -> Self {
         let mut target = Vec::new();
-        let mut old: BTreeMap<&Arc<str>, Vec<&Child>> = BTreeMap::new();
+        let mut old: BTreeMap<&Arc<str>, Vec<&ChildSummary>> = BTreeMap::new();
         for child in &slice.children {
             if child.revision == slice.revision {
                 target.push(child);
@@ -69,16 +67,22 @@ impl<'a> Revisions<'a> {
     /// Checks whether the target was created before one of the old revisions.
     pub fn is_rollback(&self) -> bool {
         let target = self.target.values().filter_map(|child| child.created).max();
-        let mut old = self.old.iter().flat_map(|old| &old.children);
-        target.is_some() && old.any(|child| child.created > target)
+        target.is_some() && self.old_children().any(|child| child.created > target)
+    }
+
+    /// Lists the children of all old revisions.
+    pub fn old_children(&self) -> impl Iterator<Item = &'a ChildSummary> {
+        self.old.iter().flat_map(|old| old.children.iter().copied())
     }
 }
 
 /// Picks the newest child of each role, and the greatest name on ties. Duplicates exist only if a
 /// user copied or relabeled a child.
-fn by_role<'a>(children: &[&'a Child]) -> ByRole<'a> {
+fn by_role<'a>(children: &[&'a ChildSummary]) -> ByRole<'a> {
     let mut children = children.to_vec();
     children.sort_by_key(|child| (child.created, &child.name));
-    let roles = children.into_iter().map(|child| (&child.role, child));
-    roles.collect()
+    children
+        .into_iter()
+        .map(|child| (&child.role, child))
+        .collect()
 }

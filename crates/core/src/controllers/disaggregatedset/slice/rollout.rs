@@ -1,134 +1,353 @@
-//! Runs one rollout step of a slice: prepares the children, calls the planner and cleans up.
-//!
-//! A child's *baseline* is its full size, recorded in the `initial-replicas` annotation.
+//! Plans one reconcile of a slice in a rollout: prepares the children, asks the planner for the
+//! next counts, and turns them into actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 use std::sync::Arc;
 
-use super::plan_roles::{PlanRole, plan_roles};
-use super::revisions::{ByRole, OldRevision, Revisions};
-use super::sub_roles::{SyncAction, sync_sub_roles};
-use super::{Child, Scale, Slice, SliceAction, SliceError, SliceEvent, SlicePlan, sub_role_drain};
-use crate::controllers::disaggregatedset::planner;
-use crate::controllers::disaggregatedset::planner::{Decision, Rollout, Step, StepKind};
-use crate::controllers::disaggregatedset::sub_roles::{Counts, SyncRequest};
+use super::actions::{Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict};
+use super::leaves::{self, RolloutLeaf};
+use super::revisions::{ByRole, Revisions};
+use super::state::{ChildSummary, Slice};
+use super::sync::{ChildSync, sync_child};
+use crate::controllers::disaggregatedset::planner::{
+    self, ReplicaStep, RolloutDecision, SliceRollout, StepKind, Violation,
+};
+use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
-use crate::plan::OnError;
 
 /// The message for a rollout that is blocked because a child's readiness is unknown.
 const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is known";
 
-/// Rejects a slice that would take too long to plan.
-///
-/// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
-/// LeaderWorkerSets with the DisaggregatedSet's owner reference. A spec has at most 320 sub-roles.
-fn check_size(revisions: usize, roles: usize) -> Result<(), SliceError> {
-    if revisions > 128 || roles > 1024 || revisions * roles > 16_384 {
-        return Err(SliceError::TooLarge { revisions, roles });
-    }
-    Ok(())
+/// The first thing that a rollout has to do. The variants are in the order of their precedence.
+enum RolloutStage<'a> {
+    /// These roles have no child of the target revision. Nothing is drained until all exist, so a
+    /// rejected create costs no capacity.
+    CreateTarget(Vec<&'a RoleTarget>),
+    /// A child of the target is terminating, and its replacement needs the same name.
+    AwaitDeletion,
+    /// Planning would take too long.
+    TooLarge,
+    /// The labels of these children differ from their recorded sub-role counts, so readiness per
+    /// sub-role is not reliable enough to plan a step.
+    SyncSubRoles(Vec<(&'a ChildSummary, ChildSync)>),
+    /// The cached pods of a child are stale or cannot be read.
+    AwaitObservation,
+    /// The planner has decided on this input.
+    Planned(SliceRollout, Result<RolloutDecision, Violation>),
 }
 
 /// Plans one reconcile of a slice that has children of an old revision.
-pub(super) fn plan(slice: &Slice) -> SlicePlan {
-    let slice_rollout = SliceRollout::new(slice);
-    let mut builder = PlanBuilder::default();
-    slice_rollout.repair_baselines(&mut builder);
-    // Nothing is drained until all target children exist, so a rejected create costs no capacity.
-    let missing = slice_rollout.roles_without_target_child();
+pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>) -> SlicePlan {
+    let leaves = leaves::list(slice, revisions);
+    let stage = assess(slice, revisions, &leaves);
+
+    let mut writes = RolloutWrites::new(revisions, &leaves);
+    writes.repair_old_baselines();
+    let verdict = match stage {
+        RolloutStage::CreateTarget(roles) => writes.create_target(&roles),
+        RolloutStage::AwaitDeletion => SliceVerdict::AwaitingDeletion,
+        RolloutStage::TooLarge => {
+            writes.errors.push(SliceError::TooLarge {
+                revisions: revisions.old.len(),
+                roles: leaves.len(),
+            });
+            writes.delete_drained(SliceVerdict::TooLarge);
+            SliceVerdict::TooLarge
+        }
+        RolloutStage::SyncSubRoles(children) => writes.sync_sub_roles(children),
+        RolloutStage::AwaitObservation => {
+            writes.update_target_baselines();
+            writes.block(READINESS_UNKNOWN.to_owned())
+        }
+        RolloutStage::Planned(rollout, decision) => {
+            writes.update_target_baselines();
+            let verdict = writes.follow(&rollout, decision);
+            writes.delete_drained(verdict);
+            verdict
+        }
+    };
+    writes.finish(verdict)
+}
+
+fn assess<'a>(
+    slice: &'a Slice,
+    revisions: &Revisions<'a>,
+    leaves: &[RolloutLeaf<'_>],
+) -> RolloutStage<'a> {
+    let missing: Vec<_> = slice
+        .roles
+        .iter()
+        .filter(|role| !revisions.target.contains_key(&role.role))
+        .collect();
     if !missing.is_empty() {
-        slice_rollout.create_target_children(&missing, &mut builder);
-        return builder.unfinished(OnError::Continue);
+        return RolloutStage::CreateTarget(missing);
     }
-    if slice_rollout.has_terminating_target_child() {
-        return builder.unfinished(OnError::Continue);
+    if revisions.target.values().any(|child| child.is_terminating) {
+        return RolloutStage::AwaitDeletion;
     }
-    let roles = plan_roles(slice, &slice_rollout.revisions);
-    if let Err(error) = check_size(slice_rollout.revisions.old.len(), roles.len()) {
-        builder.errors.push(error);
-        slice_rollout.clean_up(false, &mut builder);
-        return builder.finished();
+    if is_too_large(revisions.old.len(), leaves.len()) {
+        return RolloutStage::TooLarge;
     }
-    if !slice_rollout.converge_sub_roles(&roles, &mut builder) {
-        return builder.unfinished(OnError::SkipBatch);
+    let unsynced = unsynced_children(slice, revisions, leaves);
+    if !unsynced.is_empty() {
+        return RolloutStage::SyncSubRoles(unsynced);
     }
-    slice_rollout.update_target_baselines(&roles, &mut builder);
-    let Some(rollout) = slice_rollout.rollout(&roles) else {
-        builder.blocked(READINESS_UNKNOWN);
-        return builder.unfinished(OnError::SkipBatch);
+    let Some(rollout) = leaves::planner_input(slice, revisions, leaves) else {
+        return RolloutStage::AwaitObservation;
     };
     let decision = planner::decide(&rollout);
-    let is_complete = decision == Decision::Complete;
-    match decision {
-        Decision::Complete => builder.events.push(SliceEvent::Completed),
-        Decision::AwaitingReadiness => {}
-        Decision::Blocked => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
-        Decision::Step(step) => {
-            let revisions = &slice_rollout.revisions;
-            let protect =
-                |step| sub_role_drain::protect_other_sub_roles(step, &rollout, &roles, revisions);
-            match planner::finalize(&rollout, step, protect) {
-                Ok(Some(step)) => slice_rollout.apply(&step, &roles, &mut builder),
-                Ok(None) => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
-                Err(violation) => builder.errors.push(violation.into()),
-            }
-        }
-    }
-    slice_rollout.clean_up(is_complete, &mut builder);
-    if is_complete {
-        builder.finished()
-    } else {
-        builder.unfinished(OnError::SkipBatch)
-    }
+    RolloutStage::Planned(rollout, decision)
 }
 
-/// Returns the planner's roles and its input, which is `None` while readiness is unknown.
-pub(crate) fn planner_input(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
-    let slice_rollout = SliceRollout::new(slice);
-    let roles = plan_roles(slice, &slice_rollout.revisions);
-    let rollout = slice_rollout.rollout(&roles);
-    (roles.into_iter().map(|role| role.key).collect(), rollout)
+/// Checks whether a slice would take too long to plan.
+///
+/// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
+/// LeaderWorkerSets with the DisaggregatedSet's owner reference. A spec has at most 320 sub-roles.
+fn is_too_large(revisions: usize, roles: usize) -> bool {
+    revisions > 128 || roles > 1024 || revisions * roles > 16_384
 }
 
-#[derive(Default)]
-struct PlanBuilder {
-    /// Baselines to write, by child name. Scaling a child moves its entry into the same patch.
+/// Lists the children whose sub-roles have not converged, old ones first. Only the target follows
+/// the sub-roles of the spec.
+fn unsynced_children<'a>(
+    slice: &Slice,
+    revisions: &Revisions<'a>,
+    leaves: &[RolloutLeaf<'_>],
+) -> Vec<(&'a ChildSummary, ChildSync)> {
+    let mut requests = Vec::new();
+    for child in revisions.old.iter().flat_map(|old| old.by_role.values()) {
+        requests.push((*child, SyncRequest::default()));
+    }
+    let desired: Vec<u64> = leaves.iter().map(|leaf| leaf.desired).collect();
+    for child in revisions.target.values() {
+        let in_spec = slice.roles.iter().find(|role| role.role == child.role);
+        let request = SyncRequest {
+            spec_counts: in_spec.map(RoleTarget::sub_role_counts),
+            baseline: leaves::sub_role_counts(leaves, &child.role, &desired).non_empty(),
+            ..SyncRequest::default()
+        };
+        requests.push((*child, request));
+    }
+    requests
+        .into_iter()
+        .map(|(child, request)| (child, sync_child(child, &request, true)))
+        .filter(|(_, sync)| !matches!(sync, ChildSync::NoSubRoles | ChildSync::Converged))
+        .collect()
+}
+
+/// The actions and events of one reconcile, collected in order.
+struct RolloutWrites<'a> {
+    revisions: &'a Revisions<'a>,
+    leaves: &'a [RolloutLeaf<'a>],
+    /// `initial-replicas` annotations to write, by child name. Scaling a child moves its entry into
+    /// the same patch.
     baselines: BTreeMap<Arc<str>, u64>,
     actions: Vec<SliceAction>,
     events: Vec<SliceEvent>,
     errors: Vec<SliceError>,
 }
 
-impl PlanBuilder {
-    fn blocked(&mut self, reason: &str) {
-        let reason = reason.to_owned();
-        self.events.push(SliceEvent::DrainBlocked { reason });
+/// The scaling of one revision.
+#[derive(Default)]
+struct RevisionResize {
+    actions: Vec<SliceAction>,
+    /// The leaves that change, as `role` or `role/subRole`.
+    leaves: Vec<String>,
+}
+
+impl<'a> RolloutWrites<'a> {
+    fn new(revisions: &'a Revisions<'a>, leaves: &'a [RolloutLeaf<'a>]) -> Self {
+        Self {
+            revisions,
+            leaves,
+            baselines: BTreeMap::new(),
+            actions: Vec::new(),
+            events: Vec::new(),
+            errors: Vec::new(),
+        }
     }
 
-    fn scale(&mut self, child: &Child, to: u64) {
-        let replicas = Scale {
-            from: child.replicas,
-            to,
-            emits_event: true,
+    /// Carries out the planner's decision.
+    fn follow(
+        &mut self,
+        rollout: &SliceRollout,
+        decision: Result<RolloutDecision, Violation>,
+    ) -> SliceVerdict {
+        match decision {
+            Ok(RolloutDecision::Complete) => {
+                self.events.push(SliceEvent::Completed);
+                SliceVerdict::Complete
+            }
+            Ok(RolloutDecision::AwaitingReadiness) => SliceVerdict::InProgress,
+            Ok(RolloutDecision::Blocked) => self.block(blocked_message(self.leaves, rollout)),
+            Ok(RolloutDecision::Step(step)) => {
+                self.take_step(&step);
+                SliceVerdict::InProgress
+            }
+            Err(violation) => {
+                self.errors.push(violation.into());
+                SliceVerdict::InProgress
+            }
+        }
+    }
+
+    /// Drains the active revision and resizes the target.
+    fn take_step(&mut self, step: &ReplicaStep) {
+        let revisions = self.revisions;
+        let active = step.active.and_then(|index| revisions.old.get(index));
+        let growth = self.resize(&revisions.target, &step.target);
+        let drain = match active {
+            Some(old) => self.resize(&old.by_role, &step.old),
+            None => RevisionResize::default(),
         };
-        self.actions.push(SliceAction::Update {
-            child: child.name.clone(),
-            initial: self.baselines.remove(&child.name),
-            replicas: Some(replicas),
-        });
+        let in_order = if self.leaves.iter().any(|leaf| leaf.key.sub_role.is_some()) {
+            // A sub-role drain takes several reconciles, so growth must not wait for it.
+            [growth.actions, drain.actions]
+        } else {
+            [drain.actions, growth.actions]
+        };
+        self.actions.extend(in_order.into_iter().flatten());
+
+        match (step.kind, active) {
+            (StepKind::Bootstrap, _) => self.events.push(SliceEvent::BootstrapSurge {
+                roles: growth.leaves,
+            }),
+            (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
+                revision: old.revision.clone(),
+                roles: drain.leaves,
+            }),
+            // The other steps exceed no limit that the user has set.
+            _ => {}
+        }
     }
 
-    fn unfinished(self, on_error: OnError) -> SlicePlan {
-        self.build(on_error, true)
+    /// Scales the children of one revision to `next`, which has one count per leaf.
+    fn resize(&mut self, children: &ByRole<'_>, next: &[u64]) -> RevisionResize {
+        let mut resize = RevisionResize::default();
+        let mut synced_roles = BTreeSet::new();
+        for (leaf, count) in zip(self.leaves, next) {
+            let LeafKey { role, sub_role } = &leaf.key;
+            let Some(child) = children.get(role) else {
+                continue;
+            };
+            if child.replicas_of(sub_role.as_deref()) == *count {
+                continue;
+            }
+            resize.leaves.push(leaf.key.to_string());
+            if sub_role.is_none() {
+                resize.actions.push(SliceAction::Update {
+                    child: child.name.clone(),
+                    initial: self.baselines.remove(&child.name),
+                    replicas: Some(Scale {
+                        from: child.replicas,
+                        to: *count,
+                        emits_event: true,
+                    }),
+                });
+            } else if synced_roles.insert(role) {
+                // One action changes all sub-role counts of the child.
+                let request = SyncRequest {
+                    target: Some(leaves::sub_role_counts(self.leaves, role, next)),
+                    ..SyncRequest::default()
+                };
+                if let ChildSync::Write(action) = sync_child(child, &request, true) {
+                    resize.actions.push(*action);
+                }
+            }
+        }
+        resize
     }
 
-    fn finished(self) -> SlicePlan {
-        self.build(OnError::SkipBatch, false)
+    /// Creates the target children of `roles` with 0 replicas.
+    fn create_target(&mut self, roles: &[&RoleTarget]) -> SliceVerdict {
+        for role in roles {
+            self.actions.push(SliceAction::Create {
+                role: role.role.clone(),
+                replicas: 0,
+                initial_replicas: role.replicas,
+            });
+        }
+        if self.revisions.target.is_empty() {
+            self.events.push(SliceEvent::Started);
+        }
+        SliceVerdict::CreatingTarget
+    }
+
+    fn sync_sub_roles(&mut self, children: Vec<(&ChildSummary, ChildSync)>) -> SliceVerdict {
+        let mut verdict = SliceVerdict::InProgress;
+        for (child, sync) in children {
+            match sync {
+                ChildSync::NoSubRoles | ChildSync::Converged => {}
+                ChildSync::Write(action) => self.actions.push(*action),
+                ChildSync::Wait => {
+                    let name = &child.name;
+                    verdict = self.block(format!("waiting for {name} to reach its replica count"));
+                }
+                ChildSync::Invalid(error) => self.errors.push(error),
+            }
+        }
+        verdict
+    }
+
+    fn block(&mut self, reason: String) -> SliceVerdict {
+        self.events.push(SliceEvent::DrainBlocked { reason });
+        SliceVerdict::Blocked
+    }
+
+    /// Replaces an old child's missing or invalid baseline with its current replicas. For a child
+    /// with sub-roles, the sync does this.
+    fn repair_old_baselines(&mut self) {
+        for child in self.revisions.old_children() {
+            if child.initial.is_some() || child.sub_role_state.is_some() {
+                continue;
+            }
+            self.baselines.insert(child.name.clone(), child.replicas);
+            self.events.push(SliceEvent::InitialReplicasMissing {
+                child: child.name.clone(),
+                replicas: child.replicas,
+            });
+        }
+    }
+
+    /// Keeps the target's baselines at the desired replicas. If another update interrupts the
+    /// rollout, they are the only record of this revision's full size.
+    fn update_target_baselines(&mut self) {
+        for child in self.revisions.target.values() {
+            if child.sub_role_state.is_some() {
+                continue;
+            }
+            let desired = self
+                .leaves
+                .iter()
+                .filter(|leaf| leaf.key.role == child.role)
+                .map(|leaf| leaf.desired)
+                .sum();
+            if child.initial != Some(desired) {
+                self.baselines.insert(child.name.clone(), desired);
+            }
+        }
+    }
+
+    /// Deletes the revisions that were already drained before this reconcile.
+    fn delete_drained(&mut self, verdict: SliceVerdict) {
+        let old = &self.revisions.old;
+        // Only an old child shows that a rollout is in progress, so the newest revision stays until
+        // the target is ready.
+        let keeps_newest =
+            verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_drained());
+        for revision in old.iter().skip(usize::from(keeps_newest)) {
+            if revision.is_drained() {
+                for child in &revision.children {
+                    let child = child.name.clone();
+                    self.actions.push(SliceAction::Delete { child });
+                }
+            }
+        }
     }
 
     /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
-    fn build(self, on_error: OnError, needs_requeue: bool) -> SlicePlan {
+    fn finish(self, verdict: SliceVerdict) -> SlicePlan {
         let baselines = self
             .baselines
             .into_iter()
@@ -138,258 +357,26 @@ impl PlanBuilder {
                 replicas: None,
             });
         SlicePlan {
+            verdict,
             actions: baselines.chain(self.actions).collect(),
-            on_error,
             events: self.events,
-            needs_requeue,
             errors: self.errors,
         }
     }
 }
 
-struct SliceRollout<'a> {
-    slice: &'a Slice,
-    revisions: Revisions<'a>,
-}
-
-impl<'a> SliceRollout<'a> {
-    fn new(slice: &'a Slice) -> Self {
-        let revisions = Revisions::new(slice);
-        Self { slice, revisions }
-    }
-
-    /// Replaces an old child's missing or invalid baseline with its current replicas.
-    /// [`sync_sub_roles`] does this for children with sub-roles.
-    fn repair_baselines(&self, builder: &mut PlanBuilder) {
-        for child in self.revisions.old.iter().flat_map(|old| &old.children) {
-            if child.initial.is_some() || child.sub_role_state.is_some() {
-                continue;
-            }
-            builder.baselines.insert(child.name.clone(), child.replicas);
-            builder.events.push(SliceEvent::InitialReplicasMissing {
-                child: child.name.clone(),
-                replicas: child.replicas,
-            });
-        }
-    }
-
-    fn roles_without_target_child(&self) -> Vec<&'a RoleTarget> {
-        self.slice
-            .roles
-            .iter()
-            .filter(|target| !self.revisions.target.contains_key(&target.role))
-            .collect()
-    }
-
-    fn has_terminating_target_child(&self) -> bool {
-        self.revisions
-            .target
-            .values()
-            .any(|child| child.is_terminating)
-    }
-
-    /// Creates the target children of `roles` with 0 replicas.
-    fn create_target_children(&self, roles: &[&RoleTarget], builder: &mut PlanBuilder) {
-        for target in roles {
-            builder.actions.push(SliceAction::Create {
-                role: target.role.clone(),
-                replicas: 0,
-                initial_replicas: target.replicas,
-            });
-        }
-        if self.revisions.target.is_empty() {
-            builder.events.push(SliceEvent::Started);
-        }
-    }
-
-    /// Syncs the sub-role labels, and returns whether they all match the recorded counts. Until
-    /// they do, readiness per sub-role is not reliable enough to plan a step.
-    fn converge_sub_roles(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) -> bool {
-        let old = self
-            .revisions
-            .old
-            .iter()
-            .flat_map(|old| &old.by_role)
-            .map(|(_, child)| (child, None, None));
-        let target = self.revisions.target.iter().map(|(role, child)| {
-            let baseline = counts(roles, role, roles.iter().map(|planned| planned.desired));
-            let baseline = (!baseline.is_empty()).then_some(baseline);
-            (child, self.spec_counts(role), baseline)
-        });
-        let mut is_converged = true;
-        for (child, spec_counts, baseline) in old.chain(target) {
-            let request = SyncRequest {
-                spec_counts,
-                baseline,
-                ..SyncRequest::default()
-            };
-            match sync_sub_roles(child, &request, true) {
-                SyncAction::NoSubRoles | SyncAction::Converged => continue,
-                SyncAction::InProgress(Some(action)) => builder.actions.push(action),
-                SyncAction::InProgress(None) => builder.blocked(&format!(
-                    "waiting for {} to reach its replica count",
-                    child.name
-                )),
-                SyncAction::Invalid(error) => builder.errors.push(error),
-            }
-            is_converged = false;
-        }
-        is_converged
-    }
-
-    /// Returns the desired sub-role counts, or `None` for a removed role.
-    fn spec_counts(&self, role: &str) -> Option<Counts> {
-        self.slice
-            .roles
-            .iter()
-            .find(|target| *target.role == *role)
-            .map(RoleTarget::counts)
-    }
-
-    /// Keeps the target's baselines at the desired replicas. If another update interrupts the
-    /// rollout, they are the only record of this revision's full size.
-    fn update_target_baselines(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
-        for (role, child) in &self.revisions.target {
-            if child.sub_role_state.is_some() {
-                continue;
-            }
-            let desired = roles
-                .iter()
-                .filter(|planned| planned.key.role == **role)
-                .map(|planned| planned.desired)
-                .sum();
-            if child.initial != Some(desired) {
-                builder.baselines.insert(child.name.clone(), desired);
-            }
-        }
-    }
-
-    /// Builds the planner's input. Returns `None` while any child's readiness is unknown.
-    fn rollout(&self, roles: &[PlanRole<'_>]) -> Option<Rollout> {
-        let planned = roles.iter().map(PlanRole::planned);
-        let old = self.revisions.old.iter().map(|old| {
-            let roles = roles.iter().map(|role| role.old_role(&old.by_role));
-            roles.collect::<Option<Vec<_>>>()
-        });
-        Some(Rollout {
-            policy: self.slice.policy,
-            roles: planned.collect::<Option<_>>()?,
-            old: old.collect::<Option<_>>()?,
-            is_rollback: self.revisions.is_rollback(),
+/// Describes the target's unready roles as `role: ready/replicas`.
+fn blocked_message(leaves: &[RolloutLeaf<'_>], rollout: &SliceRollout) -> String {
+    let waiting: Vec<String> = zip(leaves, &rollout.roles)
+        .filter(|(_, role)| role.is_starting())
+        .map(|(leaf, role)| {
+            let target = role.target;
+            format!("{}: {}/{}", leaf.key, target.committed, target.replicas)
         })
+        .collect();
+    if waiting.is_empty() {
+        "no role can be scaled safely yet".to_owned()
+    } else {
+        waiting.join(", ")
     }
-
-    /// Drains the old revision and resizes the target.
-    fn apply(&self, step: &Step, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
-        let active = step.active.and_then(|index| self.revisions.old.get(index));
-        let grow = |builder: &mut PlanBuilder| {
-            self.resize(roles, &self.revisions.target, &step.target, builder)
-        };
-        let drain = |builder: &mut PlanBuilder| match active {
-            Some(old) => self.resize(roles, &old.by_role, &step.old, builder),
-            None => Vec::new(),
-        };
-        let (grown, drained);
-        if roles.iter().any(|role| role.key.sub_role.is_some()) {
-            // A sub-role drain takes several reconciles, so growth must not wait for it.
-            grown = grow(builder);
-            drained = drain(builder);
-        } else {
-            drained = drain(builder);
-            grown = grow(builder);
-        }
-        builder.events.extend(match (step.kind, active) {
-            (StepKind::Bootstrap, _) => Some(SliceEvent::BootstrapSurge { roles: grown }),
-            (StepKind::Fallback, Some(old)) => Some(SliceEvent::AvailabilityFallback {
-                revision: old.revision.clone(),
-                roles: drained,
-            }),
-            _ => None,
-        });
-    }
-
-    /// Scales the children of a revision to `next`, and returns the roles that change.
-    fn resize(
-        &self,
-        roles: &[PlanRole<'_>],
-        by_role: &ByRole<'_>,
-        next: &[u64],
-        builder: &mut PlanBuilder,
-    ) -> Vec<String> {
-        let mut keys = Vec::new();
-        let mut synced_roles = BTreeSet::new();
-        for (planned, count) in roles.iter().zip(next) {
-            let LeafKey { role, sub_role } = &planned.key;
-            let Some(child) = by_role.get(role) else {
-                continue;
-            };
-            if child.replicas_of(sub_role.as_ref()) == *count {
-                continue;
-            }
-            keys.push(planned.key.to_string());
-            if sub_role.is_none() {
-                builder.scale(child, *count);
-            } else if synced_roles.insert(role) {
-                let next = counts(roles, role, next.iter().copied());
-                builder.actions.extend(self.resize_sub_roles(child, next));
-            }
-        }
-        keys
-    }
-
-    /// Changes all sub-role counts of a child in one action.
-    fn resize_sub_roles(&self, child: &Child, counts: Counts) -> Option<SliceAction> {
-        let request = SyncRequest {
-            target: Some(counts),
-            ..SyncRequest::default()
-        };
-        match sync_sub_roles(child, &request, true) {
-            SyncAction::InProgress(action) => action,
-            SyncAction::NoSubRoles | SyncAction::Converged | SyncAction::Invalid(_) => None,
-        }
-    }
-
-    /// Describes the target's unready roles as `role: ready/replicas`.
-    fn blocked_message(&self, roles: &[PlanRole<'_>], rollout: &Rollout) -> String {
-        let waiting: Vec<String> = zip(roles, &rollout.roles)
-            .filter(|(_, planned)| planned.target.committed < planned.target.replicas)
-            .map(|(role, planned)| {
-                let target = planned.target;
-                format!("{}: {}/{}", role.key, target.committed, target.replicas)
-            })
-            .collect();
-        if waiting.is_empty() {
-            "no role can be scaled safely yet".to_owned()
-        } else {
-            waiting.join(", ")
-        }
-    }
-
-    /// Deletes drained revisions.
-    fn clean_up(&self, is_complete: bool, builder: &mut PlanBuilder) {
-        let (drained, running): (Vec<&OldRevision<'_>>, Vec<&OldRevision<'_>>) =
-            self.revisions.old.iter().partition(|old| old.is_drained());
-        // Only an old child shows that a rollout is in progress, so one revision stays until the
-        // target is ready.
-        let kept = usize::from(running.is_empty() && !is_complete);
-        for obsolete in drained.into_iter().skip(kept) {
-            for child in &obsolete.children {
-                builder.actions.push(SliceAction::Delete {
-                    child: child.name.clone(),
-                });
-            }
-        }
-    }
-}
-
-/// Extracts the sub-role counts of `role` from values that are indexed like `roles`.
-pub(super) fn counts(
-    roles: &[PlanRole<'_>],
-    role: &str,
-    numbers: impl Iterator<Item = u64>,
-) -> Counts {
-    zip(roles, numbers)
-        .filter(|(planned, _)| *planned.key.role == *role)
-        .filter_map(|(planned, number)| Some((planned.key.sub_role.clone()?, number)))
-        .collect()
 }

@@ -1,20 +1,19 @@
 //! Chooses the sub-role of each group.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *ready floor*, *sub-role* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Counts, LabeledGroup, SubRoleState, assign_sticky};
+use super::counts::{SubRoleCounts, assign_sticky};
+use super::state::{LabeledGroup, SubRoleState};
 
 /// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
 ///
-/// Healthy groups (ready and not about to be removed) are assigned first, so that an unhealthy
-/// group is the one that changes its sub-role or is left without one.
+/// [Healthy](LabeledGroup::is_healthy) groups are assigned first, so that an unhealthy group is the
+/// one that changes its sub-role or is left without one.
 pub(super) fn assign(
     state: &SubRoleState,
-    counts: &Counts,
-    ready_floor: &Counts,
+    counts: &SubRoleCounts,
+    ready_floor: &SubRoleCounts,
 ) -> BTreeMap<u64, Arc<str>> {
     let (healthy, unhealthy): (Vec<_>, Vec<_>) = state
         .candidates(counts)
@@ -36,18 +35,14 @@ pub(super) fn assign(
         counts.clone(),
     ];
     let mut remaining = state.healthy_candidates(counts);
-    let mut shares = Counts::default();
+    let mut shares = counts.map(|_, _| 0);
     for limits in rounds {
-        shares = counts.map(|name, count| {
-            let share = shares.get(name);
-            let added = limits
-                .get(name)
-                .min(count)
-                .saturating_sub(share)
-                .min(remaining);
+        for (name, share) in shares.iter_mut() {
+            let limit = limits.get(name).min(counts.get(name));
+            let added = limit.saturating_sub(*share).min(remaining);
+            *share += added;
             remaining -= added;
-            share + added
-        });
+        }
     }
     let rest = counts.map(|name, count| count - shares.get(name));
     let mut assigned = BTreeMap::new();

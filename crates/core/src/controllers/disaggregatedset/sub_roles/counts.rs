@@ -1,7 +1,4 @@
 //! Parses, formats and distributes group counts per sub-role.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role plan*, *ready floor* and related
-//! terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +10,11 @@ const MAX_ANNOTATION_BYTES: usize = 16 * 1024;
 
 /// Groups per sub-role, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Counts(BTreeMap<Arc<str>, u64>);
+pub struct SubRoleCounts(BTreeMap<Arc<str>, u64>);
 
 /// The reason why a sub-role annotation is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CountsError {
+pub enum SubRoleCountsError {
     /// The value is not a JSON object of non-negative `int32` values.
     #[error("expected a JSON object of non-negative 32-bit integers")]
     Malformed,
@@ -35,44 +32,44 @@ pub enum CountsError {
     WrongSum,
 }
 
-impl Counts {
+impl SubRoleCounts {
     /// Returns the plan that removes all sub-roles: every group is listed under the empty name.
     pub fn removal_plan(replicas: u64) -> Self {
         Self([("".into(), replicas)].into())
     }
 
     /// Parses an annotation such as `{"long":2,"short":1}`.
-    pub fn parse(value: &str) -> Result<Self, CountsError> {
+    pub fn parse(value: &str) -> Result<Self, SubRoleCountsError> {
         if value.len() > MAX_ANNOTATION_BYTES {
-            return Err(CountsError::TooManyNames);
+            return Err(SubRoleCountsError::TooManyNames);
         }
         let mut counts: BTreeMap<Arc<str>, u64> =
-            serde_json::from_str(value).map_err(|_| CountsError::Malformed)?;
+            serde_json::from_str(value).map_err(|_| SubRoleCountsError::Malformed)?;
         if counts.len() > MAX_NAMES {
             counts.retain(|_, count| *count > 0);
             // Leave room for the names in the spec, which the next write adds back.
             if counts.len() > MAX_NAMES / 2 {
-                return Err(CountsError::TooManyNames);
+                return Err(SubRoleCountsError::TooManyNames);
             }
         }
         if counts.values().any(|count| i32::try_from(*count).is_err()) {
-            return Err(CountsError::Malformed);
+            return Err(SubRoleCountsError::Malformed);
         }
         let counts = Self(counts);
         if i32::try_from(counts.sum()).is_err() {
-            return Err(CountsError::TooMany);
+            return Err(SubRoleCountsError::TooMany);
         }
         if counts.0.contains_key("") && counts.0.len() > 1 {
-            return Err(CountsError::Mixed);
+            return Err(SubRoleCountsError::Mixed);
         }
         Ok(counts)
     }
 
     /// Parses a `subrole-plan` annotation into its counts and its optional ready floor. The value
     /// is either the counts alone or `{"counts":…,"readyFloor":…}`.
-    pub fn parse_plan(value: &str) -> Result<(Self, Option<Self>), CountsError> {
+    pub fn parse_plan(value: &str) -> Result<(Self, Option<Self>), SubRoleCountsError> {
         let plan: serde_json::Value =
-            serde_json::from_str(value).map_err(|_| CountsError::Malformed)?;
+            serde_json::from_str(value).map_err(|_| SubRoleCountsError::Malformed)?;
         match (plan.get("counts"), plan.get("readyFloor")) {
             (Some(counts), Some(floor)) => Ok((
                 Self::parse(&counts.to_string())?,
@@ -93,7 +90,7 @@ impl Counts {
 
     /// Replaces each count with the result of `change`.
     #[must_use]
-    pub fn map(&self, mut change: impl FnMut(&str, u64) -> u64) -> Self {
+    pub fn map(&self, change: impl Fn(&str, u64) -> u64) -> Self {
         self.iter()
             .map(|(name, count)| (name.clone(), change(name, count)))
             .collect()
@@ -117,6 +114,31 @@ impl Counts {
     /// Lists the counts, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
         self.0.iter().map(|(name, count)| (name, *count))
+    }
+
+    /// Lists the counts for modification, sorted by name.
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&Arc<str>, &mut u64)> {
+        self.0.iter_mut()
+    }
+
+    /// Returns the part of a child's `total` that belongs to a sub-role, or for `None` to no
+    /// sub-role. `counts` is the child's annotation, if it has one.
+    pub fn part(counts: Option<&Self>, sub_role: Option<&str>, total: u64) -> u64 {
+        match (counts, sub_role) {
+            (Some(counts), Some(name)) => counts.get(name),
+            (None, None) => total,
+            (Some(_), None) | (None, Some(_)) => 0,
+        }
+    }
+
+    /// Checks whether a sub-role is listed, even with a count of 0.
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Returns `None` if no sub-role is listed.
+    pub fn non_empty(self) -> Option<Self> {
+        if self.is_empty() { None } else { Some(self) }
     }
 
     /// Checks whether no sub-role is listed.
@@ -144,20 +166,20 @@ impl Counts {
     }
 }
 
-impl FromIterator<(Arc<str>, u64)> for Counts {
+impl FromIterator<(Arc<str>, u64)> for SubRoleCounts {
     fn from_iter<I: IntoIterator<Item = (Arc<str>, u64)>>(counts: I) -> Self {
         Self(counts.into_iter().collect())
     }
 }
 
 /// Distributes `total` groups in name order, up to each count. The first name gets any remainder.
-pub fn distribute(counts: &Counts, total: u64) -> Counts {
+pub fn distribute(counts: &SubRoleCounts, total: u64) -> SubRoleCounts {
     let mut left = total;
-    let mut fitted = counts.map(|_, count| {
-        let taken = count.min(left);
-        left -= taken;
-        taken
-    });
+    let mut fitted = counts.clone();
+    for count in fitted.0.values_mut() {
+        *count = left.min(*count);
+        left -= *count;
+    }
     if let Some(mut first) = fitted.0.first_entry() {
         *first.get_mut() += left;
     }
@@ -168,18 +190,22 @@ pub fn distribute(counts: &Counts, total: u64) -> Counts {
 /// groups get `None`.
 pub fn assign_sticky<'a>(
     groups: impl IntoIterator<Item = Option<&'a Arc<str>>>,
-    counts: &Counts,
+    counts: &SubRoleCounts,
 ) -> Vec<Option<Arc<str>>> {
     let mut left = counts.0.clone();
-    let mut take = |name: &Arc<str>| {
-        let count = left.get_mut(name).filter(|count| **count > 0)?;
-        *count -= 1;
-        Some(name.clone())
-    };
-    let kept = groups.into_iter().map(|name| take(name?));
-    let mut assigned: Vec<Option<Arc<str>>> = kept.collect();
-    let left = left.into_iter();
-    let mut rest = left.flat_map(|(name, count)| (0..count).map(move |_| name.clone()));
+    let mut assigned = Vec::new();
+    for label in groups {
+        match label.and_then(|name| left.get_mut(name)) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                assigned.push(label.cloned());
+            }
+            Some(_) | None => assigned.push(None),
+        }
+    }
+    let mut rest = left
+        .into_iter()
+        .flat_map(|(name, count)| (0..count).map(move |_| name.clone()));
     for group in assigned.iter_mut().filter(|group| group.is_none()) {
         *group = rest.next();
     }
@@ -190,7 +216,7 @@ pub fn assign_sticky<'a>(
 mod tests {
     use super::*;
 
-    fn counts<const N: usize>(counts: [(&str, u64); N]) -> Counts {
+    fn counts<const N: usize>(counts: [(&str, u64); N]) -> SubRoleCounts {
         let counts = counts.into_iter();
         counts.map(|(name, count)| (name.into(), count)).collect()
     }
@@ -209,7 +235,10 @@ mod tests {
                 "{given:?}, {total}"
             );
         }
-        assert_eq!(distribute(&Counts::default(), 3), Counts::default());
+        assert_eq!(
+            distribute(&SubRoleCounts::default(), 3),
+            SubRoleCounts::default()
+        );
     }
 
     #[test]
@@ -234,15 +263,15 @@ mod tests {
     #[test]
     fn rejects_invalid_annotations() {
         for (value, error) in [
-            ("", CountsError::Malformed),
-            ("[]", CountsError::Malformed),
-            (r#"{"a":-1}"#, CountsError::Malformed),
-            (r#"{"a":1.5}"#, CountsError::Malformed),
-            (r#"{"a":2147483648}"#, CountsError::Malformed),
-            (r#"{"a":2147483647,"b":1}"#, CountsError::TooMany),
-            (r#"{"":1,"b":1}"#, CountsError::Mixed),
+            ("", SubRoleCountsError::Malformed),
+            ("[]", SubRoleCountsError::Malformed),
+            (r#"{"a":-1}"#, SubRoleCountsError::Malformed),
+            (r#"{"a":1.5}"#, SubRoleCountsError::Malformed),
+            (r#"{"a":2147483648}"#, SubRoleCountsError::Malformed),
+            (r#"{"a":2147483647,"b":1}"#, SubRoleCountsError::TooMany),
+            (r#"{"":1,"b":1}"#, SubRoleCountsError::Mixed),
         ] {
-            assert_eq!(Counts::parse(value), Err(error), "{value}");
+            assert_eq!(SubRoleCounts::parse(value), Err(error), "{value}");
         }
     }
 
@@ -251,13 +280,13 @@ mod tests {
         for (used, unused, expected) in [
             (32, 96, Ok(128)),
             (64, 65, Ok(64)),
-            (65, 64, Err(CountsError::TooManyNames)),
-            (0, 20_000, Err(CountsError::TooManyNames)),
+            (65, 64, Err(SubRoleCountsError::TooManyNames)),
+            (0, 20_000, Err(SubRoleCountsError::TooManyNames)),
         ] {
             let entry =
                 |index: usize| (Arc::<str>::from(index.to_string()), u64::from(index < used));
-            let listed: Counts = (0..used + unused).map(entry).collect();
-            let parsed = Counts::parse(&listed.to_json());
+            let listed: SubRoleCounts = (0..used + unused).map(entry).collect();
+            let parsed = SubRoleCounts::parse(&listed.to_json());
             assert_eq!(parsed.map(|counts| counts.iter().count()), expected);
         }
     }
@@ -266,10 +295,10 @@ mod tests {
     fn counts_round_trip_through_json() {
         for given in [
             counts([("b", 2), ("a", 0)]),
-            Counts::removal_plan(4),
-            Counts::default(),
+            SubRoleCounts::removal_plan(4),
+            SubRoleCounts::default(),
         ] {
-            assert_eq!(Counts::parse(&given.to_json()), Ok(given));
+            assert_eq!(SubRoleCounts::parse(&given.to_json()), Ok(given));
         }
         assert_eq!(counts([("b", 2), ("a", 0)]).to_json(), r#"{"a":0,"b":2}"#);
     }

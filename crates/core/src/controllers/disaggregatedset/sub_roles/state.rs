@@ -1,8 +1,4 @@
 //! Reads the sub-role state of a child from its annotations and pod labels.
-//!
-//! A group is *healthy* if it is ready and not about to be removed.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role*, *child* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,8 +6,9 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_annotation, ds_label};
 
-use super::{Counts, CountsError};
+use super::counts::{SubRoleCounts, SubRoleCountsError};
 use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::planner::{ReplicaCounts, SharedChild, SharedSubRole};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
 /// The sub-role counts and group labels of one child.
@@ -22,14 +19,15 @@ pub struct SubRoleState {
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`: each sub-role's part of `spec.replicas`.
-    pub current_counts: Option<Counts>,
+    pub current_counts: Option<SubRoleCounts>,
     /// Annotation `initial-subrole-replicas`: each sub-role's full size.
-    pub baseline: Option<Counts>,
+    pub baseline: Option<SubRoleCounts>,
     /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: the counts after a scale-down
-    /// that is in progress.
-    pub plan: Option<Counts>,
-    /// Ready groups that each sub-role keeps under the plan, if the plan records them.
-    pub ready_floor: Option<Counts>,
+    /// that is in progress. They are recorded before the scale-down starts.
+    pub plan: Option<SubRoleCounts>,
+    /// The *ready floor*: the ready groups that each sub-role keeps under the plan, if the plan
+    /// records them.
+    pub ready_floor: Option<SubRoleCounts>,
     /// The child has Hash identity, so a ReplicaSet chooses the groups to remove.
     pub is_hash: bool,
     /// Groups whose leader is marked for removal by its deletion cost.
@@ -62,13 +60,13 @@ impl SubRoleState {
     ///
     /// # Errors
     /// Fails if a sub-role annotation is invalid.
-    pub fn new(child: &Child, observation: &Observation) -> Result<Self, CountsError> {
+    pub fn new(child: &Child, observation: &Observation) -> Result<Self, SubRoleCountsError> {
         let annotations = &child.lws.meta.annotations;
-        let counts = |key| annotations.get(key).map(Counts::parse).transpose();
+        let counts = |key| annotations.get(key).map(SubRoleCounts::parse).transpose();
         let plan = annotations
             .get(ds_annotation::SUBROLE_PLAN)
             .or_else(|| annotations.get(ds_annotation::SUBROLE_SCALE_PLAN));
-        let (plan, ready_floor) = plan.map(Counts::parse_plan).transpose()?.unzip();
+        let (plan, ready_floor) = plan.map(SubRoleCounts::parse_plan).transpose()?.unzip();
         let marked = Self::keyed(child, observation).filter(|(_, group)| {
             !group
                 .leader
@@ -93,6 +91,24 @@ impl SubRoleState {
         })
     }
 
+    /// Builds the state of a child whose groups are all ready and labeled.
+    pub fn all_ready(counts: SubRoleCounts, baseline: SubRoleCounts) -> Self {
+        let names = counts.iter().flat_map(|(name, count)| {
+            let groups = usize::try_from(count).unwrap_or(usize::MAX);
+            std::iter::repeat_n(name.clone(), groups)
+        });
+        let group = |name| LabeledGroup::healthy(Some(name));
+        Self {
+            replicas: counts.sum(),
+            initial: Some(baseline.sum()),
+            groups: (0..).zip(names.map(group)).collect(),
+            current_counts: Some(counts),
+            baseline: Some(baseline),
+            is_observed: true,
+            ..Self::default()
+        }
+    }
+
     /// Pairs each group with its key: the ordinal, or with Hash identity its position in the list.
     pub fn keyed<'a>(
         child: &'a Child,
@@ -107,32 +123,117 @@ impl SubRoleState {
     }
 
     /// Returns how many of the current replicas remain at `counts`.
-    pub(super) fn retained(&self, counts: &Counts) -> u64 {
+    pub(super) fn retained(&self, counts: &SubRoleCounts) -> u64 {
         self.replicas.min(counts.sum())
     }
 
     /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest
     /// ordinals.
-    pub(super) fn candidates(&self, counts: &Counts) -> impl Iterator<Item = (u64, &LabeledGroup)> {
+    pub(super) fn candidates(
+        &self,
+        counts: &SubRoleCounts,
+    ) -> impl Iterator<Item = (u64, &LabeledGroup)> {
         let end = if self.is_hash {
             u64::MAX
         } else {
             self.retained(counts)
         };
-        let groups = self.groups.range(..end).map(|(key, group)| (*key, group));
-        groups.filter(|(_, group)| !group.is_terminating)
+        self.groups
+            .range(..end)
+            .map(|(key, group)| (*key, group))
+            .filter(|(_, group)| !group.is_terminating)
     }
 
     /// Counts the healthy groups that can remain at `counts`.
-    pub fn healthy_candidates(&self, counts: &Counts) -> u64 {
+    pub fn healthy_candidates(&self, counts: &SubRoleCounts) -> u64 {
         self.candidates(counts)
             .map(|(_, group)| u64::from(group.is_healthy()))
             .sum()
     }
 
     /// Returns the healthy groups that each sub-role is sure to keep when scaled down to `counts`.
-    pub fn floor_at(&self, counts: &Counts) -> Counts {
-        // A StatefulSet first removes the unready groups above its highest ready one.
+    pub fn floor_at(&self, counts: &SubRoleCounts) -> SubRoleCounts {
+        counts.map(|name, count| {
+            let lost = self
+                .replicas_of(name)
+                .saturating_sub(count + self.unready_tail(name));
+            self.healthy(name).saturating_sub(lost).min(count)
+        })
+    }
+
+    /// Returns the planner's counts for a sub-role, or for `None` those of the groups that belong
+    /// to no sub-role. `whole` has the counts of the entire child.
+    pub fn replica_counts(&self, sub_role: Option<&str>, whole: ReplicaCounts) -> ReplicaCounts {
+        let initial = SubRoleCounts::part(self.baseline.as_ref(), sub_role, whole.initial);
+        let replicas = SubRoleCounts::part(self.current_counts.as_ref(), sub_role, whole.replicas);
+        let Some(name) = sub_role else {
+            // In a child with sub-roles, a group serves only once it has a label.
+            return ReplicaCounts {
+                initial,
+                replicas,
+                unready_tail: whole.unready_tail,
+                ..ReplicaCounts::default()
+            };
+        };
+        let ready = self.ready(name);
+        // The unready groups that a scale-down does not reach first may all belong to this
+        // sub-role.
+        let outside_tail = whole.unready.saturating_sub(whole.unready_tail);
+        ReplicaCounts {
+            initial,
+            replicas,
+            ready,
+            committed: self.available(name),
+            unready: replicas
+                .saturating_sub(self.healthy(name))
+                .min(whole.unready),
+            unready_tail: replicas.saturating_sub(ready + outside_tail),
+        }
+    }
+
+    /// Describes the child for the planner, as part of the old revision at position `revision`.
+    /// `sub_roles` has the position of each sub-role among the planner's roles, and its name.
+    pub fn shared_child<'a>(
+        &self,
+        revision: usize,
+        sub_roles: impl Iterator<Item = (usize, &'a str)>,
+    ) -> SharedChild {
+        let healthy = self
+            .groups
+            .iter()
+            .filter(|(_, group)| group.is_healthy() && !group.is_terminating)
+            .map(|(key, _)| *key);
+        let healthy_positions = if self.is_hash {
+            // A ReplicaSet removes its healthy groups last.
+            (0..).take(healthy.count()).collect()
+        } else {
+            healthy.filter(|ordinal| *ordinal < self.replicas).collect()
+        };
+        let sub_role = |(role, name)| SharedSubRole {
+            role,
+            replicas: self.replicas_of(name),
+            healthy: self.healthy(name),
+            unready_tail: self.unready_tail(name),
+        };
+        SharedChild {
+            revision,
+            sub_roles: sub_roles.map(sub_role).collect(),
+            healthy_positions,
+        }
+    }
+
+    fn replicas_of(&self, sub_role: &str) -> u64 {
+        self.current_counts
+            .as_ref()
+            .map_or(0, |counts| counts.get(sub_role))
+    }
+
+    /// Counts the unready groups of a sub-role that are sure to be above the highest ready ordinal.
+    /// A StatefulSet removes those first.
+    fn unready_tail(&self, sub_role: &str) -> u64 {
+        if self.is_hash {
+            return 0;
+        }
         let ready = self
             .groups
             .range(..self.replicas)
@@ -142,39 +243,33 @@ impl SubRoleState {
             .map(|(position, (ordinal, _))| ordinal - position)
             .max()
             .unwrap_or(0);
-        counts.map(|name, count| {
-            let current = self.current_counts.as_ref().map_or(0, |all| all.get(name));
-            let unready_above = if self.is_hash {
-                0
-            } else {
-                current.saturating_sub(self.ready(name) + unready_below)
-            };
-            let lost = current.saturating_sub(count + unready_above);
-            self.healthy(name).saturating_sub(lost).min(count)
-        })
+        self.replicas_of(sub_role)
+            .saturating_sub(self.ready(sub_role) + unready_below)
     }
 
     /// Counts the groups of a sub-role that will remain and have passed `minReadySeconds`.
     pub fn available(&self, sub_role: &str) -> u64 {
-        let available = self
-            .groups
+        self.groups
             .iter()
-            .filter(|(key, _)| !self.soaking.contains(key));
-        available
+            .filter(|(key, _)| !self.soaking.contains(key))
             .map(|(_, group)| u64::from(group.serves(sub_role) && group.will_remain))
             .sum()
     }
 
     /// Counts the ready groups of a sub-role. A group with mixed labels counts for no sub-role.
     pub fn ready(&self, sub_role: &str) -> u64 {
-        let groups = self.groups.values();
-        groups.map(|group| u64::from(group.serves(sub_role))).sum()
+        self.groups
+            .values()
+            .map(|group| u64::from(group.serves(sub_role)))
+            .sum()
     }
 
     /// Counts the ready groups of a sub-role that will remain.
     pub fn healthy(&self, sub_role: &str) -> u64 {
-        let groups = self.groups.values().filter(|group| group.will_remain);
-        groups.map(|group| u64::from(group.serves(sub_role))).sum()
+        self.groups
+            .values()
+            .map(|group| u64::from(group.serves(sub_role) && group.will_remain))
+            .sum()
     }
 }
 
@@ -194,7 +289,7 @@ impl LabeledGroup {
         self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
-    /// Checks whether the group is ready and not about to be removed.
+    /// Checks whether the group is *healthy*: ready, and not about to be removed.
     pub(super) fn is_healthy(&self) -> bool {
         self.is_ready && self.will_remain
     }
@@ -202,7 +297,11 @@ impl LabeledGroup {
     fn new(group: &ChildGroup, observation: &Observation) -> Self {
         let label = group.leader.meta.label(ds_label::SUBROLE);
         Self {
-            sub_role: (!label.is_empty()).then(|| label.into()),
+            sub_role: if label.is_empty() {
+                None
+            } else {
+                Some(label.into())
+            },
             has_consistent_labels: group.has_consistent_labels(),
             is_ready: group.is_ready,
             will_remain: observation.is_observed && group.will_remain,
@@ -225,8 +324,8 @@ mod tests {
         child("pd", 0, "r", "a", patch)
     }
 
-    fn counts(value: &str) -> Option<Counts> {
-        Some(Counts::parse(value).expect("counts"))
+    fn counts(value: &str) -> Option<SubRoleCounts> {
+        Some(SubRoleCounts::parse(value).expect("counts"))
     }
 
     #[test]
@@ -270,7 +369,7 @@ mod tests {
                 &with_sub_roles(json!({key: "x"})),
                 &current_observation(3, vec![]),
             );
-            assert_eq!(state, Err(CountsError::Malformed), "{key}");
+            assert_eq!(state, Err(SubRoleCountsError::Malformed), "{key}");
         }
     }
 

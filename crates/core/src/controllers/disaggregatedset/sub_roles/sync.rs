@@ -4,24 +4,23 @@
 //! recorded as a *plan* in an annotation first. Then the groups that will remain are relabeled
 //! (Ordinal) or the surplus leaders are *marked* with a low deletion cost (Hash), and only then
 //! `spec.replicas` drops. The plan survives a controller restart.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *ready floor*, *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::assignment::assign;
-use super::{Counts, CountsError, LabeledGroup, SubRoleState, distribute};
+use super::counts::{SubRoleCounts, SubRoleCountsError, distribute};
+use super::state::{LabeledGroup, SubRoleState};
 
 /// The desired sub-role state of a child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncRequest {
     /// The counts in the spec. Empty if the role has no sub-roles; `None` for an old revision.
-    pub spec_counts: Option<Counts>,
+    pub spec_counts: Option<SubRoleCounts>,
     /// The counts to scale this child to.
-    pub target: Option<Counts>,
+    pub target: Option<SubRoleCounts>,
     /// The full size to record for each sub-role.
-    pub baseline: Option<Counts>,
+    pub baseline: Option<SubRoleCounts>,
     /// No other revision serves, so a shrinking sub-role keeps a ready group where possible.
     pub is_only_revision: bool,
 }
@@ -56,13 +55,13 @@ pub struct ChildPatch {
     /// Annotation `initial-replicas`, the sum of the baseline.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`.
-    pub current_counts: Option<Counts>,
+    pub current_counts: Option<SubRoleCounts>,
     /// Annotation `initial-subrole-replicas`.
-    pub baseline: Option<Counts>,
+    pub baseline: Option<SubRoleCounts>,
     /// Annotation `subrole-plan`.
-    pub plan: Option<Counts>,
+    pub plan: Option<SubRoleCounts>,
     /// The ready floor in that annotation.
-    pub ready_floor: Option<Counts>,
+    pub ready_floor: Option<SubRoleCounts>,
 }
 
 impl From<ChildPatch> for SyncResult {
@@ -79,7 +78,7 @@ impl From<ChildPatch> for SyncResult {
 ///
 /// # Errors
 /// Fails if the recorded counts do not add up to `spec.replicas`.
-pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, CountsError> {
+pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, SubRoleCountsError> {
     let is_requested = request
         .spec_counts
         .as_ref()
@@ -89,18 +88,28 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, C
     if !is_requested && !has_sub_role_state {
         return Ok(SyncResult::NoSubRoles);
     }
-    let is_sum = |current_counts: &Counts| current_counts.sum() == state.replicas;
+    let is_sum = |current_counts: &SubRoleCounts| current_counts.sum() == state.replicas;
     if !state.current_counts.as_ref().is_none_or(is_sum) {
-        return Err(CountsError::WrongSum);
+        return Err(SubRoleCountsError::WrongSum);
     }
     if let Some(plan) = &state.plan {
         return Ok(converge(state, plan));
     }
-    if request.spec_counts.as_ref().is_some_and(Counts::is_empty) {
-        let plan = Some(Counts::removal_plan(state.replicas));
+    if request
+        .spec_counts
+        .as_ref()
+        .is_some_and(SubRoleCounts::is_empty)
+    {
+        let plan = Some(SubRoleCounts::removal_plan(state.replicas));
+        // Every plan of a Hash child has a floor, and this one removes no group.
+        let ready_floor = if state.is_hash {
+            Some(SubRoleCounts::default())
+        } else {
+            None
+        };
         return Ok(ChildPatch {
             plan,
-            ready_floor: state.is_hash.then(Counts::default),
+            ready_floor,
             ..unchanged(state)
         }
         .into());
@@ -129,7 +138,10 @@ fn unchanged(state: &SubRoleState) -> ChildPatch {
 }
 
 /// Fills in missing annotations and lists new sub-roles with 0 replicas.
-fn with_defaults(state: &SubRoleState, request: &SyncRequest) -> Result<ChildPatch, CountsError> {
+fn with_defaults(
+    state: &SubRoleState,
+    request: &SyncRequest,
+) -> Result<ChildPatch, SubRoleCountsError> {
     let spec_counts = request.spec_counts.clone().unwrap_or_default();
     let known = if spec_counts.is_empty() {
         state.baseline.clone().unwrap_or_default()
@@ -141,7 +153,7 @@ fn with_defaults(state: &SubRoleState, request: &SyncRequest) -> Result<ChildPat
         None => distribute(&known, state.replicas),
     };
     if current_counts.sum() != state.replicas {
-        return Err(CountsError::WrongSum);
+        return Err(SubRoleCountsError::WrongSum);
     }
     let baseline = match request.baseline.as_ref().or(state.baseline.as_ref()) {
         Some(baseline) => baseline.clone(),
@@ -162,7 +174,7 @@ fn with_defaults(state: &SubRoleState, request: &SyncRequest) -> Result<ChildPat
 /// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
 fn start_resize(
     state: &SubRoleState,
-    current_counts: &Counts,
+    current_counts: &SubRoleCounts,
     request: &SyncRequest,
 ) -> SyncResult {
     let Some(target) = &request.target else {
@@ -196,7 +208,7 @@ fn start_resize(
     .into()
 }
 
-fn scale_to(state: &SubRoleState, counts: &Counts) -> ChildPatch {
+fn scale_to(state: &SubRoleState, counts: &SubRoleCounts) -> ChildPatch {
     ChildPatch {
         replicas: counts.sum(),
         current_counts: Some(counts.clone()),
@@ -215,7 +227,7 @@ impl ChildPatch {
 }
 
 /// Takes one step towards `counts`: those of the plan if there is one, else the current ones.
-fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
+fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     if counts.is_removal_plan() {
         return remove_sub_roles(state);
     }
@@ -289,7 +301,7 @@ fn converge(state: &SubRoleState, counts: &Counts) -> SyncResult {
 
 /// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
 /// again, because they may never recover.
-fn is_outdated(state: &SubRoleState, counts: &Counts) -> bool {
+fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),
         Some(floor) if state.is_hash => floor.sum(),
@@ -299,21 +311,24 @@ fn is_outdated(state: &SubRoleState, counts: &Counts) -> bool {
     state.healthy_candidates(counts) < required
 }
 
-/// Removes the labels, and then the annotations.
+/// Removes the labels, then the marks, and then the annotations.
 fn remove_sub_roles(state: &SubRoleState) -> SyncResult {
     let relabeled = relabel(state, |_, _| None);
     if !relabeled.is_empty() {
         return relabel_step(relabeled);
     }
-    SyncResult::InProgress(SyncStep {
-        relabeled,
-        marks: state.marked.iter().map(|key| (*key, false)).collect(),
-        write: state.marked.is_empty().then(|| ChildPatch {
-            current_counts: None,
-            baseline: None,
-            ..unchanged(state).without_plan()
-        }),
-    })
+    if !state.marked.is_empty() {
+        return SyncResult::InProgress(SyncStep {
+            marks: state.marked.iter().map(|key| (*key, false)).collect(),
+            ..SyncStep::default()
+        });
+    }
+    ChildPatch {
+        current_counts: None,
+        baseline: None,
+        ..unchanged(state).without_plan()
+    }
+    .into()
 }
 
 /// Lists the groups whose pods lack the `desired` label. A terminating group can only lose its
@@ -322,12 +337,17 @@ fn relabel(
     state: &SubRoleState,
     desired: impl Fn(u64, &LabeledGroup) -> Option<Arc<str>>,
 ) -> BTreeMap<u64, Option<Arc<str>>> {
-    let changes = state.groups.iter().filter_map(|(key, group)| {
+    let mut changes = BTreeMap::new();
+    for (key, group) in &state.groups {
         let to = desired(*key, group);
-        let differs = !group.has_consistent_labels || group.sub_role != to;
-        (differs && (!group.is_terminating || to.is_none())).then_some((*key, to))
-    });
-    changes.collect()
+        if group.is_terminating && to.is_some() {
+            continue;
+        }
+        if !group.has_consistent_labels || group.sub_role != to {
+            changes.insert(*key, to);
+        }
+    }
+    changes
 }
 
 fn relabel_step(relabeled: BTreeMap<u64, Option<Arc<str>>>) -> SyncResult {

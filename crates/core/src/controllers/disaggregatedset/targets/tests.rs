@@ -1,6 +1,4 @@
 //! Desired replicas and rollout limits. A pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *leaf*, *scaler* and related terms.
 
 use std::collections::BTreeMap;
 

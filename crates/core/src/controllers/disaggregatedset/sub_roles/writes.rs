@@ -2,12 +2,11 @@
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
 
-use super::PlanBuilder;
+use super::counts::SubRoleCounts;
+use super::state::SubRoleState;
+use super::sync::{ChildPatch, SyncStep};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
-use crate::controllers::disaggregatedset::readiness::ChildGroup;
-use crate::controllers::disaggregatedset::slice::Scale;
-use crate::controllers::disaggregatedset::sub_roles::{ChildPatch, Counts, SubRoleState, SyncStep};
+use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
@@ -17,56 +16,36 @@ use crate::plan::{Intent, Reason, Step};
 /// The deletion cost of a leader that its ReplicaSet should remove first.
 const LOWEST_COST: &str = "-2147483648";
 
-impl<'a> PlanBuilder<'a> {
-    /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
-    pub(super) fn add_sub_role_writes(
-        &self,
-        child: &'a Child,
-        step: &SyncStep,
-        emits_event: bool,
-        slice: &mut SliceWrites<'a, '_>,
-    ) {
-        if let Some(observation) = self.snapshot.observation(child) {
-            let changed = SubRoleState::keyed(child, observation).filter(|(key, _)| {
-                step.relabeled.contains_key(key) || step.marks.contains_key(key)
-            });
-            for (key, group) in changed.take(BATCH_SIZE) {
-                if let Some(to) = step.relabeled.get(&key) {
-                    for relabel in label(group, to.as_deref()) {
-                        slice.push(relabel);
-                    }
-                }
-                if let Some(is_surplus) = step.marks.get(&key) {
-                    let leader = &group.leader;
-                    let annotations = if *is_surplus {
-                        mark_for_removal(leader)
-                    } else {
-                        unmark(leader)
-                    };
-                    slice.push(patch(leader, &MetadataPatch::Annotations(annotations)));
-                }
-            }
+/// Returns the pod patches of `step`, for at most `BATCH_SIZE` groups.
+pub fn pod_patches(child: &Child, observation: &Observation, step: &SyncStep) -> Vec<Step> {
+    let changed = SubRoleState::keyed(child, observation)
+        .filter(|(key, _)| step.relabeled.contains_key(key) || step.marks.contains_key(key));
+    let mut patches = Vec::new();
+    for (key, group) in changed.take(BATCH_SIZE) {
+        if let Some(to) = step.relabeled.get(&key) {
+            patches.extend(label(group, to.as_deref()));
         }
-        let Some(write) = &step.write else { return };
-        let counts = MetadataPatch::Annotations(annotations(child, write)).body();
-        slice.patches.merge(child, &counts, Reason::ChildDiffers);
-        let from = child.replicas().into();
-        if write.replicas != from {
-            let scale = Scale {
-                from,
-                to: write.replicas,
-                emits_event,
+        if let Some(is_surplus) = step.marks.get(&key) {
+            let leader = &group.leader;
+            let annotations = if *is_surplus {
+                mark_for_removal(leader)
+            } else {
+                unmark(leader)
             };
-            self.scale(child, scale, slice);
+            patches.push(patch(leader, &MetadataPatch::Annotations(annotations)));
         }
     }
+    patches
 }
 
 /// Relabels the pods of a group. The leader comes last, because its label is authoritative.
 fn label(group: &ChildGroup, to: Option<&str>) -> Vec<Step> {
     let labels = MetadataPatch::Labels([(ds_label::SUBROLE, to.map(str::to_owned))].into());
-    let pods = group.workers.iter().chain([&group.leader]);
-    pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
+    group
+        .workers
+        .iter()
+        .chain([&group.leader])
+        .filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
         .map(|pod| patch(pod, &labels))
         .collect()
 }
@@ -91,8 +70,9 @@ fn unmark(leader: &Pod) -> Changes {
         .annotation(ds_annotation::ORIGINAL_DELETION_COST)
     {
         _ if current != Some(LOWEST_COST) => current,
-        "gated" => leader.is_gated().then_some(COST_WHILE_GATED),
-        original => original.parse::<i32>().is_ok().then_some(original),
+        "gated" if leader.is_gated() => Some(COST_WHILE_GATED),
+        original if original.parse::<i32>().is_ok() => Some(original),
+        _ => None,
     };
     cost_annotations(cost, None)
 }
@@ -111,10 +91,10 @@ fn patch(pod: &Pod, metadata: &MetadataPatch) -> Step {
 }
 
 /// Returns the changed annotations, with `None` for those to remove.
-fn annotations(child: &Child, write: &ChildPatch) -> Changes {
+pub fn annotations(child: &Child, write: &ChildPatch) -> Changes {
     let initial = write.initial.map(|number| number.to_string());
-    let counts = write.current_counts.as_ref().map(Counts::to_json);
-    let baseline = write.baseline.as_ref().map(Counts::to_json);
+    let counts = write.current_counts.as_ref().map(SubRoleCounts::to_json);
+    let baseline = write.baseline.as_ref().map(SubRoleCounts::to_json);
     let floor = write.ready_floor.as_ref();
     let plan = write.plan.as_ref().map(|plan| plan.to_plan_json(floor));
     let desired = [

@@ -1,0 +1,215 @@
+//! The input and the output of the planner.
+//!
+//! Every list of counts has one entry per role, in the order of [`SliceRollout::roles`]. Counts are
+//! groups, and are wider than the API's `int32` so that sums over revisions do not overflow.
+
+use std::iter::zip;
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
+/// One slice in a rollout.
+///
+/// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
+/// target and *drains* (scales down) the old revisions, which never grow again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SliceRollout {
+    /// The policy for a scale-down that is requested during the rollout.
+    pub policy: ScaleDownPolicy,
+    /// The roles of the spec and the removed roles that old revisions still have. Each sub-role
+    /// counts as a role.
+    pub roles: Vec<RoleState>,
+    /// The old revisions, newest first. A role that a revision lacks has counts of 0.
+    pub old: Vec<Vec<ReplicaCounts>>,
+    /// The children of old revisions that have sub-roles.
+    pub shared_children: Vec<SharedChild>,
+    /// The target was created before one of the old revisions, so the user has returned to it.
+    pub is_rollback: bool,
+}
+
+impl SliceRollout {
+    /// Returns the committed groups of the target that [serve](ReplicaCounts::serving).
+    pub(crate) fn target_serving(&self) -> Vec<u64> {
+        self.target_serving_of(|counts| counts.committed)
+    }
+
+    /// Returns those of the target's groups, as selected by `count`, that serve.
+    pub(super) fn target_serving_of(&self, count: fn(&ReplicaCounts) -> u64) -> Vec<u64> {
+        serving(
+            self.roles.iter().map(|role| role.desired),
+            self.roles.iter().map(|role| count(&role.target)).collect(),
+        )
+    }
+
+    /// Returns the replicas of a role, summed over the old revisions.
+    pub(crate) fn old_replicas(&self, role: usize) -> u64 {
+        self.old
+            .iter()
+            .filter_map(|revision| revision.get(role))
+            .map(|counts| counts.replicas)
+            .sum()
+    }
+}
+
+/// The desired size, the limits and the target's groups of one role in one slice.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoleState {
+    /// Desired replicas; 0 for a role that was removed from the spec.
+    pub desired: u64,
+    /// `maxSurge`, in groups.
+    pub max_surge: u64,
+    /// `maxUnavailable`, in groups.
+    pub max_unavailable: u64,
+    /// A pod of the target has been unschedulable or over quota for at least 60 seconds.
+    pub is_unschedulable: bool,
+    /// Every pod of the target exists and none is bound to a node, so removing groups discards no
+    /// startup progress.
+    pub is_unscheduled: bool,
+    /// Groups of the target. Its full size is `desired`, whatever `initial` records.
+    pub target: ReplicaCounts,
+}
+
+impl RoleState {
+    /// Checks whether `maxUnavailable` covers every group of the role.
+    pub(crate) fn allows_outage(self) -> bool {
+        (1..=self.max_unavailable).contains(&self.desired)
+    }
+
+    /// Checks whether some groups of the target are not committed yet.
+    pub(crate) fn is_starting(self) -> bool {
+        self.target.committed < self.target.replicas
+    }
+}
+
+/// The groups of one role in one revision.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaCounts {
+    /// The `initial-replicas` annotation: the desired size when the revision was last the target.
+    pub initial: u64,
+    /// The child's `spec.replicas`.
+    pub replicas: u64,
+    /// Ready groups, including those that are about to be removed.
+    pub ready: u64,
+    /// Ready groups that no scale-down or deletion in flight can remove. Only these *committed*
+    /// groups justify a drain. Groups of the target count only after `minReadySeconds`.
+    pub committed: u64,
+    /// Replicas that are missing, unready or terminating.
+    pub unready: u64,
+    /// The *unready tail*: unready groups that a scale-down removes before it reaches a ready one.
+    /// A StatefulSet removes its highest ordinals first, whether or not they are ready.
+    pub unready_tail: u64,
+}
+
+impl ReplicaCounts {
+    /// Builds the counts of a role that is at its full size and entirely ready.
+    pub fn all_ready(replicas: u64) -> Self {
+        Self {
+            initial: replicas,
+            replicas,
+            ready: replicas,
+            committed: replicas,
+            unready: 0,
+            unready_tail: 0,
+        }
+    }
+
+    /// Returns the *baseline* of an old role: its full size, against which the progress of the
+    /// drain is measured.
+    pub fn baseline(self) -> u64 {
+        self.initial.max(self.replicas)
+    }
+
+    /// Returns those of an old revision's groups, as selected by `count`, that serve.
+    ///
+    /// A request needs every role of one revision. A revision *requires* the roles whose full size
+    /// is above 0, and its groups *serve* only while each of these has a ready group.
+    pub(crate) fn serving(revision: &[Self], count: fn(&Self) -> u64) -> Vec<u64> {
+        serving(
+            revision.iter().map(|counts| counts.baseline()),
+            revision.iter().map(count).collect(),
+        )
+    }
+
+    /// Returns how many ready groups a scale-down to `replicas` removes at most.
+    pub(super) fn lost_at(self, replicas: u64) -> u64 {
+        self.replicas.saturating_sub(replicas + self.unready_tail)
+    }
+
+    /// Checks whether some ready groups are not committed, which happens until the workload
+    /// controller has observed the last change of replicas.
+    pub(super) fn has_unobserved_write(self) -> bool {
+        self.committed + self.unready < self.replicas
+    }
+}
+
+/// Returns `groups` if every required role has one, and zeros otherwise.
+fn serving(full_sizes: impl Iterator<Item = u64>, groups: Vec<u64>) -> Vec<u64> {
+    let scarcest = zip(full_sizes, &groups)
+        .filter(|(size, _)| *size > 0)
+        .map(|(_, count)| *count)
+        .min();
+    match scarcest {
+        Some(1..) => groups,
+        Some(0) | None => vec![0; groups.len()],
+    }
+}
+
+/// An old child whose groups are divided among sub-roles.
+///
+/// A group is *healthy* if it is ready and not about to be removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SharedChild {
+    /// Position of its revision in [`SliceRollout::old`].
+    pub revision: usize,
+    /// Every sub-role of its role, including those that only other revisions have.
+    pub sub_roles: Vec<SharedSubRole>,
+    /// The positions of its healthy groups. A scale-down to n replicas keeps those below n.
+    pub healthy_positions: Vec<u64>,
+}
+
+/// One sub-role of a [`SharedChild`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharedSubRole {
+    /// Position in [`SliceRollout::roles`].
+    pub role: usize,
+    /// Its part of the child's replicas.
+    pub replicas: u64,
+    /// Its healthy groups.
+    pub healthy: u64,
+    /// Its unready groups that are known to be above the child's highest ready ordinal.
+    pub unready_tail: u64,
+}
+
+/// The next replica counts of a slice.
+///
+/// A step drains at most one old revision, the *active* one. The other old revisions are *parked*.
+///
+/// A drain never relies on groups that the same step creates, and growth never relies on capacity
+/// that the same step frees. The two can therefore be written separately, and a crash between them
+/// breaks neither limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaStep {
+    /// The limit that the step may exceed, if any.
+    pub kind: StepKind,
+    /// Position of the active revision in [`SliceRollout::old`]; `None` once all are drained.
+    pub active: Option<usize>,
+    /// Replicas of the active revision per role. Not meaningful if `active` is `None`.
+    pub old: Vec<u64>,
+    /// Replicas of the target per role.
+    pub target: Vec<u64>,
+}
+
+/// The kind of a step, which determines the limits that it may exceed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "camelCase")]
+pub enum StepKind {
+    /// Stays within `maxSurge` and `maxUnavailable`, and keeps the roles in proportion.
+    Ordinary,
+    /// Drains one group ahead of the other roles, which avoids a [`Self::Bootstrap`] step.
+    Release,
+    /// Adds one group above `maxSurge`, because no old group can be drained safely.
+    Bootstrap,
+    /// Drains one group beyond `maxUnavailable`, because new pods cannot be scheduled.
+    Fallback,
+    /// Scales the target to its full size once no old replicas remain.
+    GrowOnly,
+}

@@ -1,0 +1,168 @@
+//! Keeps the drain of one sub-role from taking the ready groups of another.
+//!
+//! With Ordinal identity, sub-roles share a StatefulSet, which removes its highest ordinals. The
+//! groups that remain are relabeled to match the new counts.
+//!
+//! For example, ordinals 0 and 1 are broken groups of `x`, and 2 and 3 are ready groups of `y`.
+//! Draining `x` seems to cost nothing, but it removes ordinals 2 and 3, and leaves `y` with the two
+//! broken groups. So `x` keeps its count until the target has grown.
+
+use std::iter::zip;
+
+use super::state::{ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout};
+
+/// The effect of shared children on the drain of a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum SubRoleDrain {
+    /// No sub-role drops below its floor.
+    Safe,
+    /// The step makes progress without the unsafe part, so it drains only to `old`.
+    Partial { old: Vec<u64> },
+    /// Groups above `maxSurge` cannot be scheduled, so the whole drain proceeds to free capacity.
+    Fallback,
+    /// Groups that are starting may make the drain safe.
+    Wait,
+    /// Nothing is drained. The target gets one more group instead, even above `maxSurge`.
+    Bootstrap { old: Vec<u64>, target: Vec<u64> },
+    /// The target is complete and ready, so nothing can make the drain safer, and it proceeds.
+    Unavoidable,
+}
+
+/// Decides how much of the drain of `step` can proceed.
+pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleDrain {
+    let Some(active) = step.active.and_then(|index| rollout.old.get(index)) else {
+        return SubRoleDrain::Safe;
+    };
+    let old = safe_replicas(rollout, step);
+    if old == step.old {
+        return SubRoleDrain::Safe;
+    }
+    let roles = &rollout.roles;
+    let drains = zip(active, &old).any(|(current, next)| *next < current.replicas);
+    let resizes_target = zip(roles, &step.target).any(|(role, next)| *next != role.target.replicas);
+    if drains || resizes_target {
+        return SubRoleDrain::Partial { old };
+    }
+    if zip(roles, &old).any(|(role, old)| {
+        role.is_unschedulable && role.target.replicas + old > role.desired + role.max_surge
+    }) {
+        return SubRoleDrain::Fallback;
+    }
+    if (roles.iter()).any(|role| role.target.committed < role.target.replicas.min(role.desired)) {
+        return SubRoleDrain::Wait;
+    }
+    let can_grow = |role: &RoleState| role.target.replicas < role.desired;
+    if roles.iter().any(can_grow) {
+        let target = (roles.iter())
+            .map(|role| role.target.replicas + u64::from(can_grow(role)))
+            .collect();
+        return SubRoleDrain::Bootstrap { old, target };
+    }
+    SubRoleDrain::Unavoidable
+}
+
+/// Returns the counts of the active revision without the unsafe part of the drain.
+///
+/// In a child that would exceed a `maxUnavailable`, each sub-role keeps a replica for every
+/// unhealthy group that it has, so that it passes none of them on to another sub-role.
+fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
+    let mut counts = step.old.clone();
+    for child in &rollout.shared_children {
+        if Some(child.revision) != step.active
+            || !exceeds_max_unavailable(rollout, child, &step.old)
+        {
+            continue;
+        }
+        for sub_role in &child.sub_roles {
+            if let Some(count) = counts.get_mut(sub_role.role) {
+                let unhealthy = sub_role.replicas.saturating_sub(sub_role.healthy);
+                *count = (*count).max(unhealthy);
+            }
+        }
+    }
+    counts
+}
+
+/// Checks whether a drain to `counts` can leave a sub-role of `child` with too few healthy groups.
+fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: &[u64]) -> bool {
+    let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
+    // The healthy groups that a sub-role would keep if it had a child of its own.
+    let expected = |sub_role: &SharedSubRole| {
+        let lost = (sub_role.replicas).saturating_sub(next(sub_role) + sub_role.unready_tail);
+        sub_role.healthy.saturating_sub(lost).min(next(sub_role))
+    };
+    let replicas: u64 = child.sub_roles.iter().map(next).sum();
+    let remaining: u64 = (child.healthy_positions.iter())
+        .map(|position| u64::from(*position < replicas))
+        .sum();
+    let expected_total: u64 = child.sub_roles.iter().map(expected).sum();
+    // Any one sub-role may have to bear the whole shortfall.
+    let shortfall = expected_total.saturating_sub(remaining);
+    child.sub_roles.iter().any(|sub_role| {
+        let needed = match rollout.roles.get(sub_role.role) {
+            Some(role) if role.desired > 0 => {
+                let floor = role.desired.saturating_sub(role.max_unavailable);
+                floor.saturating_sub(role.target.committed)
+            }
+            // The floor of a removed sub-role depends on the rename, so it must lose nothing
+            // beyond what the step intends.
+            Some(_) | None => u64::MAX,
+        };
+        expected(sub_role).saturating_sub(shortfall) < expected(sub_role).min(needed)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::disaggregatedset::planner::StepKind;
+    use crate::testing::slice::{SliceModel, ready, replicas};
+
+    /// Builds the sub-roles `x` and `y`. Old ordinals 0 and 1 are broken groups of `x`, and 2 and 3
+    /// are ready groups of `y`.
+    fn with_broken_low_ordinals(slice: SliceModel) -> SliceRollout {
+        let sub_role = |role, healthy| SharedSubRole {
+            role,
+            replicas: 2,
+            healthy,
+            unready_tail: 0,
+        };
+        let old = replicas([2, 2]).ready([0, 2]).baseline([2, 2]);
+        SliceRollout {
+            shared_children: vec![SharedChild {
+                revision: 0,
+                sub_roles: vec![sub_role(0, 0), sub_role(1, 2)],
+                healthy_positions: vec![2, 3],
+            }],
+            ..slice.surge_only(1).old(old).rollout()
+        }
+    }
+
+    fn step(old: [u64; 2], target: [u64; 2]) -> ReplicaStep {
+        ReplicaStep {
+            kind: StepKind::Ordinary,
+            active: Some(0),
+            old: old.to_vec(),
+            target: target.to_vec(),
+        }
+    }
+
+    #[test]
+    fn broken_groups_below_the_ready_groups_of_another_sub_role_are_kept() {
+        let rollout = with_broken_low_ordinals(SliceModel::desired([2, 2]));
+        assert_eq!(
+            assess(&rollout, &step([0, 2], [1, 1])),
+            SubRoleDrain::Partial { old: vec![2, 2] }
+        );
+    }
+
+    #[test]
+    fn drain_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready() {
+        // The drain of `x` removes a ready group of `y`, which the spec no longer has.
+        let rollout = with_broken_low_ordinals(SliceModel::desired([2, 0]).target(ready([2, 2])));
+        assert_eq!(
+            assess(&rollout, &step([1, 2], [2, 2])),
+            SubRoleDrain::Unavoidable
+        );
+    }
+}

@@ -1,0 +1,195 @@
+//! The result of planning one slice.
+
+use std::sync::Arc;
+
+use crate::controllers::disaggregatedset::planner::Violation;
+use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SyncStep};
+use crate::plan::OnError;
+
+/// The verdict, actions and events for one slice in one reconcile.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlicePlan {
+    /// The state of the slice, from which the actions follow.
+    pub verdict: SliceVerdict,
+    /// The writes, in order.
+    pub actions: Vec<SliceAction>,
+    /// The events to emit.
+    pub events: Vec<SliceEvent>,
+    /// Errors that prevented planning.
+    pub errors: Vec<SliceError>,
+}
+
+/// The state of a slice in one reconcile.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SliceVerdict {
+    /// There is no rollout, so each role moves directly to its desired replicas.
+    Scaling {
+        /// A role has no child.
+        creates_children: bool,
+        /// A child is terminating, or its sub-roles need further reconciles.
+        is_unfinished: bool,
+    },
+    /// The rollout creates the missing children of the target revision.
+    CreatingTarget,
+    /// The rollout waits until a terminating child of the target revision is gone.
+    AwaitingDeletion,
+    /// The rollout has too many revisions or roles to be planned.
+    TooLarge,
+    /// The rollout has no safe step.
+    Blocked,
+    /// The rollout continues in a later reconcile.
+    InProgress,
+    /// The rollout is complete, and the last old children are deleted.
+    Complete,
+}
+
+impl SliceVerdict {
+    /// Checks whether the slice lacks a child of the target revision.
+    pub fn creates_children(self) -> bool {
+        match self {
+            Self::Scaling {
+                creates_children, ..
+            } => creates_children,
+            Self::CreatingTarget => true,
+            Self::AwaitingDeletion
+            | Self::TooLarge
+            | Self::Blocked
+            | Self::InProgress
+            | Self::Complete => false,
+        }
+    }
+
+    /// Checks whether work remains, so that the DisaggregatedSet must be requeued.
+    pub fn needs_requeue(self) -> bool {
+        match self {
+            Self::Scaling { is_unfinished, .. } => is_unfinished,
+            Self::CreatingTarget | Self::AwaitingDeletion | Self::Blocked | Self::InProgress => {
+                true
+            }
+            Self::TooLarge | Self::Complete => false,
+        }
+    }
+
+    /// Returns the effect of a failed write on the slice's other writes. Other slices always
+    /// continue.
+    pub fn on_error(self) -> OnError {
+        match self {
+            // The roles are independent of each other.
+            Self::Scaling { .. } | Self::CreatingTarget | Self::AwaitingDeletion => {
+                OnError::Continue
+            }
+            // The writes were planned together, as one rollout step.
+            Self::TooLarge | Self::Blocked | Self::InProgress | Self::Complete => {
+                OnError::SkipBatch
+            }
+        }
+    }
+}
+
+/// A change to one child.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SliceAction {
+    /// Creates a missing child of the target revision.
+    Create {
+        /// The name of its role in the spec.
+        role: Arc<str>,
+        /// `spec.replicas` to start with.
+        replicas: u64,
+        /// Annotation `initial-replicas`.
+        initial_replicas: u64,
+    },
+    /// Patches a child. At least one of the optional fields is set.
+    Update {
+        /// Name of the child.
+        child: Arc<str>,
+        /// The new `initial-replicas` annotation.
+        initial: Option<u64>,
+        /// The change of `spec.replicas`.
+        replicas: Option<Scale>,
+    },
+    /// Changes the sub-role counts of a child or the labels of its groups.
+    SyncSubRoles {
+        /// Name of the child.
+        child: Arc<str>,
+        /// The labels, marks and counts to write.
+        step: SyncStep,
+        /// A change of `spec.replicas` emits `ScalingUp` or `ScalingDown`.
+        emits_event: bool,
+    },
+    /// Deletes a drained child.
+    Delete {
+        /// Name of the child.
+        child: Arc<str>,
+    },
+}
+
+/// A change of `spec.replicas`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scale {
+    /// Current replicas.
+    pub from: u64,
+    /// New replicas.
+    pub to: u64,
+    /// The change is a rollout step, which emits `ScalingUp` or `ScalingDown`.
+    pub emits_event: bool,
+}
+
+/// A Kubernetes event about the slice that does not depend on the outcome of a write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SliceEvent {
+    /// The rollout starts: the first child of the target revision is about to be created.
+    Started,
+    /// The rollout is complete.
+    Completed,
+    /// An old child has no valid `initial-replicas` annotation.
+    InitialReplicasMissing {
+        /// Name of the child.
+        child: Arc<str>,
+        /// The value that replaces it.
+        replicas: u64,
+    },
+    /// The step exceeds `maxSurge` to avoid a deadlock.
+    BootstrapSurge {
+        /// The roles that grow, as `role` or `role/subRole`.
+        roles: Vec<String>,
+    },
+    /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.
+    AvailabilityFallback {
+        /// The old revision that is scaled down.
+        revision: Arc<str>,
+        /// The roles that shrink, as `role` or `role/subRole`.
+        roles: Vec<String>,
+    },
+    /// No step is safe.
+    DrainBlocked {
+        /// A description of the groups that the rollout waits for.
+        reason: String,
+    },
+}
+
+/// An error that prevents planning for a slice or one of its children.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SliceError {
+    /// The planner's step failed validation, which indicates a bug.
+    #[error("rejected an unsafe rollout step: {0}")]
+    Step(#[from] Violation),
+    /// The slice has too many children for the planner.
+    #[error(
+        "cannot plan a rollout of {revisions} old revisions with {roles} roles and sub-roles; \
+         delete obsolete LeaderWorkerSets"
+    )]
+    TooLarge {
+        /// The number of old revisions.
+        revisions: usize,
+        /// The number of distinct roles and sub-roles in all revisions.
+        roles: usize,
+    },
+    /// A child has invalid sub-role annotations.
+    #[error("sub-role counts of {child}: {error}")]
+    SubRoleCounts {
+        /// Name of the child.
+        child: Arc<str>,
+        /// The defect in the annotations.
+        error: SubRoleCountsError,
+    },
+}

@@ -1,0 +1,196 @@
+//! Maps the roles, sub-roles and children of a slice to the planner's lists of counts.
+
+use std::collections::BTreeSet;
+use std::iter::zip;
+use std::sync::Arc;
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
+use super::revisions::{ByRole, Revisions};
+use super::state::{ChildSummary, Slice};
+use crate::controllers::disaggregatedset::planner::{
+    ReplicaCounts, RoleState, SharedChild, SliceRollout, deferred_replicas,
+};
+use crate::controllers::disaggregatedset::sub_roles::SubRoleCounts;
+use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RoleLimits};
+
+/// A [leaf](LeafKey) of any revision, which the planner treats as a role.
+pub(super) struct RolloutLeaf<'a> {
+    pub key: LeafKey,
+    /// Desired replicas; 0 if it was removed from the spec.
+    pub desired: u64,
+    limits: RoleLimits,
+    /// The child of the target revision, if that can have groups of this leaf.
+    target: Option<&'a ChildSummary>,
+}
+
+/// Lists the roles of the spec in order, then the removed roles by name. Removed sub-roles follow
+/// the current sub-roles of their role.
+pub(super) fn list<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<RolloutLeaf<'a>> {
+    let removed = |role: &str, sub_role: Option<&str>, target| {
+        let key = LeafKey::new(role, sub_role);
+        RolloutLeaf {
+            desired: 0,
+            limits: slice.max_unavailable.limits(&key),
+            key,
+            target,
+        }
+    };
+    let mut leaves = Vec::new();
+    for role in &slice.roles {
+        let target = revisions.target.get(&role.role).copied();
+        leaves.extend(role.leaves.iter().map(|leaf| RolloutLeaf {
+            key: leaf.key.clone(),
+            desired: desired_replicas(slice, revisions, leaf),
+            limits: leaf.limits,
+            target,
+        }));
+        let in_spec = role.sub_role_counts();
+        for name in recorded_sub_roles(revisions, &role.role) {
+            if !in_spec.contains(name) {
+                leaves.push(removed(&role.role, Some(name), target));
+            }
+        }
+        if !in_spec.is_empty() && has_old_child_without_sub_roles(revisions, &role.role) {
+            leaves.push(removed(&role.role, None, None));
+        }
+    }
+    for role in removed_roles(slice, revisions) {
+        if has_old_child_without_sub_roles(revisions, role) {
+            leaves.push(removed(role, None, None));
+        }
+        for name in recorded_sub_roles(revisions, role) {
+            leaves.push(removed(role, Some(name), None));
+        }
+    }
+    leaves
+}
+
+/// Builds the planner's input. Returns `None` while any child's readiness is unknown.
+pub(super) fn planner_input(
+    slice: &Slice,
+    revisions: &Revisions<'_>,
+    leaves: &[RolloutLeaf<'_>],
+) -> Option<SliceRollout> {
+    let mut old = Vec::new();
+    let mut shared_children = Vec::new();
+    for (index, revision) in revisions.old.iter().enumerate() {
+        let counts =
+            |leaf: &RolloutLeaf<'_>| leaf.counts_in(revision.by_role.get(&leaf.key.role).copied());
+        old.push(leaves.iter().map(counts).collect::<Option<_>>()?);
+        for child in revision.by_role.values() {
+            shared_children.extend(shared_child(index, child, leaves));
+        }
+    }
+    Some(SliceRollout {
+        policy: slice.policy,
+        roles: leaves
+            .iter()
+            .map(RolloutLeaf::role_state)
+            .collect::<Option<_>>()?,
+        old,
+        shared_children,
+        is_rollback: revisions.is_rollback(),
+    })
+}
+
+/// Extracts the sub-role counts of `role` from `counts`, which is indexed like `leaves`.
+pub(super) fn sub_role_counts(
+    leaves: &[RolloutLeaf<'_>],
+    role: &str,
+    counts: &[u64],
+) -> SubRoleCounts {
+    zip(leaves, counts)
+        .filter(|(leaf, _)| *leaf.key.role == *role)
+        .filter_map(|(leaf, count)| Some((leaf.key.sub_role.clone()?, *count)))
+        .collect()
+}
+
+impl RolloutLeaf<'_> {
+    fn role_state(&self) -> Option<RoleState> {
+        let target = self.counts_in(self.target)?;
+        // Sub-roles share the child, so its unschedulable pod may belong to another one.
+        let is_starting = target.committed < target.replicas;
+        Some(RoleState {
+            desired: self.desired,
+            max_surge: self.limits.max_surge,
+            max_unavailable: self.limits.max_unavailable,
+            is_unschedulable: is_starting
+                && self.target.is_some_and(|child| child.has_unschedulable_pod),
+            is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
+            target,
+        })
+    }
+
+    fn counts_in(&self, child: Option<&ChildSummary>) -> Option<ReplicaCounts> {
+        match child {
+            Some(child) => child.counts_of(self.key.sub_role.as_deref()),
+            None => Some(ReplicaCounts::default()),
+        }
+    }
+}
+
+/// Describes an old child for the planner if it has sub-roles.
+fn shared_child(
+    revision: usize,
+    child: &ChildSummary,
+    leaves: &[RolloutLeaf<'_>],
+) -> Option<SharedChild> {
+    let state = child.valid_sub_role_state()?;
+    let sub_roles = leaves
+        .iter()
+        .enumerate()
+        .filter(|(_, leaf)| leaf.key.role == child.role)
+        .filter_map(|(index, leaf)| Some((index, leaf.key.sub_role.as_deref()?)));
+    Some(state.shared_child(revision, sub_roles))
+}
+
+fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
+    if slice.policy == ScaleDownPolicy::Immediate || !leaf.is_external {
+        return leaf.replicas;
+    }
+    let replicas_in = |by_role: &ByRole<'_>| match by_role.get(&leaf.key.role) {
+        Some(child) => child.replicas_of(leaf.key.sub_role.as_deref()),
+        None => 0,
+    };
+    let old = revisions
+        .old
+        .iter()
+        .map(|old| replicas_in(&old.by_role))
+        .sum();
+    deferred_replicas(leaf.replicas, replicas_in(&revisions.target), old)
+}
+
+/// Returns the roles that only old revisions have.
+fn removed_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> BTreeSet<&'a Arc<str>> {
+    let mut roles: BTreeSet<_> = revisions
+        .old
+        .iter()
+        .flat_map(|old| old.by_role.keys().copied())
+        .collect();
+    for role in &slice.roles {
+        roles.remove(&role.role);
+    }
+    roles
+}
+
+/// Checks whether an old child of `role` has no sub-roles. It drains as a leaf of its own.
+fn has_old_child_without_sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
+    revisions
+        .old
+        .iter()
+        .filter_map(|old| old.by_role.get(role))
+        .any(|child| child.sub_role_state.is_none())
+}
+
+/// Returns the sub-roles that are recorded on any child of `role`.
+fn recorded_sub_roles<'a>(revisions: &Revisions<'a>, role: &Arc<str>) -> BTreeSet<&'a str> {
+    revisions
+        .old
+        .iter()
+        .map(|old| &old.by_role)
+        .chain([&revisions.target])
+        .filter_map(|by_role| by_role.get(role).copied()?.sub_role_replicas())
+        .flat_map(|counts| counts.iter().map(|(name, _)| &**name))
+        .collect()
+}

@@ -1,0 +1,123 @@
+//! The input for planning one slice.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
+use crate::controllers::disaggregatedset::planner::ReplicaCounts;
+use crate::controllers::disaggregatedset::sub_roles::{
+    SubRoleCounts, SubRoleCountsError, SubRoleState,
+};
+use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+
+/// The desired and observed state of a *slice*: an independent copy of all roles.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Slice {
+    /// The policy for a scale-down that is requested during a rollout.
+    pub policy: ScaleDownPolicy,
+    /// The revision label of the target revision.
+    pub revision: Arc<str>,
+    /// The current roles, in the order of the spec.
+    pub roles: Vec<RoleTarget>,
+    /// The recorded `maxUnavailable` values, which apply to removed roles.
+    pub max_unavailable: Arc<MaxUnavailable>,
+    /// The owned children of the slice, of all revisions.
+    pub children: Vec<ChildSummary>,
+}
+
+/// The names and counts of one [`Child`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChildSummary {
+    /// The name of the LeaderWorkerSet.
+    pub name: Arc<str>,
+    /// The role label.
+    pub role: Arc<str>,
+    /// The revision label.
+    pub revision: Arc<str>,
+    /// The creation timestamp, which orders the revisions.
+    pub created: Option<Timestamp>,
+    /// The child has a deletion timestamp.
+    pub is_terminating: bool,
+    /// `spec.replicas`.
+    pub replicas: u64,
+    /// Annotation `initial-replicas`; `None` when missing or invalid.
+    pub initial: Option<u64>,
+    /// Its groups; `None` while the cache is stale or the groups cannot be read.
+    pub counts: Option<ReplicaCounts>,
+    /// Every pod exists and none is bound to a node.
+    pub is_unscheduled: bool,
+    /// A pod has been unschedulable or over quota for at least 60 seconds.
+    pub has_unschedulable_pod: bool,
+    /// Sub-role state; `None` if the child neither has nor needs sub-roles.
+    pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,
+}
+
+impl ChildSummary {
+    /// Summarizes the object. The caller adds what it knows about the pods.
+    pub fn new(child: &Child) -> Self {
+        Self {
+            name: child.name().clone(),
+            role: child.role().into(),
+            revision: child.revision().into(),
+            created: child.lws.meta.creation_timestamp,
+            is_terminating: child.is_terminating(),
+            replicas: child.replicas().into(),
+            initial: child.initial_replicas().map(Into::into),
+            counts: None,
+            is_unscheduled: false,
+            has_unschedulable_pod: false,
+            sub_role_state: None,
+        }
+    }
+
+    /// Returns the sub-role state, unless there is none or its annotations are invalid.
+    pub(crate) fn valid_sub_role_state(&self) -> Option<&SubRoleState> {
+        self.sub_role_state.as_ref()?.as_ref().ok()
+    }
+
+    /// Returns the recorded replicas of each sub-role.
+    pub(super) fn sub_role_replicas(&self) -> Option<&SubRoleCounts> {
+        self.valid_sub_role_state()?.current_counts.as_ref()
+    }
+
+    /// Returns the replicas of each sub-role, or of the role if it has none.
+    pub(crate) fn replicas_by_leaf(&self) -> Vec<(LeafKey, u64)> {
+        let key = |sub_role| LeafKey {
+            role: self.role.clone(),
+            sub_role,
+        };
+        match self.sub_role_replicas() {
+            Some(counts) => counts
+                .iter()
+                .map(|(name, replicas)| (key(Some(name.clone())), replicas))
+                .collect(),
+            None => vec![(key(None), self.replicas)],
+        }
+    }
+
+    /// Returns the replicas of a sub-role, or for `None` those that belong to no sub-role.
+    pub(super) fn replicas_of(&self, sub_role: Option<&str>) -> u64 {
+        SubRoleCounts::part(self.sub_role_replicas(), sub_role, self.replicas)
+    }
+
+    /// Returns the groups of a sub-role, or for `None` those that belong to no sub-role. Returns
+    /// `None` while readiness is unknown.
+    pub(super) fn counts_of(&self, sub_role: Option<&str>) -> Option<ReplicaCounts> {
+        let whole = self.counts?;
+        let counts = match (self.valid_sub_role_state(), sub_role) {
+            (Some(state), _) => state.replica_counts(sub_role, whole),
+            (None, Some(_)) => ReplicaCounts::default(),
+            (None, None) => whole,
+        };
+        // Groups beyond the replicas are about to be removed, and only `ready` counts those.
+        Some(ReplicaCounts {
+            committed: counts.committed.min(counts.replicas),
+            unready: counts.unready.min(counts.replicas),
+            unready_tail: counts.unready_tail.min(counts.replicas),
+            ..counts
+        })
+    }
+}
