@@ -11,6 +11,7 @@
 //! - [`cache`] delivers objects to a cache as watch events.
 //! - [`steps`] describes and executes the steps of a plan.
 //! - [`notation`] defines the strings that stand for groups, leaders and conditions.
+//! - [`slice`](mod@slice) models one slice of a DisaggregatedSet and plays its rollout.
 //!
 //! The `fixture` module of a controller adds only what it takes to run that controller.
 
@@ -18,6 +19,7 @@ mod builder;
 mod cache;
 mod notation;
 mod objects;
+pub(crate) mod slice;
 mod steps;
 
 use std::time::Duration;

@@ -1,8 +1,13 @@
-//! Step tables, properties of random rollouts, and validation of unsafe steps.
+//! The planner's decisions, in the notation of [`crate::testing::slice`].
 
-mod fixture;
+mod deadlocks;
+mod examples;
 mod mid_rollout_changes;
 mod properties;
+mod readiness;
+mod renames;
+mod revision_order;
 mod rollouts;
-mod single_steps;
+mod scale_down;
+mod unready_old_groups;
 mod violations;

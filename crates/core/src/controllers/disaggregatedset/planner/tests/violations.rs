@@ -1,92 +1,110 @@
 //! Hand-written steps that each break one invariant.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *target* and related terms.
 
-use super::super::StepKind::{Bootstrap, Fallback, GrowOnly, Ordinary};
-use super::super::Violation::*;
-use super::super::*;
+use crate::controllers::disaggregatedset::planner::SliceRollout;
+use crate::controllers::disaggregatedset::planner::Violation::*;
+use crate::controllers::disaggregatedset::planner::check::{check, check_with_sub_roles};
+use crate::testing::slice::{SliceModel, bootstrap, fallback, grow_only, ordinary, ready};
 
-/// Builds two roles with 4 desired replicas each. All existing groups are ready.
-fn rollout(surge: u64, old: u64, target: u64) -> Rollout {
-    let role = Role {
-        desired: 4,
-        max_surge: surge,
-        target: Groups::all_ready(target),
-        ..Role::default()
-    };
-    let old_role = OldRole {
-        initial: 4,
-        groups: Groups::all_ready(old),
-    };
-    Rollout {
-        policy: ScaleDownPolicy::Deferred,
-        roles: vec![role; 2],
-        old: vec![vec![old_role; 2]],
-        is_rollback: false,
-    }
+fn start() -> SliceRollout {
+    SliceModel::template_change([4, 4]).surge_only(1).rollout()
+}
+
+fn large_surge() -> SliceRollout {
+    SliceModel::template_change([4, 4]).surge_only(4).rollout()
+}
+
+fn last_groups() -> SliceRollout {
+    SliceModel::desired([4, 4])
+        .surge_only(1)
+        .old(ready([1, 1]))
+        .target(ready([4, 4]))
+        .rollout()
 }
 
 #[test]
 fn unsafe_steps_are_rejected() {
-    let (start, large_surge, last_groups) = (rollout(1, 4, 0), rollout(4, 4, 0), rollout(1, 1, 4));
-    for (rollout, kind, old, target, expected) in [
-        (&start, Ordinary, [4, 4], [1, 1], Ok(())),
-        (&start, Ordinary, [4, 4], [0, 0], Err(Empty)),
-        (&start, Ordinary, [5, 4], [1, 1], Err(Direction)),
-        (&start, Ordinary, [4, 4], [2, 1], Err(Ceiling)),
-        (&large_surge, Ordinary, [4, 4], [4, 0], Err(Window)),
-        (&last_groups, Ordinary, [0, 1], [4, 4], Err(Completeness)),
-        (&start, Ordinary, [3, 3], [1, 1], Err(Availability)),
-        (&start, GrowOnly, [4, 4], [1, 1], Err(WrongKind)),
+    for (rollout, step, expected) in [
+        (start(), ordinary().old([4, 4]).target([1, 1]), Ok(())),
+        (start(), ordinary().old([4, 4]).target([0, 0]), Err(Empty)),
+        (
+            start(),
+            ordinary().old([5, 4]).target([1, 1]),
+            Err(Direction),
+        ),
+        (start(), ordinary().old([4, 4]).target([2, 1]), Err(Ceiling)),
+        (
+            large_surge(),
+            ordinary().old([4, 4]).target([4, 0]),
+            Err(Window),
+        ),
+        (
+            last_groups(),
+            ordinary().old([0, 1]).target([4, 4]),
+            Err(Completeness),
+        ),
+        (
+            start(),
+            ordinary().old([3, 3]).target([1, 1]),
+            Err(Availability),
+        ),
+        (
+            start(),
+            grow_only().old([4, 4]).target([1, 1]),
+            Err(WrongKind),
+        ),
     ] {
-        let step = Step {
-            kind,
-            active: Some(0),
-            old: old.to_vec(),
-            target: target.to_vec(),
-        };
-        assert_eq!(check(rollout, &step), expected, "{step:?}");
+        assert_eq!(check(&rollout, &step), expected, "{step:?}");
     }
 }
 
 #[test]
 fn step_without_a_count_for_every_role_is_rejected() {
-    for (old, target) in [(vec![4], vec![1, 1]), (vec![4, 4], vec![1])] {
-        let step = Step {
-            kind: Ordinary,
-            active: Some(0),
-            old,
-            target,
-        };
-        assert_eq!(check(&rollout(1, 4, 0), &step), Err(Direction), "{step:?}");
+    for step in [
+        ordinary().old([4]).target([1, 1]),
+        ordinary().old([4, 4]).target([1]),
+    ] {
+        assert_eq!(check(&start(), &step), Err(Direction), "{step:?}");
     }
 }
 
 #[test]
-fn adjusted_step_is_checked_against_the_limits() {
-    let (start, large_surge, last_groups) = (rollout(1, 4, 0), rollout(4, 4, 0), rollout(1, 1, 4));
-    for (rollout, kind, old, target, expected) in [
-        (&start, Ordinary, [4, 4], [0, 0], Err(Empty)),
-        (&start, Ordinary, [5, 4], [1, 1], Err(Direction)),
-        (&start, Ordinary, [4, 4], [2, 1], Err(Ceiling)),
-        (&start, Bootstrap, [4, 4], [3, 3], Err(Ceiling)),
-        (&last_groups, Ordinary, [0, 1], [4, 4], Err(Completeness)),
-        (&start, Ordinary, [3, 3], [1, 1], Err(Availability)),
-        (&start, Fallback, [2, 2], [0, 0], Err(Availability)),
-        (&start, Fallback, [3, 3], [1, 1], Err(WrongKind)),
-        (&start, Fallback, [3, 4], [0, 0], Ok(())),
-        (&large_surge, Ordinary, [4, 4], [4, 0], Ok(())),
+fn step_that_protects_sub_roles_is_checked_against_the_limits() {
+    for (rollout, step, expected) in [
+        (start(), ordinary().old([4, 4]).target([0, 0]), Err(Empty)),
+        (
+            start(),
+            ordinary().old([5, 4]).target([1, 1]),
+            Err(Direction),
+        ),
+        (start(), ordinary().old([4, 4]).target([2, 1]), Err(Ceiling)),
+        (
+            start(),
+            bootstrap().old([4, 4]).target([3, 3]),
+            Err(Ceiling),
+        ),
+        (
+            last_groups(),
+            ordinary().old([0, 1]).target([4, 4]),
+            Err(Completeness),
+        ),
+        (
+            start(),
+            ordinary().old([3, 3]).target([1, 1]),
+            Err(Availability),
+        ),
+        (
+            start(),
+            fallback().old([2, 2]).target([0, 0]),
+            Err(Availability),
+        ),
+        (
+            start(),
+            fallback().old([3, 3]).target([1, 1]),
+            Err(WrongKind),
+        ),
+        (start(), fallback().old([3, 4]).target([0, 0]), Ok(())),
+        (large_surge(), ordinary().old([4, 4]).target([4, 0]), Ok(())),
     ] {
-        let Decision::Step(planned) = decide(rollout) else {
-            panic!("no step for {rollout:?}");
-        };
-        let adjusted = Step {
-            kind,
-            active: Some(0),
-            old: old.to_vec(),
-            target: target.to_vec(),
-        };
-        let result = finalize(rollout, planned, |_| Some(adjusted.clone()));
-        assert_eq!(result, expected.map(|()| Some(adjusted)));
+        assert_eq!(check_with_sub_roles(&rollout, &step), expected, "{step:?}");
     }
 }

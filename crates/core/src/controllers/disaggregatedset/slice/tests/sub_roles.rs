@@ -1,68 +1,43 @@
-//! Rollouts of sub-roles with broken groups, and with edits of the sub-roles.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *slice*, *child* and related terms.
+//! Scaling and rollouts of a role `a` that has the sub-roles `x` and `y`.
 
-use super::super::plan_roles::plan_roles;
-use super::super::revisions::Revisions;
-use super::super::sub_role_drain::protect_other_sub_roles;
 use super::*;
-use crate::controllers::disaggregatedset::planner::{Step, StepKind};
+use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SubRoleCountsError};
+use crate::testing::slice::{sub_role_child, sub_role_counts};
 
-fn ready(slice: &Slice, name: &str) -> u64 {
-    slice
-        .children
-        .iter()
-        .filter_map(Child::valid_sub_role_state)
-        .map(|state| state.ready(name))
-        .sum()
-}
+const NONE: &[(&str, u64)] = &[("x", 0), ("y", 0)];
+const ONE_EACH: &[(&str, u64)] = &[("x", 1), ("y", 1)];
+const TWO_EACH: &[(&str, u64)] = &[("x", 2), ("y", 2)];
+const TWO_AND_ONE: &[(&str, u64)] = &[("x", 2), ("y", 1)];
 
-/// Derives the readiness of a child from the groups in its sub-role state.
-fn count_groups(child: &mut Child) {
-    let Some(state) = child.valid_sub_role_state() else {
-        return;
-    };
-    let ready = || state.groups.iter().filter(|(_, group)| group.is_ready);
-    let count = u64::try_from(ready().count()).unwrap();
-    child.readiness = Some(Readiness {
-        ready: count,
-        committed: count,
-        unready: child.replicas - count,
-        unready_tail: child.replicas - ready().next_back().map_or(0, |(ordinal, _)| ordinal + 1),
-        ..Readiness::default()
-    });
-}
-
-/// Builds a slice in which sub-roles `x` and `y` each have `size` of their 2 groups, and the lowest
-/// `unready` ordinals are not ready.
-fn running(revision: &str, size: u64, unready: u64) -> Slice {
-    let mut slice = slice(revision, &[("a", 2 * size)], Vec::new())
-        .with_sub_roles("a", &[("x", size), ("y", size)]);
-    converge_fully(&mut slice);
-    let child = &mut slice.children[0];
-    let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
-    state.initial = Some(4);
-    state.baseline = Counts::parse(r#"{"x":2,"y":2}"#).ok();
-    for (ordinal, group) in &mut state.groups {
-        group.is_ready = *ordinal >= unready;
-    }
-    count_groups(child);
+/// Creates revision 1 of `model` with these sub-roles.
+fn running(model: SliceModel, sub_roles: &[(&str, u64)]) -> Slice {
+    let mut slice = model.with_children().with_sub_roles(sub_roles);
+    assert_eq!(milestones(slice.converge()), []);
     slice
 }
 
-/// Finishes a rollout, calling `check` after every reconcile.
-fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
+/// Builds a rollout from `old` to `target`, with a full size of 2 groups per sub-role.
+fn rolling(model: SliceModel, old: ChildSummary, target: ChildSummary) -> Slice {
+    let mut slice = model.with_children().with_sub_roles(TWO_EACH);
+    slice.revision = target.revision.clone();
+    slice
+        .with_child(old.sub_role_baseline(TWO_EACH))
+        .with_child(target.sub_role_baseline(TWO_EACH))
+}
+
+/// Returns the events other than `DrainBlocked`.
+fn milestones(plans: Vec<SlicePlan>) -> Vec<SliceEvent> {
+    plans
+        .into_iter()
+        .flat_map(|plan| plan.events)
+        .filter(|event| !matches!(event, SliceEvent::DrainBlocked { .. }))
+        .collect()
+}
+
+/// Rolls out revision 2, calling `check` after every reconcile.
+fn roll(slice: &mut Slice, check: impl Fn(&Slice)) -> Vec<SliceEvent> {
     slice.revision = "2".into();
-    for _ in 0..200 {
-        slice.children.iter_mut().for_each(count_groups);
-        let slice_plan = plan(slice);
-        assert_eq!(slice_plan.errors, []);
-        slice.apply(&slice_plan);
-        check(slice);
-        if !slice_plan.needs_requeue {
-            break;
-        }
-    }
+    let plans = slice.converge_checking(check);
     assert!(
         slice
             .children
@@ -70,37 +45,195 @@ fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
             .all(|child| child.revision == slice.revision),
         "{slice:?}"
     );
+    milestones(plans)
+}
+
+/// Builds a child for every choice of broken groups.
+fn with_any_broken_groups(child: &ChildSummary) -> Vec<ChildSummary> {
+    let with_broken = |bits: u64| {
+        let ordinals = (0..child.replicas).filter(|ordinal| bits & (1 << ordinal) != 0);
+        child.clone().broken_ordinals(ordinals)
+    };
+    (0..1 << child.replicas).map(with_broken).collect()
+}
+
+fn ready_groups(slice: &Slice, sub_role: &str) -> u64 {
+    slice
+        .children
+        .iter()
+        .map(|child| child.sub_roles().ready(sub_role))
+        .sum()
+}
+
+fn falls_back(slice_plan: &SlicePlan) -> bool {
+    matches!(
+        slice_plan.events[..],
+        [SliceEvent::AvailabilityFallback { .. }]
+    )
+}
+
+#[test]
+fn labels_follow_the_sub_role_counts() {
+    let mut slice = running(surging([3]), TWO_AND_ONE);
+    assert_eq!(slice.child("1-a").sub_roles().labels(), "x x y");
+    let mut slice = slice.with_sub_roles(ONE_EACH);
+    assert_eq!(milestones(slice.converge()), []);
+    let child = slice.child("1-a");
+    assert_eq!((child.replicas, child.initial), (2, Some(2)));
+    assert_eq!(child.sub_roles().labels(), "x y");
+}
+
+#[test]
+fn sub_roles_are_removed_before_scaling() {
+    let mut slice = running(surging([3]), TWO_AND_ONE);
+    slice.roles = surging([5]).with_children().roles;
+    let slice_plan = plan(&slice);
+    let [SliceAction::SyncSubRoles { step, .. }] = slice_plan.actions.as_slice() else {
+        panic!("{slice_plan:?}");
+    };
+    let write = step.write.as_ref().unwrap();
+    assert_eq!(write.replicas, 3);
+    assert_eq!(write.plan, Some(SubRoleCounts::removal_plan(3)));
+    assert!(slice_plan.verdict.needs_requeue());
+    slice.converge();
+    let child = slice.child("1-a");
+    assert_eq!((child.replicas, child.initial), (5, Some(5)));
+}
+
+#[test]
+fn invalid_sub_role_counts_block_changes_to_the_child() {
+    let mut slice = running(surging([3]), &[("x", 3)]).with_sub_roles(&[("x", 5)]);
+    let error = SubRoleCountsError::Malformed;
+    slice.child("1-a").sub_role_state = Some(Err(error));
+    let slice_plan = plan(&slice);
+    let child = "1-a".into();
+    assert_eq!(slice_plan.actions, []);
+    assert_eq!(
+        slice_plan.errors,
+        [SliceError::SubRoleCounts { child, error }]
+    );
+}
+
+#[test]
+fn unknown_readiness_blocks_sub_role_changes() {
+    let mut slice = running(surging([3]), TWO_AND_ONE).with_sub_roles(&[("x", 5), ("y", 1)]);
+    slice.child("1-a").counts = None;
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.actions, []);
+    assert!(slice_plan.verdict.needs_requeue());
+}
+
+#[test]
+fn sub_roles_roll_out_like_roles() {
+    let mut slice = running(surging([4, 2]), TWO_EACH);
+    assert_eq!(
+        roll(&mut slice, |_| {}),
+        [SliceEvent::Started, SliceEvent::Completed]
+    );
+    assert_eq!(child_names(&slice), ["2-a", "2-b"]);
+    let state = slice.child("2-a").sub_roles();
+    assert_eq!(
+        (state.replicas, state.ready("x"), state.ready("y")),
+        (4, 2, 2)
+    );
+}
+
+#[test]
+fn old_child_without_sub_roles_drains_as_one_role() {
+    let whole = surging([3, 2]).old(ready([3, 2])).with_children();
+    let split = whole.clone().with_sub_roles(TWO_AND_ONE);
+    let mut removed = whole;
+    removed.roles.remove(0);
+    for (mut slice, expected) in [(split, vec!["2-a", "2-b"]), (removed, vec!["2-b"])] {
+        assert_eq!(
+            roll(&mut slice, |_| {}),
+            [SliceEvent::Started, SliceEvent::Completed]
+        );
+        assert_eq!(child_names(&slice), expected);
+    }
+}
+
+#[test]
+fn old_revision_drains_with_its_recorded_sub_roles() {
+    let whole = surging([4, 1]).with_children();
+    let xy = whole.clone().with_sub_roles(TWO_EACH);
+    let xz = whole.clone().with_sub_roles(&[("x", 2), ("z", 2)]);
+    let leaves = |child: &ChildSummary| {
+        Vec::from_iter(child.replicas_by_leaf().into_iter().map(|(key, _)| key))
+    };
+    for (before, after) in [(&xy, &xz), (&xy, &whole), (&whole, &xy)] {
+        let mut slice = before.clone();
+        slice.converge();
+        let recorded = leaves(slice.child("1-a"));
+        slice.roles = after.roles.clone();
+        roll(&mut slice, |slice| {
+            let children = || slice.children.iter().filter(|child| &*child.role == "a");
+            assert!(
+                children().map(|child| child.replicas).sum::<u64>() >= 4,
+                "{slice:?}"
+            );
+            for old in children().filter(|child| child.revision != slice.revision) {
+                assert_eq!(leaves(old), recorded, "{slice:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn nothing_is_drained_until_every_group_has_its_sub_role_label() {
+    let mut target = sub_role_child(2, TWO_EACH);
+    target.sub_roles_mut().groups.get_mut(&0).unwrap().sub_role = None;
+    let mut slice = rolling(surging([4]), sub_role_child(1, TWO_EACH), target);
+    slice.reconcile();
+    let old = slice.child("1-a").sub_roles();
+    assert_eq!((old.replicas, &old.plan), (4, &None));
+}
+
+#[test]
+fn sub_role_whose_groups_are_all_ready_is_not_unschedulable() {
+    // Only the group of `x` is unready.
+    let mut child = sub_role_child(1, ONE_EACH).broken_ordinals([0]);
+    child.has_unschedulable_pod = true;
+    let slice = surging([2])
+        .with_children()
+        .with_sub_roles(ONE_EACH)
+        .with_child(child);
+    let roles = planner_input(&slice).1.unwrap().roles;
+    assert_eq!(
+        Vec::from_iter(roles.iter().map(|role| role.is_unschedulable)),
+        [true, false]
+    );
+}
+
+#[test]
+fn unready_tail_is_split_among_the_sub_roles() {
+    // Ordinals 0 and 1 belong to `x`, and ordinals 2 and 3 to `y`.
+    for (broken, expected) in [([2, 3], [0, 2]), ([0, 2], [0, 0])] {
+        let old = sub_role_child(1, TWO_EACH).broken_ordinals(broken);
+        let slice = rolling(surging([4]), old, sub_role_child(2, NONE));
+        let rollout = planner_input(&slice).1.unwrap();
+        let tails = Vec::from_iter(rollout.old[0].iter().map(|counts| counts.unready_tail));
+        assert_eq!(tails, expected, "broken {broken:?}");
+    }
 }
 
 #[test]
 fn rollout_respects_max_unavailable_whichever_old_groups_are_broken() {
     for (x, y) in [(1, 1), (2, 2), (1, 3), (3, 1), (3, 3), (2, 4)] {
+        let sizes = [("x", x), ("y", y)];
         for (surge, unavailable) in [(0, 1), (1, 0), (1, 1), (2, 0), (0, 2)] {
-            // Bit n of `broken` is set if the group with ordinal n is unready.
-            for broken in 0..1_u64 << (x + y) {
-                let mut slice = slice("1", &[("a", x + y)], Vec::new());
-                slice.roles[0].leaves[0].limits = RoleLimits {
-                    max_surge: surge,
-                    max_unavailable: unavailable,
-                };
-                let mut slice = slice.with_sub_roles("a", &[("x", x), ("y", y)]);
-                converge_fully(&mut slice);
-                let state = slice.children[0].sub_role_state.as_mut().unwrap();
-                for (ordinal, group) in &mut state.as_mut().unwrap().groups {
-                    group.is_ready = broken & (1 << ordinal) == 0;
-                }
-                let floors = [("x", x), ("y", y)].map(|(name, size)| {
-                    (
-                        name,
-                        ready(&slice, name).min(size.saturating_sub(unavailable)),
-                    )
+            let model = SliceModel::desired([x + y])
+                .max_surge(surge)
+                .max_unavailable(unavailable);
+            for old in with_any_broken_groups(&sub_role_child(1, &sizes)) {
+                let mut slice = model.with_children().with_sub_roles(&sizes).with_child(old);
+                let floors = sizes.map(|(name, size)| {
+                    let floor = size.saturating_sub(unavailable);
+                    (name, floor.min(ready_groups(&slice, name)))
                 });
                 roll(&mut slice, |slice| {
                     for (name, floor) in floors {
-                        assert!(
-                            ready(slice, name) >= floor,
-                            "{name}, broken {broken:b}: {slice:?}"
-                        );
+                        assert!(ready_groups(slice, name) >= floor, "{name}: {slice:?}");
                     }
                 });
             }
@@ -109,67 +242,36 @@ fn rollout_respects_max_unavailable_whichever_old_groups_are_broken() {
 }
 
 #[test]
-fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
-    // Replacing revision 3 is a rollback, which does not keep unready old groups.
-    for (old, surge, expected) in [
-        ("1", 1, false),
-        ("1", 2, true),
-        ("3", 1, false),
-        ("3", 2, true),
-    ] {
-        // The old groups of `x` are broken, but the StatefulSet removes those of `y` first.
-        let mut slice = running(old, 2, 2);
-        slice.revision = "2".into();
-        slice.children.extend(running("2", surge, 4).children);
-        slice.child("2-a").has_unschedulable_pod = true;
-        let events = plan(&slice).events;
-        let falls_back = matches!(events[..], [SliceEvent::AvailabilityFallback { .. }]);
-        // Otherwise the drain waits, because the groups that are starting may make it safe.
-        let waits = matches!(events[..], [SliceEvent::DrainBlocked { .. }]);
-        assert_eq!((falls_back, waits), (expected, !expected), "{events:?}");
-    }
-}
-
-#[test]
 fn step_that_protects_a_sub_role_is_never_rejected() {
-    // Bit n of `broken` is set if the group with ordinal n is unready.
-    let revision = |name: &str, (x, y): (u64, u64), broken: u64| {
-        let mut slice =
-            slice(name, &[("a", x + y)], Vec::new()).with_sub_roles("a", &[("x", x), ("y", y)]);
-        converge_fully(&mut slice);
-        let mut child = slice.children.remove(0);
-        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
-        state.initial = Some(5);
-        state.baseline = Counts::parse(r#"{"x":3,"y":2}"#).ok();
-        for (ordinal, group) in &mut state.groups {
-            group.is_ready = broken & (1 << ordinal) == 0;
+    const FULL_SIZE: &[(&str, u64)] = &[("x", 3), ("y", 2)];
+    let children = |revision: i64, sizes: &[(u64, u64)]| {
+        let mut children = Vec::new();
+        for (x, y) in sizes {
+            let child =
+                sub_role_child(revision, &[("x", *x), ("y", *y)]).sub_role_baseline(FULL_SIZE);
+            children.extend(with_any_broken_groups(&child));
         }
-        count_groups(&mut child);
-        child.has_unschedulable_pod = broken != 0;
-        child
+        for child in &mut children {
+            child.has_unschedulable_pod = child.counts.unwrap().unready > 0;
+        }
+        children
     };
-    let all = |name: &str, sizes: &[(u64, u64)]| -> Vec<Child> {
-        sizes
-            .iter()
-            .flat_map(|(x, y)| {
-                (0..1 << (x + y)).map(move |broken| revision(name, (*x, *y), broken))
-            })
-            .collect()
-    };
-    let targets = all("2", &[(0, 0), (1, 1), (1, 2), (2, 1), (2, 2)]);
+    let targets = children(2, &[(0, 0), (1, 1), (1, 2), (2, 1), (2, 2)]);
     // Replacing revision 3 is a rollback.
-    for old in ["1", "3"]
+    for old in [1, 3]
         .into_iter()
-        .flat_map(|name| all(name, &[(3, 2), (2, 2), (3, 1)]))
+        .flat_map(|revision| children(revision, &[(3, 2), (2, 2), (3, 1)]))
     {
         for target in &targets {
-            for (max_surge, max_unavailable) in [(0, 1), (1, 0), (1, 1)] {
-                let mut slice = slice("2", &[("a", 5)], vec![old.clone(), target.clone()]);
-                slice.roles[0].leaves[0].limits = RoleLimits {
-                    max_surge,
-                    max_unavailable,
+            for (surge, unavailable) in [(0, 1), (1, 0), (1, 1)] {
+                let model = SliceModel::desired([5])
+                    .max_surge(surge)
+                    .max_unavailable(unavailable);
+                let slice = Slice {
+                    revision: "2".into(),
+                    children: vec![old.clone(), target.clone()],
+                    ..model.with_children().with_sub_roles(FULL_SIZE)
                 };
-                let slice = slice.with_sub_roles("a", &[("x", 3), ("y", 2)]);
                 assert_eq!(plan(&slice).errors, [], "{slice:?}");
             }
         }
@@ -177,177 +279,74 @@ fn step_that_protects_a_sub_role_is_never_rejected() {
 }
 
 #[test]
-fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
-    // Draining a broken group of `x` would remove the only ready group of `y`.
-    let mut slice = running("1", 2, 3);
-    for leaf in &mut slice.roles[0].leaves {
-        leaf.limits = RoleLimits::DEFAULT;
-    }
-    slice.revision = "2".into();
-    slice.children.extend(running("2", 0, 0).children);
-    slice.roles.push(role("b", 0));
-    slice.children.push(child("2", "b", 0, 0));
-    let roles = vec!["a/x".to_owned(), "a/y".to_owned()];
-    assert_eq!(plan(&slice).events, [SliceEvent::BootstrapSurge { roles }]);
-}
-
-#[test]
-fn sub_role_whose_groups_are_all_ready_is_not_unschedulable() {
-    // Only the group of `x` is unready.
-    let mut slice = running("2", 1, 1);
-    slice.child("2-a").has_unschedulable_pod = true;
-    let rollout = planner_input(&slice).1.unwrap();
-    let actual = Vec::from_iter(rollout.roles.iter().map(|role| role.is_unschedulable));
-    assert_eq!(actual, [true, false]);
-}
-
-#[test]
 fn safe_part_of_a_drain_proceeds_without_exceeding_max_surge() {
     // The new group of `y` replaces one old group. Draining `x` too would remove the other one.
-    let mut slice = running("1", 2, 2);
-    slice.revision = "2".into();
-    slice.children.extend(running("2", 1, 0).children);
-    let slice_plan = plan(&slice);
-    assert_eq!(slice_plan.events, []);
-    slice.apply(&slice_plan);
-    let old = slice.child("1-a").valid_sub_role_state().unwrap();
-    assert_eq!(old.plan, Counts::parse(r#"{"x":2,"y":1}"#).ok());
-}
-
-#[test]
-fn unready_tail_is_split_among_the_sub_roles() {
-    // Ordinals 0 and 1 belong to `x`, and ordinals 2 and 3 to `y`.
-    for (unready, expected) in [([2, 3], [0, 2]), ([0, 2], [0, 0])] {
-        let mut slice =
-            slice("1", &[("a", 4)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 2)]);
-        converge_fully(&mut slice);
-        let child = &mut slice.children[0];
-        let state = child.sub_role_state.as_mut().unwrap().as_mut().unwrap();
-        for (ordinal, group) in &mut state.groups {
-            group.is_ready = !unready.contains(ordinal);
-        }
-        count_groups(child);
-        slice.revision = "2".into();
-        let rollout = planner_input(&slice).1.unwrap();
-        let tails = Vec::from_iter(rollout.old[0].iter().map(|role| role.groups.unready_tail));
-        assert_eq!(tails, expected, "unready {unready:?}");
-    }
-}
-
-#[test]
-fn old_revision_drains_with_its_recorded_sub_roles() {
-    let with = |sub_role_sizes: &[(&str, u64)]| {
-        let whole = slice("1", &[("a", 4), ("b", 1)], Vec::new());
-        if sub_role_sizes.is_empty() {
-            whole
-        } else {
-            whole.with_sub_roles("a", sub_role_sizes)
-        }
-    };
-    let names =
-        |child: &Child| Vec::from_iter(child.replicas_by_leaf().into_iter().map(|(key, _)| key));
-    let (xy, xz) = ([("x", 2), ("y", 2)], [("x", 2), ("z", 2)]);
-    for (before, after) in [(&xy[..], &xz[..]), (&xy, &[]), (&[], &xy)] {
-        let mut slice = with(before);
-        converge_fully(&mut slice);
-        let recorded = names(slice.child("1-a"));
-        slice.roles = with(after).roles;
-        roll(&mut slice, |slice| {
-            let matching = slice.children.iter().filter(|child| &*child.role == "a");
-            assert!(
-                matching.map(|child| child.replicas).sum::<u64>() >= 4,
-                "{slice:?}"
-            );
-            let mut old = slice.children.iter().filter(|child| &*child.name == "1-a");
-            assert!(old.all(|child| names(child) == recorded), "{slice:?}");
-        });
-    }
-}
-
-#[test]
-fn nothing_is_drained_until_every_group_has_its_sub_role_label() {
-    let mut slice = running("1", 2, 0);
-    slice.revision = "2".into();
-    slice.children.extend(running("2", 2, 0).children);
-    let target = slice.child("2-a").sub_role_state.as_mut().unwrap();
-    target
-        .as_mut()
-        .unwrap()
-        .groups
-        .get_mut(&0)
-        .unwrap()
-        .sub_role = None;
-    slice.apply(&plan(&slice));
-    let old = slice.child("1-a").valid_sub_role_state().unwrap();
-    assert_eq!((old.replicas, &old.plan), (4, &None));
-}
-
-/// Builds a rollout to revision 2. `old` and `target` are the size and the unready groups of
-/// [`running`], and `limits` is `(maxSurge, maxUnavailable)`.
-fn rolling(old: (u64, u64), target: (u64, u64), limits: (u64, u64)) -> Slice {
-    let mut slice = running("1", old.0, old.1);
-    slice.roles = running("1", 2, 0).roles;
-    for leaf in &mut slice.roles[0].leaves {
-        (leaf.limits.max_surge, leaf.limits.max_unavailable) = limits;
-    }
-    slice.revision = "2".into();
-    slice
-        .children
-        .extend(running("2", target.0, target.1).children);
-    slice
-}
-
-#[test]
-fn broken_groups_are_drained_if_no_sub_role_has_a_ready_group_to_lose() {
-    let mut slice = rolling((1, 2), (0, 0), (0, 1));
-    slice.apply(&plan(&slice));
-    let old = slice.child("1-a").valid_sub_role_state().unwrap();
+    let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1]);
+    let mut slice = rolling(surging([4]), old, sub_role_child(2, ONE_EACH));
+    assert_eq!(slice.reconcile().events, []);
     assert_eq!(
-        old.plan
-            .as_ref()
-            .or(old.current_counts.as_ref())
-            .unwrap()
-            .sum(),
-        0
+        slice.child("1-a").sub_roles().plan,
+        Some(sub_role_counts(TWO_AND_ONE))
     );
 }
 
 #[test]
 fn growth_within_max_surge_proceeds_while_the_drain_is_postponed() {
-    let mut slice = rolling((2, 2), (0, 0), (1, 0));
-    let slice_plan = plan(&slice);
-    assert_eq!(slice_plan.events, []);
-    slice.apply(&slice_plan);
+    let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1]);
+    let mut slice = rolling(surging([4]), old, sub_role_child(2, NONE));
+    assert_eq!(slice.reconcile().events, []);
     assert_eq!(slice.child("2-a").replicas, 2);
+}
+
+#[test]
+fn broken_groups_are_drained_if_no_sub_role_has_a_ready_group_to_lose() {
+    let old = sub_role_child(1, ONE_EACH).broken_ordinals([0, 1]);
+    let mut slice = rolling(SliceModel::desired([4]), old, sub_role_child(2, NONE));
+    slice.reconcile();
+    assert_eq!(
+        slice.child("1-a").sub_roles().plan,
+        Some(sub_role_counts(NONE))
+    );
+}
+
+#[test]
+fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
+    // Draining a broken group of `x` would remove the only ready group of `y`.
+    let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1, 2]);
+    let mut slice = rolling(SliceModel::desired([4, 0]), old, sub_role_child(2, NONE));
+    assert_eq!(slice.reconcile().actions, [create("b", 0, 0)]);
+    let roles = vec!["a/x".to_owned(), "a/y".to_owned()];
+    assert_eq!(plan(&slice).events, [SliceEvent::BootstrapSurge { roles }]);
+}
+
+#[test]
+fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
+    // Replacing revision 3 is a rollback, which does not keep unready old groups.
+    for old_revision in [1, 3] {
+        let with_target = |mut target: ChildSummary| {
+            // The old groups of `x` are broken, but the StatefulSet removes those of `y` first.
+            let old = sub_role_child(old_revision, TWO_EACH).broken_ordinals([0, 1]);
+            target.has_unschedulable_pod = true;
+            plan(&rolling(surging([4]), old, target))
+        };
+        // The groups that are starting may make the drain safe.
+        let within_surge = with_target(sub_role_child(2, ONE_EACH).broken_ordinals(0..2));
+        assert!(
+            matches!(within_surge.events[..], [SliceEvent::DrainBlocked { .. }]),
+            "{within_surge:?}"
+        );
+        let above_surge = with_target(sub_role_child(2, TWO_EACH).broken_ordinals(0..4));
+        assert!(falls_back(&above_surge), "{above_surge:?}");
+    }
 }
 
 #[test]
 fn postponed_drain_proceeds_only_if_the_group_above_max_surge_is_unschedulable() {
     for is_unschedulable in [true, false] {
-        let mut slice = rolling((2, 3), (1, 2), (0, 1));
-        slice.child("2-a").has_unschedulable_pod = is_unschedulable;
-        let events = plan(&slice).events;
-        let falls_back = matches!(events[..], [SliceEvent::AvailabilityFallback { .. }]);
-        assert_eq!(falls_back, is_unschedulable, "{events:?}");
+        let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1, 2]);
+        let mut target = sub_role_child(2, ONE_EACH).broken_ordinals([0, 1]);
+        target.has_unschedulable_pod = is_unschedulable;
+        let slice_plan = plan(&rolling(SliceModel::desired([4]), old, target));
+        assert_eq!(falls_back(&slice_plan), is_unschedulable, "{slice_plan:?}");
     }
-}
-
-#[test]
-fn drain_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready() {
-    // The drain of `x` removes a ready group of `y`, which the spec no longer has.
-    let slice = rolling((2, 2), (2, 0), (1, 0));
-    let mut rollout = planner_input(&slice).1.unwrap();
-    rollout.roles[1].desired = 0;
-    let step = Step {
-        kind: StepKind::Ordinary,
-        active: Some(0),
-        old: vec![1, 2],
-        target: vec![2, 2],
-    };
-    let revisions = Revisions::new(&slice);
-    let roles = plan_roles(&slice, &revisions);
-    assert_eq!(
-        protect_other_sub_roles(step.clone(), &rollout, &roles, &revisions),
-        Some(step)
-    );
 }

@@ -1,16 +1,14 @@
 //! The steps that change the sub-role counts of one child LeaderWorkerSet. In a list of labels such
-//! as `a A -`, each word is one group: ready in sub-role `a`, unready in it, and unlabeled.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *sub-role plan*, *baseline* and related terms.
+//! as `a a? -`, each word is one group: ready in sub-role `a`, unready in it, and unlabeled.
 
 use super::*;
 
-fn counts(value: &str) -> Counts {
-    Counts::parse(value).unwrap()
+fn counts(value: &str) -> SubRoleCounts {
+    SubRoleCounts::parse(value).unwrap()
 }
 
-/// Builds a converged child with one label per ordinal. `-` is an unlabeled group, and upper case
-/// marks an unready one.
+/// Builds a converged child with one label per ordinal. `-` is an unlabeled group, and `?` marks
+/// an unready one.
 fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
     let current_counts = counts(current_counts);
     SubRoleState {
@@ -26,8 +24,11 @@ fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
 
 fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
     let group = |label: &str| LabeledGroup {
-        is_ready: label == label.to_lowercase(),
-        ..LabeledGroup::healthy((label != "-").then(|| label.to_lowercase().into()))
+        is_ready: !label.ends_with('?'),
+        ..LabeledGroup::healthy(match label {
+            "-" => None,
+            name => Some(name.trim_end_matches('?').into()),
+        })
     };
     (0..).zip(labels.split_whitespace().map(group)).collect()
 }
@@ -61,48 +62,10 @@ fn written(synced: SyncResult) -> ChildPatch {
 }
 
 impl SubRoleState {
-    pub(crate) fn labels(&self) -> String {
-        let groups = self.groups.values();
-        let labels = groups.map(|group| group.sub_role.as_deref().unwrap_or("-"));
-        labels.collect::<Vec<_>>().join(" ")
-    }
-
-    /// Applies a step. With Ordinal identity, scaling is instant and new groups have no label.
-    pub(crate) fn apply(&mut self, step: &SyncStep) {
-        for (ordinal, to) in &step.relabeled {
-            let group = self.groups.get_mut(ordinal).unwrap();
-            group.sub_role.clone_from(to);
-            group.has_consistent_labels = true;
-        }
-        for (key, is_marked) in &step.marks {
-            if *is_marked {
-                self.marked.insert(*key);
-            } else {
-                self.marked.remove(key);
-            }
-        }
-        let Some(write) = step.write.clone() else {
-            return;
-        };
-        if !self.is_hash {
-            self.groups.retain(|ordinal, _| *ordinal < write.replicas);
-            for ordinal in 0..write.replicas {
-                let new = LabeledGroup::healthy(None);
-                self.groups.entry(ordinal).or_insert(new);
-            }
-        }
-        self.replicas = write.replicas;
-        self.initial = write.initial;
-        self.current_counts = write.current_counts;
-        self.baseline = write.baseline;
-        self.plan = write.plan;
-        self.ready_floor = write.ready_floor;
-    }
-
     /// Syncs until converged, asserting that the counts always add up to `spec.replicas`.
     fn converge_fully(&mut self, request: &SyncRequest) -> usize {
         for reconciles in 0..50 {
-            let sum = self.current_counts.as_ref().map(Counts::sum);
+            let sum = self.current_counts.as_ref().map(SubRoleCounts::sum);
             assert!(
                 sum.is_none_or(|sum| sum == self.replicas),
                 "wrong sum: {self:?}"
@@ -127,7 +90,7 @@ fn child_without_sub_roles_is_unchanged() {
         ..SubRoleState::default()
     };
     let removed = SyncRequest {
-        spec_counts: Some(Counts::default()),
+        spec_counts: Some(SubRoleCounts::default()),
         ..SyncRequest::default()
     };
     for request in [SyncRequest::default(), removed] {
@@ -277,20 +240,24 @@ fn removing_sub_roles_clears_labels_and_annotations() {
     let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
     state.groups.get_mut(&1).unwrap().is_ready = false;
     let removed = SyncRequest {
-        spec_counts: Some(Counts::default()),
+        spec_counts: Some(SubRoleCounts::default()),
         ..SyncRequest::default()
     };
     let planned = written(sync(&state, &removed).unwrap());
     assert_eq!(
         (planned.replicas, planned.plan),
-        (2, Some(Counts::removal_plan(2)))
+        (2, Some(SubRoleCounts::removal_plan(2)))
     );
     let hash = SubRoleState {
         is_hash: true,
         ..state.clone()
     };
     let floor = written(sync(&hash, &removed).unwrap()).ready_floor;
-    assert_eq!(floor, Some(Counts::default()), "Hash plans have a floor");
+    assert_eq!(
+        floor,
+        Some(SubRoleCounts::default()),
+        "Hash plans have a floor"
+    );
     state.converge_fully(&removed);
     assert_eq!(state.labels(), "- -");
     assert_eq!((state.replicas, state.initial), (2, Some(2)));
@@ -328,12 +295,12 @@ fn old_child_drains_by_its_recorded_counts() {
 #[test]
 fn unready_groups_do_not_block_a_change_of_counts() {
     for (before, desired, after) in [
-        ("A a b b", r#"{"a":1,"b":3}"#, "b a b b"),
-        ("a A b b", r#"{"a":1,"b":3}"#, "a b b b"),
-        ("a a B b", r#"{"a":1,"b":3}"#, "a b b b"),
-        ("A A B B", r#"{"a":1,"b":3}"#, "a b b b"),
-        ("A a b b", r#"{"a":1,"b":2}"#, "b a b"),
-        ("A a b b", r#"{"a":2,"b":2}"#, "a a b b"),
+        ("a? a b b", r#"{"a":1,"b":3}"#, "b a b b"),
+        ("a a? b b", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("a a b? b", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("a? a? b? b?", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("a? a b b", r#"{"a":1,"b":2}"#, "b a b"),
+        ("a? a b b", r#"{"a":2,"b":2}"#, "a a b b"),
     ] {
         let mut state = with_sub_roles(r#"{"a":2,"b":2}"#, before);
         state.converge_fully(&sync_request(desired));
@@ -344,10 +311,10 @@ fn unready_groups_do_not_block_a_change_of_counts() {
 #[test]
 fn shrinking_sub_role_keeps_a_ready_group_if_no_other_revision_serves() {
     for (labels, desired, is_only_revision, floor) in [
-        ("A a b b", r#"{"a":1,"b":3}"#, true, r#"{"a":1,"b":2}"#),
-        ("A a b b", r#"{"a":1,"b":3}"#, false, r#"{"a":0,"b":2}"#),
-        ("A A b b", r#"{"a":1,"b":3}"#, true, r#"{"a":0,"b":2}"#),
-        ("A a b b", r#"{"a":0,"b":4}"#, true, r#"{"a":0,"b":2}"#),
+        ("a? a b b", r#"{"a":1,"b":3}"#, true, r#"{"a":1,"b":2}"#),
+        ("a? a b b", r#"{"a":1,"b":3}"#, false, r#"{"a":0,"b":2}"#),
+        ("a? a? b b", r#"{"a":1,"b":3}"#, true, r#"{"a":0,"b":2}"#),
+        ("a? a b b", r#"{"a":0,"b":4}"#, true, r#"{"a":0,"b":2}"#),
     ] {
         let state = with_sub_roles(r#"{"a":2,"b":2}"#, labels);
         let request = SyncRequest {
@@ -424,9 +391,12 @@ fn hash_scale_down_converges_whichever_leader_the_replica_set_removes() {
 #[test]
 fn plan_object_needs_counts_and_ready_floor() {
     let value = r#"{"counts":{"bulk":2,"chat":2,"idle":0},"readyFloor":{"bulk":2,"chat":2}}"#;
-    let (plan, floor) = Counts::parse_plan(value).unwrap();
+    let (plan, floor) = SubRoleCounts::parse_plan(value).unwrap();
     assert_eq!(plan.to_plan_json(floor.as_ref()), value);
     for value in [r#"{"counts":{"a":1}}"#, r#"{"readyFloor":{}}"#] {
-        assert_eq!(Counts::parse_plan(value), Err(CountsError::Malformed));
+        assert_eq!(
+            SubRoleCounts::parse_plan(value),
+            Err(SubRoleCountsError::Malformed)
+        );
     }
 }
