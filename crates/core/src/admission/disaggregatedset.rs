@@ -101,10 +101,12 @@ fn check_role(
     errors: &mut ErrorList,
 ) {
     let is_only_scaled = old.is_some_and(|old| view.is_only_scaled(old));
-    // Scaling to 0 does not count as a change, so that an invalid role can always be stopped.
-    let replicas = view.spec.replicas();
-    let is_changed =
-        !is_only_scaled || old.is_some_and(|old| replicas != 0 && replicas != old.spec.replicas());
+    let is_changed = match old {
+        // Scaling to 0 does not count as a change, so that an invalid role can always be stopped.
+        Some(_) if is_only_scaled && view.spec.replicas() == 0 => false,
+        Some(old) if is_only_scaled => view.spec.replicas() != old.spec.replicas(),
+        Some(_) | None => true,
+    };
     check_strategy(view, errors);
     rollout::check(view, is_changed, errors);
     for path in view.label_paths(ds_label::SUBROLE) {
@@ -172,8 +174,7 @@ fn check_strategy(view: &RoleView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Denies several slices (independent copies of all roles) if a DisaggregatedSetRoleScaler sets the
-/// replicas of any role or sub-role.
+/// Denies several slices if a DisaggregatedSetRoleScaler sets the replicas of any role or sub-role.
 fn check_slices(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
     let mut sub_roles = spec.roles.iter().flat_map(|role| role.sub_roles());
     let has_scaler = roles.iter().any(RoleView::is_external)

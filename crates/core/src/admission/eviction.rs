@@ -27,9 +27,10 @@ const DRAIN_TAINTS: [&str; 3] = [
 /// An eviction to admit.
 #[derive(Clone, Debug)]
 pub struct EvictionRequest {
-    /// The pod.
+    /// The namespace and name of the pod to evict.
     pub pod: ObjectKey,
-    /// The preconditions of the eviction.
+    /// `deleteOptions.preconditions`. Without a UID, the request applies to whichever pod has the
+    /// name.
     pub preconditions: Preconditions,
     /// Whether the pod's node is being drained. The caller starts with `false`, and looks the node
     /// up with [`is_draining`] only after a [`EvictionDecision::Replaced`].
@@ -62,6 +63,14 @@ pub enum EvictionDecision {
 
 /// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
 /// disruption policy.
+///
+/// For example, `kubectl drain` evicts the worker `llm-0-1` and retries after each 429:
+///
+/// 1. The group is running, so the leader `llm-0` is evicted instead
+///    ([`EvictionDecision::EvictLeader`]).
+/// 2. While the leader or the worker terminates, the retries [wait](EvictionDecision::Wait).
+/// 3. The group is recreated under the same names. A retry that arrives now was meant for the
+///    previous `llm-0-1` ([`EvictionDecision::Replaced`]).
 pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> EvictionDecision {
     let Some(pod) = cache.pod(&request.pod) else {
         return if has_member_name(&request.pod, cache) {
@@ -74,9 +83,15 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
         .meta
         .lws_key()
         .and_then(|key| protected_lws(&key, cache));
-    let Some(lws) = lws.filter(|lws| cache.is_member(lws, pod)) else {
+    let Some(lws) = lws else {
         return EvictionDecision::Allow;
     };
+    // A pod that only copies the labels must not get a group evicted.
+    if !cache.is_member(lws, pod) {
+        return EvictionDecision::Allow;
+    }
+    // The API server never sees an eviction that is redirected, so its preconditions are checked
+    // here.
     let uid = request.preconditions.uid.as_deref();
     let version = request.preconditions.resource_version.as_deref();
     if uid.is_some_and(|uid| uid != pod.meta.uid.as_str())
@@ -100,6 +115,7 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     if leader.meta.is_terminating() {
         return wait_for(leader, now);
     }
+    // A UID shows that the client means this very pod, and a drain that it must leave in any case.
     if uid.is_none()
         && !request.is_node_draining
         && cache.replaces_evicted_leader(lws, leader)
@@ -136,11 +152,18 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     let lws = cache.lws(key)?;
     let sts = cache.stateful_set(key).map(|sts| &**sts);
     let deployment = cache.deployment(key).map(|deployment| &**deployment);
-    let is_protected = cache.has_disruption_policy(lws)
-        && lws.spec.leader_worker_template.recreates_groups()
-        && !lws.meta.is_terminating()
-        && !has_foreign_workload(lws, sts, deployment);
-    is_protected.then_some(lws)
+    if !cache.has_disruption_policy(lws) || lws.meta.is_terminating() {
+        return None;
+    }
+    // The group survives the loss of a worker, so evicting its leader would do more harm.
+    if !lws.spec.leader_worker_template.recreates_groups() {
+        return None;
+    }
+    // The pods of an unrelated workload can have the names and labels of members.
+    if has_foreign_workload(lws, sts, deployment) {
+        return None;
+    }
+    Some(lws)
 }
 
 /// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with

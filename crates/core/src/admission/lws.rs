@@ -47,7 +47,8 @@ pub fn mutate(object: &Value) -> Option<Patch> {
     if is_terminating(object) {
         return None;
     }
-    Some(json_patch::diff(object, &defaulted(object))).filter(|patch| !patch.is_empty())
+    let patch = json_patch::diff(object, &defaulted(object));
+    if patch.is_empty() { None } else { Some(patch) }
 }
 
 fn defaulted(object: &Value) -> Value {
@@ -165,7 +166,12 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     identity::check(lws, &mut errors);
     // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. A role
     // that is only scaled is compared with itself, which keeps just the warnings.
-    errors.ratchet(lws, context.is_only_scaled.then_some(lws), check_pods);
+    let old = if context.is_only_scaled {
+        Some(lws)
+    } else {
+        None
+    };
+    errors.ratchet(lws, old, check_pods);
     scheduling::check_spec(
         lws,
         None,

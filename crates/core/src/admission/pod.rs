@@ -1,8 +1,8 @@
-//! Mutates a new pod of a LeaderWorkerSet, using only the pod itself. Its group is identified by an
-//! index (`groupIdentity: Ordinal`) or by a generated key (`groupIdentity: Hash`); see
-//! [`crate::model::identity`].
+//! Mutates a new pod of a LeaderWorkerSet.
 //!
-//! Admission edits a copy of the pod and returns the difference as a JSON patch.
+//! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
+//! groups has to be added at admission. Only the pod itself is read, so a stale cache cannot affect
+//! the result.
 
 mod env;
 mod gang;
@@ -28,9 +28,9 @@ const MAX_ADDED_BYTES: usize = 1 << 20;
 /// The relevant fields of a request to create a pod.
 #[derive(Debug, Clone, Copy)]
 pub struct PodRequest<'a> {
-    /// The submitted pod.
+    /// The submitted pod, as untrusted JSON.
     pub pod: &'a Value,
-    /// Namespace of the request.
+    /// The namespace of the request, which applies if the pod names none.
     pub namespace: &'a str,
     /// A random number, from which Hash group keys and PodGroup names are derived.
     pub random: u128,
@@ -47,9 +47,9 @@ pub enum Denial {
     Missing {
         /// `label` or `annotation`.
         kind: &'static str,
-        /// Its key.
+        /// The key of that label or annotation.
         key: &'static str,
-        /// Name of the pod.
+        /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
     },
     /// A value is not an integer or is out of range.
@@ -57,9 +57,9 @@ pub enum Denial {
     NotANumber {
         /// `label` or `annotation`.
         kind: &'static str,
-        /// Its key.
+        /// The key of that label or annotation.
         key: &'static str,
-        /// Name of the pod.
+        /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
         /// The invalid value.
         value: String,
@@ -69,13 +69,13 @@ pub enum Denial {
     NoOrdinal {
         /// `leader` or `worker`.
         role: &'static str,
-        /// Name of the pod.
+        /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
     },
     /// The mutation would add more than 1 MiB to the pod.
     #[error("pod {pod:?} is too large: its {content} would add more than 1 MiB")]
     TooLarge {
-        /// Name of the pod.
+        /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
         /// The additions that exceed the limit.
         content: &'static str,
@@ -93,6 +93,10 @@ pub enum Denial {
 }
 
 /// Returns the patch for a new pod, or `None` if nothing changes.
+///
+/// The order matters: the group and subgroup labels are set first, because the PodGroup name and
+/// the environment variables are derived from them. For example, the worker `llm-0-2` gets the
+/// label `worker-index: 2` from its name, and then `LWS_WORKER_INDEX=2` from that label.
 ///
 /// # Errors
 /// Denies a pod whose group metadata is missing or invalid, or that would grow too large.
@@ -115,7 +119,7 @@ pub fn mutate(
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
     let patch = json_patch::diff(request.pod, &pod.json);
-    Ok(Some(patch).filter(|patch| !patch.is_empty()))
+    Ok(if patch.is_empty() { None } else { Some(patch) })
 }
 
 /// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.
@@ -233,9 +237,10 @@ fn restored_key(pod: &SubmittedPod<'_>) -> Option<String> {
     let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
     let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()
         && pod.hostname() == format!("{lws}-{}", short_key(index));
-    pod.label(label::GROUP_KEY)
-        .filter(|_| is_restored)
-        .map(str::to_owned)
+    if !is_restored {
+        return None;
+    }
+    pod.label(label::GROUP_KEY).map(str::to_owned)
 }
 
 #[cfg(test)]

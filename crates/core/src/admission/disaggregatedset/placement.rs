@@ -1,4 +1,4 @@
-//! Validates the placement of slices, which are the independent copies of all roles.
+//! Validates the placement policy of a DisaggregatedSet.
 
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};

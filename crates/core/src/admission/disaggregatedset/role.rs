@@ -1,5 +1,4 @@
-//! The input of the rules that validate one role of a DisaggregatedSet. A role can divide its
-//! groups into labeled pools, its *sub-roles*.
+//! The input of the rules that validate one role of a DisaggregatedSet.
 
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
@@ -49,8 +48,10 @@ impl<'a> RoleView<'a> {
 
     /// Returns `spec.replicas`, or the sum over the sub-roles if there are any.
     pub fn replicas(&self) -> i32 {
-        let replicas = self.role.sub_roles().iter().map(SubRole::replicas);
-        replicas
+        self.role
+            .sub_roles()
+            .iter()
+            .map(SubRole::replicas)
             .reduce(i32::saturating_add)
             .unwrap_or(self.spec.replicas())
     }
@@ -69,7 +70,10 @@ impl<'a> RoleView<'a> {
         let path = format!("metadata.labels[{key}]");
         let metadata = self.role.metadata.as_ref();
         let on_role = metadata.and_then(|metadata| metadata.labels.as_ref()?.get(key));
-        let mut paths = Vec::from_iter(on_role.map(|_| self.field_path(&path)));
+        let mut paths = Vec::new();
+        if on_role.is_some() {
+            paths.push(self.field_path(&path));
+        }
         for (field, template) in self.pod_templates() {
             if template.label(key).is_some() {
                 paths.push(self.field_path(&format!("{TEMPLATE_PATH}.{field}.{path}")));
@@ -98,5 +102,9 @@ impl<'a> RoleView<'a> {
 
 /// Returns the replicas of a sub-role, or `None` if a scaler sets them.
 pub(super) fn static_replicas(sub_role: &SubRole) -> Option<i32> {
-    (sub_role.scaling_mode() == ScalingMode::Static).then(|| sub_role.replicas())
+    if sub_role.scaling_mode() == ScalingMode::Static {
+        Some(sub_role.replicas())
+    } else {
+        None
+    }
 }

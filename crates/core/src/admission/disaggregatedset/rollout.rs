@@ -1,5 +1,4 @@
-//! Validates the rollout settings of a DisaggregatedSet, its roles and their sub-roles (labeled
-//! pools of a role's groups).
+//! Validates the rollout settings of a DisaggregatedSet, its roles and their sub-roles.
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
@@ -13,7 +12,11 @@ use crate::model::ErrorList;
 /// Validates `maxSurge` and `maxUnavailable` of a role and of the sub-roles that override them.
 pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {
     let (unavailable, surge) = (view.spec.max_unavailable(), view.spec.max_surge());
-    let replicas = (!view.is_external()).then(|| view.replicas());
+    let replicas = if view.is_external() {
+        None
+    } else {
+        Some(view.replicas())
+    };
     // The upstream Go controller accepts invalid limits if a role has no replicas. Such a stored
     // role is therefore validated only once it changes.
     if is_changed || replicas.is_some_and(|replicas| replicas != 0) {

@@ -1,4 +1,4 @@
-//! Validates the scaling of a role that has sub-roles, which are labeled pools of its groups.
+//! Validates the scaling of a role that has sub-roles.
 
 use super::role::{RoleView, static_replicas};
 use crate::admission::lws::{MAX_PODS, MAX_REPLICAS};

@@ -55,7 +55,9 @@ fn missing_fields(lws: &LwsView<'_>) -> Vec<String> {
                 lacks("/spec/resources/requests/storage"),
             ),
         ] {
-            missing.extend(is_missing.then(|| format!("{path}.{field}")));
+            if is_missing {
+                missing.push(format!("{path}.{field}"));
+            }
         }
     }
     missing

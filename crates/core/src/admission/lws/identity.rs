@@ -1,5 +1,4 @@
-//! Validates `groupIdentity`, `groupReplacementPolicy` and `podTerminationPolicy`. With
-//! `groupIdentity: Hash`, a group is identified by a generated key instead of an ordinal.
+//! Validates `groupIdentity`, `groupReplacementPolicy` and `podTerminationPolicy`.
 
 use lws_api::leaderworkerset::{GroupReplacementPolicy, LeaderWorkerSetSpec};
 use lws_api::messages;

@@ -70,7 +70,9 @@ pub(in crate::admission) fn check_timing(
         }
     }
     let min_ready = min_ready.unwrap_or(0).max(0);
-    if let Some(deadline) = deadline.filter(|deadline| *deadline <= min_ready) {
+    if let Some(deadline) = deadline
+        && deadline <= min_ready
+    {
         errors.invalid(
             format!("{path}.progressDeadlineSeconds"),
             deadline,

@@ -74,7 +74,7 @@ pub(super) fn check_spec(
     if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
         check_volcano(scheduling, level, errors);
     }
-    if let Some(old) = old.filter(|_| had_scheduling) {
+    if had_scheduling && let Some(old) = old {
         delegation::check_update(lws.metadata, old.metadata, errors);
     }
 }

@@ -78,11 +78,16 @@ fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
         .map(to_json)
         .chain(current)
         .chain(after.iter().map(to_json));
-    let unique = all.filter(|variable| {
-        let name = variable.get("name").and_then(Value::as_str);
-        name.is_none_or(|name| names.insert(name.to_owned()))
-    });
-    container.insert("env".to_owned(), unique.collect());
+    let mut unique = Vec::new();
+    for variable in all {
+        if let Some(name) = variable.get("name").and_then(Value::as_str)
+            && !names.insert(name.to_owned())
+        {
+            continue;
+        }
+        unique.push(variable);
+    }
+    container.insert("env".to_owned(), Value::Array(unique));
 }
 
 /// Returns the variables that precede the user's: those of the group, then one for each
@@ -99,7 +104,9 @@ fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
         (env::WORKER_INDEX, index),
     ];
     for (name, key) in ds_env::ALL.into_iter().zip(ds_label::INJECTED) {
-        variables.extend(pod.label(key).map(|value| (name, value.to_owned())));
+        if let Some(value) = pod.label(key) {
+            variables.push((name, value.to_owned()));
+        }
     }
     Ok(variables)
 }
@@ -107,9 +114,8 @@ fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
 /// Returns the leader's DNS name. The controller annotates workers with it. Without the annotation
 /// it is derived, which is impossible for workers with `groupIdentity: Hash`.
 fn leader_address(pod: &SubmittedPod<'_>) -> Result<String, Denial> {
-    if let Some(address) = pod
-        .annotation(annotation::LEADER_ADDRESS)
-        .filter(|address| !address.is_empty())
+    if let Some(address) = pod.annotation(annotation::LEADER_ADDRESS)
+        && !address.is_empty()
     {
         return Ok(address.to_owned());
     }

@@ -1,5 +1,4 @@
-//! Environment variables that let the TPU containers of a group find each other. A *slice* is
-//! Google's term for interconnected TPU hosts, and is unrelated to DisaggregatedSet slices.
+//! Environment variables that let the TPU containers of a group find each other.
 
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
 use serde_json::Value;
@@ -21,8 +20,11 @@ struct TpuContainer<'a> {
     has_explicit_port: bool,
 }
 
-/// The hosts `first..=last` of a TPU slice whose host 0, the leader, is named `base`. `domain` is
-/// the subdomain of the pods.
+/// A TPU *slice*: Google's term for interconnected TPU hosts, unrelated to the slices of a
+/// DisaggregatedSet.
+///
+/// It has the hosts `first..=last`. Host 0, the leader, is named `base`, and `domain` is the
+/// subdomain of the pods.
 struct TpuSlice<'d> {
     base: &'d str,
     domain: &'d str,
@@ -41,10 +43,14 @@ pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Additio
     let is_set_by_user = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
         .iter()
         .any(|name| variable(first.env, name).is_some());
+    if is_set_by_user {
+        return Ok(Vec::new());
+    }
     // With `LeaderExcluded`, the leader is in no subgroup, so it is a member of no TPU slice.
-    if is_set_by_user || (in_subgroup && pod.role == MemberRole::Leader && pod.excludes_leader()) {
-        Ok(Vec::new())
-    } else if in_subgroup {
+    if in_subgroup && pod.role == MemberRole::Leader && pod.excludes_leader() {
+        return Ok(Vec::new());
+    }
+    if in_subgroup {
         Ok(vec![subgroup_variables(pod, first)?])
     } else {
         group_variables(pod, size, &containers)

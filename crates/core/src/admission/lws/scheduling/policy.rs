@@ -24,9 +24,9 @@ pub(super) enum CoveredPods {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum ConfiguredPolicy {
-    /// The policy of the whole LeaderWorkerSet or of each group.
+    /// A *composite* policy: that of the whole LeaderWorkerSet or of each group.
     SetOrGroup(CompositePolicy),
-    /// The policy of the leader or of the workers.
+    /// A *leaf* policy: that of only the leader or only the workers.
     LeaderOrWorkers(LeafPolicy),
 }
 

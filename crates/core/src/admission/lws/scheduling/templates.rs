@@ -48,5 +48,8 @@ pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut 
 /// Returns the priority class of both templates (empty if unset), or `None` if they differ.
 pub(super) fn common_priority_class<'a>(lws: &'a LwsView<'_>) -> Option<&'a str> {
     let [leader, worker] = lws.pod_templates().map(|pod| pod.priority_class_name());
-    (leader == worker).then_some(leader.unwrap_or_default())
+    if leader != worker {
+        return None;
+    }
+    Some(leader.unwrap_or_default())
 }
