@@ -1,10 +1,9 @@
 //! The watch cache: objects reduced to the fields that the controllers read, secondary indexes, and
-//! the last states of deleted worker pods ([`Tombstone`]).
+//! [`Tombstone`]s.
 //!
-//! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return the keys to
-//! enqueue ([`Triggers`]). Controllers read the cache to take snapshots. Replicas of the manager
-//! that do not hold the Lease (standbys) maintain it too, so that a worker deletion is not missed
-//! during a failover.
+//! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return [`Triggers`].
+//! Controllers read the cache to take snapshots. A standby manager maintains it too, so that a
+//! worker deletion is not missed during a failover.
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
@@ -89,7 +88,7 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Returns a LeaderWorkerSet.
+    /// Returns the LeaderWorkerSet with this key, which may be terminating.
     pub fn lws(&self, key: &ObjectKey) -> Option<&Arc<Lws>> {
         self.leader_worker_sets.get(key)
     }
@@ -98,13 +97,13 @@ impl Cache {
     pub fn lws_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Lws>> {
         self.leader_worker_sets
             .range(prefix.clone()..)
-            .map_while(|(key, lws)| {
-                (key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name))
-                    .then_some(lws)
+            .take_while(|(key, _)| {
+                key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name)
             })
+            .map(|(_, lws)| lws)
     }
 
-    /// Returns a StatefulSet.
+    /// Returns the StatefulSet with this key, whoever owns it.
     pub fn stateful_set(&self, key: &ObjectKey) -> Option<&Arc<StatefulSet>> {
         self.stateful_sets.get(key)
     }
@@ -142,22 +141,23 @@ impl Cache {
         self.stateful_sets.get(self.stateful_set_keys.get(uid)?)
     }
 
-    /// Returns a Deployment.
+    /// Returns the Deployment with this key, whoever owns it.
     pub fn deployment(&self, key: &ObjectKey) -> Option<&Arc<Deployment>> {
         self.deployments.get(key)
     }
 
-    /// Returns a ReplicaSet.
+    /// Returns the ReplicaSet with this key, whoever owns it.
     pub fn replica_set(&self, key: &ObjectKey) -> Option<&Arc<ReplicaSet>> {
         self.replica_sets.get(key)
     }
 
-    /// Returns a Service.
+    /// Returns the Service with this key, whoever owns it.
     pub fn service(&self, key: &ObjectKey) -> Option<&Arc<Service>> {
         self.services.get(key)
     }
 
-    /// Returns a Node.
+    /// Returns the Node with this name. [`Self::lost_nodes`] tells whether `None` means that it was
+    /// deleted.
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
         self.nodes.get(&ObjectKey::new("", name))
     }
@@ -168,7 +168,8 @@ impl Cache {
         namespaces.any(|meta| *meta.key.name == *name && meta.is_terminating())
     }
 
-    /// Returns a pod.
+    /// Returns the pod with this key, which need not be a [member](Self::is_member) of a
+    /// LeaderWorkerSet.
     pub fn pod(&self, key: &ObjectKey) -> Option<&Arc<Pod>> {
         self.pods.objects.get(key)
     }
@@ -184,7 +185,10 @@ impl Cache {
             .range(first..)
             .map_while(move |(key, pod)| {
                 let rest = key.name.strip_prefix(&prefix)?;
-                (key.namespace == namespace).then_some((ordinal(rest), pod))
+                if key.namespace != namespace {
+                    return None;
+                }
+                Some((ordinal(rest), pod))
             })
             .filter_map(|(ordinal, pod)| Some((ordinal?, pod)))
     }
@@ -271,7 +275,7 @@ impl Cache {
         self.pods.groups_by_lws.get(lws_key)
     }
 
-    /// Returns a DisaggregatedSet.
+    /// Returns the DisaggregatedSet with this key, which may be terminating.
     pub fn disaggregated_set(&self, key: &ObjectKey) -> Option<&Arc<Ds>> {
         self.disaggregated_sets.get(key)
     }
@@ -292,7 +296,7 @@ impl Cache {
         self.revisions_by_ds.lookup(ds, &self.revisions)
     }
 
-    /// Returns a DisaggregatedSetRoleScaler.
+    /// Returns the DisaggregatedSetRoleScaler with this key, whoever owns it.
     pub fn scaler(&self, key: &ObjectKey) -> Option<&Arc<RoleScaler>> {
         self.scalers.get(key)
     }
@@ -352,12 +356,19 @@ impl Cache {
     /// missed.
     pub fn can_classify(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
-        let has_sts = pod.controller_of_kind(Kind::StatefulSet).is_some();
-        let newest = self.latest_versions.get(&Kind::StatefulSet);
-        let is_behind = newest.is_none_or(|newest| {
-            resource_version::compare(newest, &pod.resource_version) == Some(Ordering::Less)
-        });
-        tombstone.sts_owner.is_some() || !has_sts || !is_behind
+        if tombstone.sts_owner.is_some() {
+            return true;
+        }
+        // Without a StatefulSet, there is no watch to wait for.
+        if pod.controller_of_kind(Kind::StatefulSet).is_none() {
+            return true;
+        }
+        let Some(newest) = self.latest_versions.get(&Kind::StatefulSet) else {
+            return false;
+        };
+        // The StatefulSet was created before its pod, so a watch that has got this far has reported
+        // it.
+        resource_version::compare(newest, &pod.resource_version) != Some(Ordering::Less)
     }
 
     fn meta(&self, target: &Target) -> Option<&Meta> {
@@ -524,12 +535,11 @@ impl Cache {
         let mut triggers = Triggers::default();
         let mut waiting = triggers::WaitingGroups::default();
         for delta in deltas(&self.pods.objects, change) {
-            let deleted = delta.old.as_ref().filter(|_| delta.new.is_none());
-            let sts_owner = deleted.and_then(|pod| self.sts_owner(pod));
+            let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
             self.pods.apply(&delta, sts_owner);
             self.gangs.index_member(&delta);
             self.record_eviction(&delta);
-            if let (Some(old), None) = (&delta.old, &delta.new) {
+            if let Some(old) = delta.deletion() {
                 self.worker_sts_deletions.forget(&old.meta.uid);
             }
             self.index_orphan(Kind::Pod, &delta, &mut triggers);
@@ -599,7 +609,10 @@ fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
 
 /// Returns the DisaggregatedSet of a ControllerRevision, unless it belongs to a LeaderWorkerSet.
 fn ds_of_revision(meta: &Meta) -> Option<ObjectKey> {
-    meta.ds_key().filter(|_| meta.lws_key().is_none())
+    if meta.lws_key().is_some() {
+        return None;
+    }
+    meta.ds_key()
 }
 
 fn controller_uid(meta: &Meta) -> Option<Uid> {

@@ -40,7 +40,7 @@ impl<T> Change<T> {
 
 /// An object of a kind that the cache holds.
 pub trait Object: PartialEq + Sized {
-    /// Returns the metadata.
+    /// Returns the metadata, whose key and UID identify the object in the cache.
     fn meta(&self) -> &Meta;
 
     /// Returns the cached version of this object. Only the kinds that use the most memory implement
@@ -51,11 +51,10 @@ pub trait Object: PartialEq + Sized {
 
     /// Returns the cached copy if it is equal, so that buffering a relist does not double memory.
     fn share(self, cache: &Cache) -> Arc<Self> {
-        let equal = self
-            .cached(cache)
-            .filter(|cached| ***cached == self)
-            .cloned();
-        equal.unwrap_or_else(|| Arc::new(self))
+        match self.cached(cache) {
+            Some(cached) if **cached == self => cached.clone(),
+            Some(_) | None => Arc::new(self),
+        }
     }
 }
 
@@ -106,7 +105,8 @@ pub(super) fn in_namespace<'a, T>(
 ) -> impl Iterator<Item = &'a Arc<T>> {
     objects
         .range(ObjectKey::new(namespace, "")..)
-        .map_while(move |(key, object)| (*key.namespace == *namespace).then_some(object))
+        .take_while(move |(key, _)| *key.namespace == *namespace)
+        .map(|(_, object)| object)
 }
 
 /// One object before and after a change. If both versions exist, they have the same UID.
@@ -123,6 +123,14 @@ impl<T> Delta<T> {
         Self {
             old: Some(old.clone()),
             new: None,
+        }
+    }
+
+    /// Returns the last state of the object if this is its deletion.
+    pub(super) fn deletion(&self) -> Option<&T> {
+        match self.new {
+            Some(_) => None,
+            None => self.old.as_deref(),
         }
     }
 
@@ -164,7 +172,9 @@ fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
 /// identifies the group.
 fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
     let old = cached.get(&object.meta().key);
-    if let Some(old) = old.filter(|_| object.meta().labels.get(label::NAME).is_none()) {
+    if let Some(old) = old
+        && object.meta().labels.get(label::NAME).is_none()
+    {
         return vec![Delta::deleted(old)];
     }
     let mut deltas = applied(cached, Arc::new(object));

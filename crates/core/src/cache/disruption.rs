@@ -84,7 +84,7 @@ impl Cache {
 
     /// Records whether a deleted leader with `groupIdentity: Ordinal` was evicted.
     pub(super) fn record_eviction(&mut self, delta: &Delta<Pod>) {
-        if let (Some(pod), None) = (&delta.old, &delta.new)
+        if let Some(pod) = delta.deletion()
             && pod.is_leader()
             && !pod.is_hash()
             && let Some(key) = pod.meta.lws_key()
@@ -103,7 +103,7 @@ impl Cache {
 
     /// Drops the evictions of a deleted LeaderWorkerSet.
     pub(super) fn forget_evictions(&mut self, delta: &Delta<Lws>) {
-        if let (Some(lws), None) = (&delta.old, &delta.new) {
+        if let Some(lws) = delta.deletion() {
             self.disruptions.evicted.remove(lws.key());
         }
     }

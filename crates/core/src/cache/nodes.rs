@@ -29,19 +29,20 @@ impl LostNodes {
 impl Cache {
     /// Returns the lost and deleted nodes among those of `pods`.
     pub fn lost_nodes<'a>(&self, pods: impl Iterator<Item = &'a Arc<Pod>>) -> LostNodes {
+        let mut states = BTreeMap::new();
         // An empty list of nodes is no evidence that any was deleted.
-        let bound = pods.filter(|pod| !pod.node.is_empty() && !self.nodes.is_empty());
-        let states = bound.filter_map(|pod| {
-            let state = self
-                .node(&pod.node)
-                .map_or(NodeState::Deleted, |node| node.state);
-            state
-                .ready_since()
-                .is_none()
-                .then(|| (Arc::from(&*pod.node), state))
-        });
+        if !self.nodes.is_empty() {
+            for pod in pods.filter(|pod| !pod.node.is_empty()) {
+                let state = self
+                    .node(&pod.node)
+                    .map_or(NodeState::Deleted, |node| node.state);
+                if !matches!(state, NodeState::Ready(_)) {
+                    states.insert(Arc::from(&*pod.node), state);
+                }
+            }
+        }
         LostNodes {
-            states: states.collect(),
+            states,
             cluster_stable_since: self.lost_nodes.cluster_stable_since,
         }
     }
@@ -51,10 +52,15 @@ impl Cache {
         &'a self,
         lws_key: &'a ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> {
-        let pods = (!self.lost_nodes.states.is_empty()).then(|| self.pods_of(lws_key));
+        // Usually no node is lost, and visiting every pod in each reconcile would be wasted.
+        let pods: Vec<_> = if self.lost_nodes.states.is_empty() {
+            Vec::new()
+        } else {
+            self.pods_of(lws_key)
+                .filter(|pod| self.lost_nodes.get(pod).is_some())
+                .collect()
+        };
         pods.into_iter()
-            .flatten()
-            .filter(|pod| self.lost_nodes.get(pod).is_some())
     }
 
     /// Returns whether fewer than half of the nodes are ready.
@@ -87,20 +93,24 @@ impl Cache {
             return;
         };
         let was_lost = self.lost_nodes.states.remove(name).is_some();
-        let lost = delta
-            .new
-            .as_ref()
-            .filter(|node| node.state.lost_since().is_some());
-        self.lost_nodes
-            .states
-            .extend(lost.map(|node| (name.clone(), node.state)));
+        if let Some(node) = &delta.new
+            && node.state.lost_since().is_some()
+        {
+            self.lost_nodes.states.insert(name.clone(), node.state);
+        }
+        let is_lost = self.lost_nodes.states.contains_key(name);
         for pod in self.pods_on(name) {
-            if was_lost || lost.is_some() || self.depends_on_node_existence(pod) {
+            if was_lost || is_lost || self.depends_on_node_existence(pod) {
                 triggers.add_owners(pod);
             }
         }
     }
 
+    /// Recomputes [`LostNodes::cluster_stable_since`], and enqueues the groups on lost nodes when a
+    /// cluster-wide outage starts or ends.
+    ///
+    /// The time is derived from the Nodes, so it survives a restart of the manager. Of 5 nodes, 3
+    /// must be ready, so it is the third earliest of the times at which they became ready.
     fn update_cluster_stability(&mut self, triggers: &mut Triggers) {
         let mut ready: Vec<_> = self
             .nodes
@@ -108,9 +118,12 @@ impl Cache {
             .filter_map(|node| node.state.ready_since())
             .collect();
         let half = self.nodes.len().div_ceil(2);
-        let since = (1..=ready.len())
-            .contains(&half)
-            .then(|| *ready.select_nth_unstable(half - 1).1);
+        let since = if (1..=ready.len()).contains(&half) {
+            let (_, time, _) = ready.select_nth_unstable(half - 1);
+            Some(*time)
+        } else {
+            None
+        };
         let previous = std::mem::replace(&mut self.lost_nodes.cluster_stable_since, since);
         if previous.is_some() != since.is_some() {
             let lost = self.lost_nodes.states.keys();

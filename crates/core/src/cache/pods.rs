@@ -18,8 +18,10 @@ pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
 /// The record of a deleted worker pod.
 ///
-/// A StatefulSet can replace a worker before its group is reconciled, which would hide the failure.
-/// The tombstone is kept until a reconcile handles it or the leader pod starts terminating.
+/// A StatefulSet can replace a worker before its group is reconciled. If `llm-0-1` is deleted and
+/// recreated between two reconciles, both find a complete group, and only the tombstone shows the
+/// failure. It is kept until a reconcile has handled it, or until the leader pod starts
+/// terminating, which recreates the group anyway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The last observed state of the pod.
@@ -103,8 +105,8 @@ pub(super) struct Pods {
     pub(super) gated: Index<ObjectKey>,
     /// Groups in restart backoff, by LeaderWorkerSet.
     pub(super) in_backoff: Index<ObjectKey>,
-    /// Groups that exceeded `maxGroupRestarts` and have a pod that a finalizer keeps, by
-    /// LeaderWorkerSet.
+    /// *Retained* groups, by LeaderWorkerSet: they are [exhausted](Pod::is_exhausted), and a
+    /// finalizer keeps one of their pods.
     pub(super) retained: Index<ObjectKey>,
     /// Pods by node name.
     pub(super) by_node: Index<Box<str>>,
@@ -130,14 +132,16 @@ impl Pods {
                 }
             }
         }
-        if let Some(old) = &delta.old {
-            match &delta.new {
-                None if !old.is_leader() => self.add_tombstone(old, sts_owner),
-                _ if old.is_leader() && !delta.new.as_deref().is_some_and(is_live_leader) => {
-                    self.clear_tombstones(old.key());
-                }
-                _ => {}
+        let Some(old) = &delta.old else {
+            return;
+        };
+        if old.is_leader() {
+            // The group is going away, so the failures of its workers need no further response.
+            if !delta.new.as_deref().is_some_and(is_live_leader) {
+                self.clear_tombstones(old.key());
             }
+        } else if delta.new.is_none() {
+            self.add_tombstone(old, sts_owner);
         }
     }
 
@@ -192,9 +196,10 @@ impl Pods {
     /// being removed and the deletion is not a failure.
     fn add_tombstone(&mut self, pod: &Arc<Pod>, sts_owner: Option<ControllerRef>) {
         let key = group_of(pod);
-        if !self.objects.get(&key).is_some_and(|leader| {
-            is_live_leader(leader) && worker_ordinal_of(leader, pod).is_some()
-        }) {
+        let Some(leader) = self.objects.get(&key) else {
+            return;
+        };
+        if !is_live_leader(leader) || worker_ordinal_of(leader, pod).is_none() {
             return;
         }
         let tombstone = Tombstone {
@@ -218,11 +223,10 @@ impl Pods {
         leader: &ControllerRef,
         group: &ObjectKey,
     ) {
-        let group = self.groups.get_mut(group);
-        for tombstone in group
-            .into_iter()
-            .flat_map(|group| group.tombstones.values_mut())
-        {
+        let Some(group) = self.groups.get_mut(group) else {
+            return;
+        };
+        for tombstone in group.tombstones.values_mut() {
             if tombstone.sts_owner.is_none() && tombstone.pod.meta.is_controlled_by(sts) {
                 tombstone.sts_owner = Some(leader.clone());
             }
@@ -248,7 +252,8 @@ impl Pods {
     pub(super) fn expire_tombstones(&mut self, now: Duration) {
         for group in self.groups.values_mut() {
             group.tombstones.retain(|_, tombstone| {
-                now.saturating_sub(*tombstone.ttl_start.get_or_insert(now)) <= TOMBSTONE_TTL
+                let start = *tombstone.ttl_start.get_or_insert(now);
+                now.saturating_sub(start) <= TOMBSTONE_TTL
             });
         }
         self.groups.retain(|_, group| !group.is_empty());

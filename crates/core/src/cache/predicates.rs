@@ -24,13 +24,21 @@ impl Cache {
                 && old.annotations == new.annotations
                 && old.controller_ref == new.controller_ref
         });
-        has_same_metadata
-            && !new.is_leader()
-            && delta.old.as_deref().map_or((false, None), gate_inputs) == gate_inputs(new)
-            && !self.affects_deadline(delta.old.as_deref(), new)
-            && delta.old.as_deref().is_none_or(is_healthy)
-            && self.is_group_healthy(new)
-            && !self.completes_group(delta.old.as_deref(), new)
+        if new.is_leader() || !has_same_metadata {
+            return false;
+        }
+        let old = delta.old.as_deref();
+        // The group controller sets the readiness gates and enforces the deadlines.
+        if old.map_or((false, None), gate_inputs) != gate_inputs(new)
+            || self.affects_deadline(old, new)
+        {
+            return false;
+        }
+        // A pending response to a failure may depend on this pod.
+        if !old.is_none_or(is_healthy) || !self.is_group_healthy(new) {
+            return false;
+        }
+        !self.completes_group(old, new)
     }
 
     /// Returns whether `new` is the last worker to be created or to start. These are the moments
@@ -77,7 +85,7 @@ impl Cache {
 }
 
 /// Returns whether a pod with the `group-ready` readiness gate has ready containers, and the status
-/// of that condition. Changes of `Ready` are handled in `ready_workers.rs`.
+/// of that condition. [`Cache::index_ready_worker`] handles changes of `Ready`.
 fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
     let is_up = pod.phase == Phase::Running && pod.containers_ready;
     (pod.has_group_gate && is_up, pod.group_ready)

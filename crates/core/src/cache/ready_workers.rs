@@ -42,6 +42,9 @@ impl Cache {
         if old == new {
             return;
         }
+        // Only a complete set of ready workers makes a difference, so the count is checked before a
+        // removal and after an addition. With 3 workers, 2 to 3 and 3 to 2 enqueue, and 1 to 2 does
+        // not.
         if let Some((id, ordinal)) = old {
             self.trigger_if_all_ready(&id, triggers);
             if let Some(ordinals) = self.ready_workers.get_mut(&id) {
@@ -69,6 +72,8 @@ impl Cache {
         }
     }
 
+    /// Counts the ready pods with the ordinals `1..=replicas`. Higher ones are left over from a
+    /// scale-down, and must not stand in for a missing worker.
     fn count_ready_workers(&self, sts: &StatefulSet) -> i32 {
         let id = (sts.meta.uid.clone(), sts.key().clone());
         let first_surplus = u32::try_from(sts.replicas).unwrap_or(0) + 1;
@@ -92,5 +97,9 @@ fn index_entry(pod: &Pod) -> Option<(StatefulSetId, u32)> {
     let owner = pod.meta.controller_ref.as_ref()?;
     let (_, ordinal) = parse_ordinal(&pod.key().name)?;
     let is_member = ordinal > 0 && *pod.key().name == format!("{}-{ordinal}", owner.name);
-    is_member.then(|| ((owner.uid.clone(), pod.key().sibling(&owner.name)), ordinal))
+    if !is_member {
+        return None;
+    }
+    let id = (owner.uid.clone(), pod.key().sibling(&owner.name));
+    Some((id, ordinal))
 }

@@ -49,7 +49,7 @@ impl<T> Default for PodGroups<T> {
 }
 
 impl<T> PodGroups<T> {
-    /// Returns a PodGroup.
+    /// Returns the PodGroup with this key, whoever owns it.
     pub fn get(&self, key: &ObjectKey) -> Option<&Arc<T>> {
         self.objects.get(key)
     }
@@ -70,7 +70,7 @@ impl<T> PodGroups<T> {
     /// Returns the time since which the PodGroup has been continuously unneeded.
     pub fn unneeded_since(&self, pod_group: &ObjectKey, uid: &Uid) -> Option<Timestamp> {
         let (actual, since) = self.unneeded.get(pod_group)?;
-        (actual == uid).then_some(*since)
+        if actual == uid { Some(*since) } else { None }
     }
 
     fn index_member(&mut self, delta: &Delta<Pod>, pod_group_name: fn(&Pod) -> &str) {
@@ -104,7 +104,7 @@ impl Cache {
         self.gangs.capabilities = capabilities;
     }
 
-    /// Returns a Workload.
+    /// Returns the Workload with this key, whoever owns it.
     pub fn workload(&self, key: &ObjectKey) -> Option<&Arc<Workload>> {
         self.gangs.workloads.get(key)
     }
@@ -181,8 +181,9 @@ fn mark_unneeded<T: Object>(
 ) {
     for key in groups.by_lws.get(lws_key) {
         let uid = groups.objects.get(key).map(|group| &group.meta().uid);
-        match uid.filter(|uid| unneeded.contains(uid)) {
-            Some(uid) if groups.members.get(key).next().is_none() => {
+        match uid {
+            // A pod may have joined the PodGroup since the snapshot was taken.
+            Some(uid) if unneeded.contains(uid) && groups.members.get(key).next().is_none() => {
                 let known = groups.unneeded.get(key);
                 let is_current =
                     known.is_some_and(|(actual, since)| actual == uid && *since <= now);
@@ -200,7 +201,7 @@ fn mark_unneeded<T: Object>(
 fn store<T: Object>(groups: &mut PodGroups<T>, delta: &Delta<T>) {
     replace(&mut groups.objects, delta);
     update_index(&mut groups.by_lws, delta, Meta::lws_key);
-    if let (Some(old), None) = (&delta.old, &delta.new) {
+    if let Some(old) = delta.deletion() {
         groups.unneeded.remove(&old.meta().key);
     }
 }

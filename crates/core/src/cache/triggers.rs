@@ -2,13 +2,11 @@
 //!
 //! Triggers are computed from both versions of the object, after the indexes are updated. Each kind
 //! has its own watch, so events can arrive in any order: every object that a reconcile reads must
-//! trigger it, in case that object arrives last. Hash is a value of `groupIdentity`.
+//! trigger it, in case that object arrives last.
 //!
-//! Three classes of groups wait for changes outside of the group:
-//!
-//! - *gated* groups, whose leader waits at a scheduling gate, such as for old pods to exit
-//! - groups in restart backoff
-//! - *retained* groups, whose pods a finalizer keeps after they exceed `maxGroupRestarts`
+//! Most groups depend only on their own objects. Those that are [gated](Pod::is_gated), [in restart
+//! backoff](Pod::is_recreate_pending) or [exhausted](Pod::is_exhausted) also wait for changes
+//! elsewhere. The cache indexes them, so that such a change need not enqueue every group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,16 +22,16 @@ use crate::model::{
     Service, StatefulSet, Workload,
 };
 
-/// The keys to enqueue.
+/// The work queue keys to enqueue because of a change in the cache. Each one is a *trigger*.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Triggers {
-    /// LeaderWorkerSets.
+    /// The keys for the LeaderWorkerSet controller.
     pub lws: BTreeSet<ObjectKey>,
-    /// Groups, by leader pod.
+    /// The keys for the group controller, each of which names a leader pod.
     pub groups: BTreeSet<ObjectKey>,
     /// The LeaderWorkerSets whose generation changed, which resets their retry backoff.
     pub lws_spec_changed: BTreeSet<ObjectKey>,
-    /// DisaggregatedSets.
+    /// The keys for the DisaggregatedSet controller.
     pub ds: BTreeSet<ObjectKey>,
     /// The DisaggregatedSets whose generation changed, which resets their retry backoff.
     pub ds_spec_changed: BTreeSet<ObjectKey>,
@@ -118,6 +116,7 @@ impl Cache {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
+            // The LeaderWorkerSet is new, or the rules for handling a failure changed.
             (_, Some(_)) => {
                 triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
                 true
@@ -197,8 +196,11 @@ impl Cache {
         let mut terminating = BTreeSet::new();
         let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for delta in deltas {
-            let deleted = delta.new.as_ref().filter(|new| new.meta.is_terminating());
-            terminating.extend(deleted.and_then(|new| new.meta.lws_key()));
+            if let Some(new) = &delta.new
+                && new.meta.is_terminating()
+            {
+                terminating.extend(new.meta.lws_key());
+            }
             if let Some(new) = with_new_controller(delta)
                 && let Some(lws) = new.lws_key()
             {
@@ -224,16 +226,24 @@ impl Cache {
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
             triggers.lws.extend(controlling_lws(&version.meta));
-            let group = controlling_pod(&version.meta);
-            let leader = group.as_ref().and_then(|group| self.pod(group));
-            let waiting = leader.filter(|leader| is_gated_leader(leader) && leader.is_hash());
-            triggers
-                .lws
-                .extend(waiting.and_then(|leader| leader.meta.lws_key()));
-            triggers.groups.extend(group);
+            let Some(group) = controlling_pod(&version.meta) else {
+                continue;
+            };
+            if let Some(leader) = self.pod(&group)
+                && is_gated_leader(leader)
+                && leader.is_hash()
+            {
+                triggers.lws.extend(leader.meta.lws_key());
+            }
+            triggers.groups.insert(group);
         }
     }
 
+    /// Triggers the pod's group unless the update is routine, and the sets that read what changed.
+    /// Other groups that wait for the pod are collected in `waiting`.
+    ///
+    /// For example, the deletion of the worker `llm-0-1` triggers the group `llm-0`, which handles
+    /// the failure, and the gated groups of `llm`, which wait for old pods to exit.
     pub(super) fn trigger_for_pod(
         &self,
         delta: &Delta<Pod>,
@@ -242,35 +252,43 @@ impl Cache {
     ) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         // `is_routine_update` scans the group, so a relist calls it only once for each group.
-        let is_repeated = new.is_some_and(|pod| !waiting.changed.insert(group_of(pod)));
+        let is_repeated = match new {
+            Some(pod) => !waiting.changed.insert(group_of(pod)),
+            None => false,
+        };
         if is_repeated || !self.is_routine_update(delta) {
             triggers
                 .groups
                 .extend(delta.versions().map(|pod| group_of(pod)));
         }
         let leader_changed = old.and_then(leader_view) != new.and_then(leader_view);
-        if leader_changed || (new.is_none() && old.is_some_and(|pod| self.is_in_gang(pod))) {
+        let has_left_gang = delta.deletion().is_some_and(|pod| self.is_in_gang(pod));
+        if leader_changed || has_left_gang {
             triggers
                 .lws
                 .extend(delta.versions().filter_map(|pod| pod.meta.lws_key()));
         }
         triggers.add_for_ds_pod(delta);
         // Whether a retained Hash group exceeds `replicas` depends on the other leaders.
-        for pod in delta
-            .versions()
-            .filter(|pod| leader_changed && pod.is_hash())
-        {
-            waiting.retained.extend(pod.meta.lws_key());
+        if leader_changed {
+            for pod in delta.versions().filter(|pod| pod.is_hash()) {
+                waiting.retained.extend(pod.meta.lws_key());
+            }
         }
+
+        // A gated leader may be waiting for this pod to leave the LeaderWorkerSet.
         let old_lws = old.and_then(|pod| pod.meta.lws_key());
         let new_lws = new.and_then(|pod| pod.meta.lws_key());
+        if old_lws != new_lws {
+            waiting.gated.extend(old_lws);
+        }
         // Only Hash leaders compete with each other for the removal of their gates.
-        let gated_leader_added =
-            old.is_none() && new.is_some_and(|pod| is_gated_leader(pod) && pod.is_hash());
-        waiting
-            .gated
-            .extend(old_lws.filter(|lws_key| Some(lws_key) != new_lws.as_ref()));
-        waiting.gated.extend(new_lws.filter(|_| gated_leader_added));
+        if let (None, Some(added)) = (old, new)
+            && is_gated_leader(added)
+            && added.is_hash()
+        {
+            waiting.gated.extend(new_lws);
+        }
     }
 
     /// Enqueues the groups that wait for the pods that changed.
@@ -401,7 +419,10 @@ struct LeaderView<'a> {
 }
 
 fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
-    pod.is_leader().then(|| LeaderView {
+    if !pod.is_leader() {
+        return None;
+    }
+    Some(LeaderView {
         lws_key: pod.meta.lws_key(),
         uid: pod.meta.uid.as_str(),
         owner: pod.meta.controller_ref.as_ref(),
@@ -420,8 +441,10 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
 /// Returns the new metadata if the object was added or its controller changed.
 fn with_new_controller<T: Object>(delta: &Delta<T>) -> Option<&Meta> {
     let (old, new) = (delta.old.as_deref(), delta.new.as_deref()?.meta());
-    old.is_none_or(|old| old.meta().controller_ref != new.controller_ref)
-        .then_some(new)
+    match old {
+        Some(old) if old.meta().controller_ref == new.controller_ref => None,
+        Some(_) | None => Some(new),
+    }
 }
 
 pub(super) fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
