@@ -1,6 +1,6 @@
 //! Connects the cache, the work queues and the controllers.
 //!
-//! A cache change yields [`Triggers`], the keys to enqueue. A key is reconciled once the cache
+//! A cache change yields [`Triggers`]. A key is reconciled once the cache
 //! contains the writes of its previous reconcile, which [`Expectations`] tracks.
 
 use std::collections::BTreeMap;
@@ -79,10 +79,16 @@ type ObjectState<T> = BTreeMap<ObjectKey, (Uid, T)>;
 
 fn state_of<T: Clone>(states: &ObjectState<T>, meta: &Meta) -> Option<T> {
     let (uid, state) = states.get(&meta.key)?;
-    (*uid == meta.uid).then(|| state.clone())
+    if *uid != meta.uid {
+        return None;
+    }
+    Some(state.clone())
 }
 
 /// The in-memory state of a manager replica.
+///
+/// The *active* manager, normally the Lease holder, reconciles. The others are *standbys*: they
+/// maintain the cache, so that they can take over at once, but enqueue nothing.
 ///
 /// Watches call [`apply_event`](Self::apply_event) and [`apply_list`](Self::apply_list). A worker
 /// calls [`get`](Self::get) and [`observe`](Self::observe), runs a [`Reconcile`](super::Reconcile),
@@ -93,7 +99,7 @@ pub struct Runtime {
     queues: BTreeMap<Controller, ControllerQueue>,
     cooldown: Duration,
     resync_period: Option<Duration>,
-    /// Whether this replica holds the Lease. A standby maintains its cache but enqueues nothing.
+    /// Whether this is the active manager.
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
@@ -126,7 +132,8 @@ impl Runtime {
         }
     }
 
-    /// Returns the cache.
+    /// Returns the cache, for readers outside of a reconcile, such as metrics and eviction
+    /// admission.
     pub fn cache(&self) -> &Cache {
         &self.cache
     }
@@ -169,8 +176,8 @@ impl Runtime {
         self.enqueue(self.cache.all_keys(), now);
     }
 
-    /// Discards old tombstones, the last states of deleted pods, unless this replica leads. A
-    /// standby runs no reconciles that would remove them.
+    /// Discards old [tombstones](crate::cache::Tombstone), unless this replica leads. A standby
+    /// runs no reconciles that would remove them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
             self.cache.expire_tombstones(now);
@@ -238,7 +245,9 @@ impl Runtime {
         ] {
             if let Some(state) = self.queues.get_mut(&controller) {
                 // A new spec may fix the error, so it does not inherit the backoff.
-                changed_specs.iter().for_each(|key| state.queue.forget(key));
+                for key in &changed_specs {
+                    state.queue.forget(key);
+                }
                 state.queue.add_all(keys, now);
             }
         }

@@ -28,7 +28,7 @@ pub enum ExpectationState {
     },
     /// A write has not been observed in time, and its kind must be relisted.
     Expired {
-        /// The kind.
+        /// The kind of the overdue write, whose watch may have stalled.
         kind: Kind,
         /// The time at which to check again.
         until: Duration,
@@ -51,8 +51,14 @@ impl PendingWrite {
     }
 
     fn is_satisfied(&self, cache: &Cache, now: Duration) -> bool {
-        let is_conflict = matches!(self.written.expectation, Expectation::NotVersion(_));
-        cache.has_observed(&self.written) || (is_conflict && now >= self.deadline())
+        if cache.has_observed(&self.written) {
+            return true;
+        }
+        match self.written.expectation {
+            // A conflict wrote nothing, so at worst an early retry conflicts again.
+            Expectation::NotVersion(_) => now >= self.deadline(),
+            Expectation::Version(_) | Expectation::Deleted => false,
+        }
     }
 }
 
@@ -64,6 +70,11 @@ struct KeyExpectations {
 }
 
 /// The writes of each key that the cache has not observed yet.
+///
+/// For example, a reconcile lowers a partition, and the response has resourceVersion 120. Until the
+/// StatefulSet watch reaches 120, the cache shows the old partition, and a reconcile would plan the
+/// same step again. So [`Self::try_start`] holds the key back, and [`Self::observe_event`] releases
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations<K> {
     entries: BTreeMap<K, KeyExpectations>,
@@ -144,12 +155,12 @@ impl<K: Ord + Clone> Expectations<K> {
     }
 
     fn relist(&mut self, kind: Kind, now: Duration) -> ExpectationState {
-        let allowed_at = self
-            .relist_requested
-            .get(&kind)
-            .map(|at| *at + RELIST_AFTER);
-        if let Some(until) = allowed_at.filter(|at| now < *at) {
-            return ExpectationState::Pending { until };
+        // A stalled watch blocks many keys, and one LIST serves them all.
+        if let Some(requested) = self.relist_requested.get(&kind) {
+            let until = *requested + RELIST_AFTER;
+            if now < until {
+                return ExpectationState::Pending { until };
+            }
         }
         self.relist_requested.insert(kind, now);
         let until = now + RELIST_AFTER;
@@ -160,13 +171,16 @@ impl<K: Ord + Clone> Expectations<K> {
     /// event for `target`.
     pub fn observe_event(&mut self, target: &Target, cache: &Cache) -> Vec<K> {
         let writers = self.writers.get(target).cloned().unwrap_or_default();
-        writers
-            .into_iter()
-            .filter(|key| {
-                let is_blocked = self.entries.get(key).is_some_and(|entry| entry.blocked);
-                self.prune(key, |pending| cache.has_observed(&pending.written)) && is_blocked
-            })
-            .collect()
+        let mut unblocked = Vec::new();
+        for key in writers {
+            let is_blocked = self.entries.get(&key).is_some_and(|entry| entry.blocked);
+            let is_satisfied = self.prune(&key, |pending| cache.has_observed(&pending.written));
+            // A key that was never held back has no reconcile waiting.
+            if is_blocked && is_satisfied {
+                unblocked.push(key);
+            }
+        }
+        unblocked
     }
 
     /// Records the start of a LIST, whose response reflects all earlier writes.
@@ -188,11 +202,13 @@ impl<K: Ord + Clone> Expectations<K> {
         for listed in self.running.values_mut() {
             listed.insert(kind);
         }
-        let writers = self
+        let writers: BTreeSet<K> = self
             .writers
             .iter()
-            .filter(|(target, _)| target.kind == kind);
-        let writers: BTreeSet<K> = writers.flat_map(|(_, keys)| keys).cloned().collect();
+            .filter(|(target, _)| target.kind == kind)
+            .flat_map(|(_, keys)| keys)
+            .cloned()
+            .collect();
         let is_satisfied = |pending: &PendingWrite| {
             cache.has_observed(&pending.written)
                 || (pending.written.target.kind == kind && pending.recorded_at <= started)

@@ -8,7 +8,7 @@ use crate::plan::events::correlator::CorrelatedEvent;
 
 /// An item that belongs to a namespace.
 pub trait Namespaced {
-    /// Returns the namespace.
+    /// Returns the namespace whose share of the workers the item uses.
     fn namespace(&self) -> &str;
 }
 
@@ -124,8 +124,12 @@ impl<T: Namespaced> FairQueue<T> {
             .map(|namespace| self.running.get(namespace).copied().unwrap_or_default())
             .enumerate()
             .min_by_key(|(_, running)| *running)?;
-        let reserved = usize::from(running > 0);
-        (free > reserved).then_some(position)
+        match free {
+            0 => None,
+            // The last worker is reserved for a namespace that has none.
+            1 if running > 0 => None,
+            _ => Some(position),
+        }
     }
 }
 

@@ -79,13 +79,13 @@ pub struct Record {
     pub version: Arc<str>,
     /// `holderIdentity`, or empty if the Lease was released.
     pub holder: Arc<str>,
-    /// `leaseDurationSeconds`.
+    /// `leaseDurationSeconds`: how long candidates wait after they observe a change.
     pub duration_seconds: Option<i32>,
-    /// `acquireTime`.
+    /// `acquireTime`: when the holder took over, by its own clock.
     pub acquired: Option<Timestamp>,
-    /// `renewTime`.
+    /// `renewTime`. It makes each renewal a change, and is never compared with a clock.
     pub renewed: Option<Timestamp>,
-    /// `leaseTransitions`.
+    /// `leaseTransitions`: how often the holder has changed.
     pub transitions: i32,
 }
 
@@ -113,7 +113,12 @@ pub enum Failed {
     Other,
 }
 
-/// The deadlines that keep a leader's writes from overlapping with its successor's.
+/// The *fence*: the deadlines that stop a leader's writes before its Lease can expire, so that they
+/// never overlap with its successor's.
+///
+/// With a `renewDeadline` of 10 s and a `leaseDuration` of 15 s, a leader that sent its last
+/// successful renewal at 100 s starts no write after 110 s, and abandons those in flight at 115 s.
+/// A candidate observed that renewal no earlier than 100 s, so it waits until at least 115 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fence {
     /// The time before which a write must start: the last renewal plus `renewDeadline`.
@@ -167,7 +172,8 @@ impl Elector {
         }
     }
 
-    /// Returns the next action.
+    /// Returns the next action. A leader's deadline comes first, because a renewal after it could
+    /// succeed although the [`Fence`] has already stopped its writes.
     pub fn decide(&self, now: Duration) -> ElectionAction {
         let (write_at, write, deadline) = match self.role {
             ElectorRole::Lost => return ElectionAction::Lost,
@@ -182,7 +188,8 @@ impl Elector {
                 None,
             ),
         };
-        let write_at = (!self.is_stale).then_some(write_at);
+        // A write from a stale record would only conflict, so the Lease is read first.
+        let write_at = if self.is_stale { None } else { Some(write_at) };
         let is_due = |at: Option<Duration>| at.is_some_and(|at| now >= at);
         if is_due(deadline) {
             ElectionAction::Lost
@@ -203,13 +210,13 @@ impl Elector {
     /// Handles a watch event, where `None` is a deletion. Older versions are ignored, because the
     /// watch can lag behind a read. `random` is from 0 to 1.
     pub fn observe(&mut self, record: Option<Record>, now: Duration, random: f64) {
-        let is_older = |new: &Record, old: &Record| {
-            resource_version::compare(&new.version, &old.version)
+        if let (Some(old), Some(new)) = (&self.observed, &record)
+            && resource_version::compare(&new.version, &old.version)
                 .is_some_and(std::cmp::Ordering::is_lt)
-        };
-        if !matches!((&self.observed, &record), (Some(old), Some(new)) if is_older(new, old)) {
-            self.read(record, now, random);
+        {
+            return;
         }
+        self.read(record, now, random);
     }
 
     /// Handles a GET response. Any version is accepted, because an etcd restore lowers versions.
@@ -217,7 +224,7 @@ impl Elector {
         let is_first = self.is_stale && self.observed.is_none();
         let has_changed = is_first || record != self.observed;
         self.is_stale = false;
-        self.read_at = (!self.is_watched).then(|| now + self.read_interval(random));
+        self.read_at = self.next_poll(now, random);
         if has_changed {
             self.expires_at = now + self.remaining(record.as_ref(), random);
             self.observed = record;
@@ -230,6 +237,7 @@ impl Elector {
         match record {
             None => Duration::ZERO,
             Some(record) if record.holder == self.identity => Duration::ZERO,
+            // The Lease was released. Jitter keeps the standbys from all writing at once.
             Some(record) if record.holder.is_empty() => {
                 MAX_ACQUIRE_JITTER.mul_f64(unit_interval(random))
             }
@@ -263,13 +271,17 @@ impl Elector {
         }
         self.is_watched = is_watched;
         if !self.is_stale {
-            self.read_at = (!is_watched).then(|| now + self.read_interval(random));
+            self.read_at = self.next_poll(now, random);
         }
     }
 
-    fn read_interval(&self, random: f64) -> Duration {
+    /// Returns when to read the Lease again, or `None` while the watch reports its changes.
+    fn next_poll(&self, now: Duration, random: f64) -> Option<Duration> {
+        if self.is_watched {
+            return None;
+        }
         let retry = self.timings.retry;
-        retry + retry.mul_f64(JITTER_FACTOR * unit_interval(random))
+        Some(now + retry + retry.mul_f64(JITTER_FACTOR * unit_interval(random)))
     }
 
     /// Handles the success of a write that was sent at `sent`.
@@ -337,7 +349,10 @@ impl Elector {
 
     /// Builds the record that lets a standby take over immediately, if this replica leads.
     pub fn release(&self, now: Timestamp) -> Option<Record> {
-        let old = self.observed.as_ref().filter(|_| self.is_leader())?;
+        if !self.is_leader() {
+            return None;
+        }
+        let old = self.observed.as_ref()?;
         Some(Record {
             holder: "".into(),
             duration_seconds: Some(1),

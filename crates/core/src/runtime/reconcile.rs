@@ -1,6 +1,6 @@
 //! One reconcile: plan, execute the plan, plan the status, write the status.
 //!
-//! A [`Plan`] is the list of writes that a controller chooses. A [`Reconcile`] owns its snapshot
+//! A [`Reconcile`] owns its snapshot
 //! and never reads the cache, so it runs without a lock.
 
 use std::sync::Arc;
@@ -128,13 +128,15 @@ impl Reconcile {
         if let Some(request) = self.executor.next_request() {
             return NextAction::Send(request);
         }
-        let has_status = !matches!(self.planned, Planned::Group(..));
-        // After an aborted plan the snapshot may be stale, so no status is derived from it.
-        if has_status && self.plan_outcome.is_none() && !self.executor.outcome().stopped {
-            NextAction::PlanStatus
-        } else {
-            NextAction::Finish
+        // A group has no status, and that of a set is written once.
+        if matches!(self.planned, Planned::Group(..)) || self.plan_outcome.is_some() {
+            return NextAction::Finish;
         }
+        // After an aborted plan the snapshot may be stale, so no status is derived from it.
+        if self.executor.outcome().stopped {
+            return NextAction::Finish;
+        }
+        NextAction::PlanStatus
     }
 
     /// Plans the status writes from the snapshot and the responses to the plan.
@@ -196,8 +198,8 @@ pub struct Completed {
     pub events: Vec<Event>,
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
-    /// Whether every step succeeded. Only then does the cache discard the tombstones of a group,
-    /// which record the deletions of its pods.
+    /// Whether every step succeeded. Only then does the cache discard the
+    /// [tombstones](crate::cache::Tombstone) of a group.
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,

@@ -1,8 +1,15 @@
 //! The work queue of one controller, modeled on client-go's rate-limiting queue.
 //!
-//! A key is queued at most once and is never reconciled concurrently. A *trigger* is a call of
-//! [`WorkQueue::add`], usually for a watch event. One that arrives during a reconcile causes
-//! another reconcile. Each key has one timer, and the earliest deadline wins.
+//! A key is queued at most once and is never reconciled concurrently. If it is added during a
+//! reconcile, which may have read the cache before the change, it is reconciled once more. Each key
+//! has one timer, and the earliest deadline wins.
+//!
+//! ```text
+//!         add, or timer          get
+//! Idle -----------------> Ready -----> Running
+//!   ^                                     |
+//!   +------------- done, defer -----------+
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,9 +47,9 @@ pub struct ReconcileResult {
 pub enum Retry {
     /// A failed request, or a [`PlanError`] that is treated as [`ErrorKind::Unknown`].
     Failed {
-        /// Kind of failure.
+        /// The category, which selects the delay and whether it grows.
         kind: ErrorKind,
-        /// The server's `Retry-After`.
+        /// The delay that the server requested with `Retry-After`, if any.
         after: Option<Duration>,
     },
     /// A [`PlanError`] with its own retry delay.
@@ -71,25 +78,26 @@ impl ReconcileResult {
         outcomes: &[&Outcome],
     ) -> Self {
         let failure = outcomes.iter().find_map(|outcome| outcome.failure.as_ref());
-        let failed = failure.map(|failure| Retry::Failed {
-            kind: failure.kind,
-            after: failure.retry_after,
-        });
-        let conflict = outcomes
-            .iter()
-            .any(|outcome| outcome.conflict)
-            .then_some(Retry::Conflict);
-        let plan_error = errors.first().map(|error| match error.retry_after {
-            Some(delay) => Retry::After(delay),
-            None => Retry::Failed {
-                kind: ErrorKind::Unknown,
-                after: None,
-            },
-        });
+        let retry = if let Some(failure) = failure {
+            Some(Retry::Failed {
+                kind: failure.kind,
+                after: failure.retry_after,
+            })
+        } else if outcomes.iter().any(|outcome| outcome.conflict) {
+            Some(Retry::Conflict)
+        } else {
+            errors.first().map(|error| match error.retry_after {
+                Some(delay) => Retry::After(delay),
+                None => Retry::Failed {
+                    kind: ErrorKind::Unknown,
+                    after: None,
+                },
+            })
+        };
         let requested = errors.iter().filter_map(|error| error.retry_after);
         Self {
             requeue_after: requested.chain(requeue_after).min(),
-            retry: failed.or(conflict).or(plan_error),
+            retry,
         }
     }
 }
@@ -97,7 +105,7 @@ impl ReconcileResult {
 /// A dequeued key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkItem<K> {
-    /// The key.
+    /// The key to reconcile, which occupies a worker until it is done or deferred.
     pub key: K,
     /// The time that the key waited for a worker.
     pub waited: Duration,
@@ -222,10 +230,14 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Delays triggers of the running `key` until `duration` has passed.
     pub fn cooldown(&mut self, key: &K, duration: Duration, now: Duration) {
         let entry = self.entry(key);
-        let cooldown = (!duration.is_zero()).then(|| Cooldown {
-            until: now + duration,
-            triggered: false,
-        });
+        let cooldown = if duration.is_zero() {
+            None
+        } else {
+            Some(Cooldown {
+                until: now + duration,
+                triggered: false,
+            })
+        };
         self.put(key.clone(), KeyState { cooldown, ..entry });
     }
 
@@ -242,11 +254,13 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
             }
             (Some(retry), _) => retry_delay(retry, entry.attempts, jitter),
         };
-        self.counts.retries += u64::from(result.retry.is_some());
+        if result.retry.is_some() {
+            self.counts.retries += 1;
+        }
         let retry = delay.map(|delay| now.saturating_add(delay));
         let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
         entry.attempts = attempts;
-        entry.retry_at = retry.filter(|_| attempts > 0);
+        entry.retry_at = if attempts > 0 { retry } else { None };
         self.release(key, entry, earlier(retry, requeue));
     }
 
@@ -365,6 +379,10 @@ fn backs_off(retry: &Retry) -> bool {
 }
 
 /// Returns the new number of consecutive failures and the delay before the retry.
+///
+/// The delay grows only if nothing says when a retry can succeed: 5 ms, 10 ms, 20 ms and so on
+/// after a server error, and 30 s, 60 s, 120 s after a rejection. A terminating namespace is not
+/// retried, because its objects are about to be deleted.
 fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Duration>) {
     let fixed = |delay| (attempts, Some(delay));
     let growing = |first| {
