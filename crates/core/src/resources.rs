@@ -99,9 +99,8 @@ pub(crate) fn owned_metadata(
     }
 }
 
-/// Copies labels or annotations of a LeaderWorkerSet and applies `overrides`. Keys by which tools
-/// such as Argo CD track objects are skipped, because those tools would treat the copy as theirs
-/// and prune it.
+/// Copies labels or annotations of a LeaderWorkerSet, except for [tool keys](is_tool_key), and
+/// applies `overrides`.
 fn inherit(source: &CompactMap, overrides: StringMap) -> StringMap {
     let mut map = string_map(source.iter().filter(|(key, _)| !is_tool_key(key)));
     map.extend(overrides);

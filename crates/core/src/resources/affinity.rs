@@ -1,5 +1,4 @@
-//! The pod affinity that colocates each slice (one copy of all roles) of a DisaggregatedSet and
-//! separates it from others.
+//! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
 
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};

@@ -1,5 +1,4 @@
-//! The child LeaderWorkerSets of a DisaggregatedSet: one per revision and role in each slice, which
-//! is an independent copy of all roles.
+//! The child LeaderWorkerSets of a DisaggregatedSet: one per slice, revision and role.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -23,7 +22,7 @@ pub const APP_LABEL: &str = "app";
 /// The inputs of a child LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
 pub struct ChildLws<'a> {
-    /// The DisaggregatedSet.
+    /// The owner, which also provides the placement policy and the default `minReadySeconds`.
     pub ds: &'a Ds,
     /// The role from its spec.
     pub role: &'a Role,

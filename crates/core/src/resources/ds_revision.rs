@@ -24,7 +24,7 @@ pub(crate) struct DsRevision<'a> {
 }
 
 impl DsRevision<'_> {
-    /// Builds the object.
+    /// Builds the ControllerRevision, with `ds` as its controller.
     pub fn build(&self, ds: &Ds) -> Value {
         let labels = string_map([
             (ds_label::NAME, &*ds.key().name),

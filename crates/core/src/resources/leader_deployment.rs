@@ -59,7 +59,10 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let mut patch = leaders.patch();
     patch.store(state::encode_hash_identity());
     patch.spec.subdomain = Some(lws.key().name.to_string());
-    patch.spec.readiness_gates = (group_size(&lws.spec) > 1).then(|| readiness_gates(template));
+    // The Deployment paces a rollout by the leaders' readiness, which must include the workers.
+    if group_size(&lws.spec) > 1 {
+        patch.spec.readiness_gates = Some(readiness_gates(template));
+    }
     patch.apply(template)
 }
 

@@ -74,6 +74,8 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let spec = &leaders.lws.spec;
     let template = spec.leader_worker_template.leader_template();
     let mut patch = leaders.patch();
-    patch.spec.readiness_gates = spec.adds_leader_gate().then(|| readiness_gates(template));
+    if spec.adds_leader_gate() {
+        patch.spec.readiness_gates = Some(readiness_gates(template));
+    }
     patch.apply(template)
 }

@@ -36,10 +36,12 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
         json_patch::merge(field, &json!({"$patch": "replace"}));
     }
     stored.sort_all_objects();
-    let gate = spec
-        .adds_leader_gate()
-        .then_some((LEADER_GATE, Value::Bool(true)));
-    gate.into_iter().chain([("spec", stored)]).collect()
+    let mut data = serde_json::Map::new();
+    if spec.adds_leader_gate() {
+        data.insert(LEADER_GATE.to_owned(), Value::Bool(true));
+    }
+    data.insert("spec".to_owned(), stored);
+    Value::Object(data)
 }
 
 /// Serializes revision data like Go's `encoding/json`: with sorted keys and HTML escaping.

@@ -1,5 +1,5 @@
-//! The DisaggregatedSetRoleScaler through which an autoscaler resizes a role of a DisaggregatedSet,
-//! or a sub-role: a labeled pool of groups within a role.
+//! The DisaggregatedSetRoleScaler through which an autoscaler resizes a role or sub-role of a
+//! DisaggregatedSet.
 
 use lws_api::names::ds_label;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerSpec;

@@ -53,6 +53,10 @@ fn role(role: &Role) -> Value {
 }
 
 /// Reduces a spec to the non-default fields whose change starts a rollout.
+///
+/// Defaults are dropped so that a new field with a default changes no existing hash, and so that a
+/// manifest hashes the same before and after the API server defaults it. Quantities become
+/// decimals, so `cpu: 500m` and `cpu: "0.5"` are the same revision.
 pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     // Serialization cannot fail, because all map keys are strings.
     let mut canonical = canonical_json(serde_json::to_value(spec).unwrap_or_default());

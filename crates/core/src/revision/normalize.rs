@@ -22,6 +22,10 @@ pub(crate) fn without_nulls(value: &Value) -> Value {
 }
 
 /// Normalizes the pod and claim templates in a LeaderWorkerSet spec or in a part of one.
+///
+/// For example, the containers `{name: a, resources: {}, tty: false, env: []}` and `{name: a}`
+/// become equal, and so do the limits `1Gi` and `1024Mi`. The result is only for comparisons, and
+/// need not be a valid template.
 pub(crate) fn normalize(data: &Value) -> Value {
     normalize_in(data, Context::Other)
 }
@@ -33,7 +37,7 @@ enum Context {
     Template,
     /// Spec of a pod or of a claim.
     TemplateSpec,
-    /// A container.
+    /// A container, an init container or an ephemeral container.
     Container,
     /// Requests and limits of a container, a pod or a claim.
     Resources,
@@ -86,13 +90,24 @@ impl Context {
     fn equals_absent(self, name: &str, value: &Value) -> bool {
         let is_empty = value.as_object().is_some_and(Map::is_empty);
         let is_map = matches!(self.child(name), Self::StringMap | Self::Quantity);
+        if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
+            return true;
+        }
+        // The keys are the user's, and a label with an empty value is still a label.
+        if self == Self::StringMap {
+            return false;
+        }
+        if is_map && is_empty {
+            return true;
+        }
         match name {
-            _ if value.is_null() || value.as_array().is_some_and(Vec::is_empty) => true,
-            _ if self == Self::StringMap => false,
-            _ if is_map && is_empty => true,
+            // These are pointers in the Go types, so a zero value is stored. An empty
+            // `storageClassName`, for example, opts out of the default class.
             "storageClassName" | "volumeAttributesClassName" | "hostnameOverride" => false,
             "fsType" | "readOnly" if self == Self::Csi => false,
             _ if value == "" => true,
+            // The rest are not pointers, so the API server cannot tell a zero value from an absent
+            // one.
             "metadata" | "status" => self == Self::Template && is_empty,
             "resources" => matches!(self, Self::TemplateSpec | Self::Container) && is_empty,
             "securityContext" => self == Self::TemplateSpec && is_empty,

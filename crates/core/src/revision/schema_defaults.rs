@@ -57,7 +57,10 @@ impl SchemaDefaults {
                 .collect(),
             elements: below("items").or_else(|| below("additionalProperties")),
         };
-        (defaults != Self::default()).then_some(defaults)
+        if defaults == Self::default() {
+            return None;
+        }
+        Some(defaults)
     }
 
     /// Removes the fields that equal their default, and converts quantities to decimals.
