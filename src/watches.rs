@@ -173,19 +173,19 @@ pub fn start(
     watches.add(
         Kind::StatefulSet,
         labeled(),
-        trim::<wire::StatefulSet, _>,
+        trim::<wire::WireStatefulSet, _>,
         Cache::apply_stateful_sets,
     );
     watches.add(
         Kind::Deployment,
         labeled(),
-        trim::<wire::Deployment, _>,
+        trim::<wire::WireDeployment, _>,
         Cache::apply_deployments,
     );
     watches.add(
         Watched::ReplicaSet,
         labeled(),
-        trim::<wire::ReplicaSet, _>,
+        trim::<wire::WireReplicaSet, _>,
         Cache::apply_replica_sets,
     );
     watches.add(
@@ -210,7 +210,7 @@ pub fn start(
     watches.add(
         Kind::Pod,
         labeled(),
-        trim::<wire::Pod, _>,
+        trim::<wire::WirePod, _>,
         Cache::apply_pods,
     );
     watches.add(
@@ -222,7 +222,7 @@ pub fn start(
     watches.add(
         Watched::Node,
         all(),
-        trim::<wire::Node, _>,
+        trim::<wire::WireNode, _>,
         Cache::apply_nodes,
     );
     watches.add(

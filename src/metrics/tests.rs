@@ -146,7 +146,7 @@ fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
         "metadata": {"namespace": "ns", "name": "demo-0", "uid": uid, "labels": labels, "creationTimestamp": "1970-01-01T00:01:40Z"},
         "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
     });
-    let pod: wire::Pod = serde_json::from_value(pod).unwrap();
+    let pod: wire::WirePod = serde_json::from_value(pod).unwrap();
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(pod.into()));
     lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).unwrap()

@@ -45,7 +45,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns whether the plan has no steps, events, errors or warnings.
+    /// Returns whether the plan has nothing to write, record or log. The manager then saves the
+    /// cost of a tracing span; no decision depends on it.
     pub fn is_idle(&self) -> bool {
         self.steps.is_empty()
             && self.events.is_empty()
@@ -61,7 +62,7 @@ pub struct FailedWrite {
     pub purpose: Option<Purpose>,
     /// The event that names the write, without the error.
     pub event: Event,
-    /// The error message.
+    /// The message of the API server, or the reason why no request was sent.
     pub error: String,
     /// The reason for which the API server rejected the write, if it did.
     pub denial: Option<ApiDenial>,
@@ -70,7 +71,7 @@ pub struct FailedWrite {
 /// An error found during planning. It is logged and the key is requeued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {
-    /// The log message.
+    /// The text that is logged as the error of the reconcile.
     pub message: String,
     /// The retry delay, or `None` for exponential backoff.
     pub retry_after: Option<Duration>,

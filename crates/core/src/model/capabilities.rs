@@ -1,9 +1,9 @@
 //! The gang scheduling support of the manager and the cluster.
 
-/// The manager settings and served APIs that admission and the controllers depend on.
+/// The gang scheduling features that the manager's configuration and the cluster's APIs enable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Capabilities {
-    /// Feature gate `WorkloadAwareScheduling`.
+    /// Whether the feature gate `WorkloadAwareScheduling` is enabled.
     pub workload_aware_scheduling: bool,
     /// The configured gang scheduler, if any.
     pub scheduler_provider: Option<SchedulerProvider>,
@@ -25,6 +25,6 @@ pub enum SchedulerProvider {
 pub struct ServedKinds {
     /// Kind `Workload`, which Volcano does not have.
     pub workload: bool,
-    /// Kind `PodGroup`.
+    /// Kind `PodGroup`, which both providers need.
     pub pod_group: bool,
 }

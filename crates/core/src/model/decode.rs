@@ -42,7 +42,7 @@ const RESERVED_KEY: &str = "$serde_json::";
 /// `Lenient<K, Unsupported>` also finds the unknown fields in the spec of a custom resource.
 #[derive(Clone, Debug)]
 pub struct Lenient<K, U = ()> {
-    /// The decoded object.
+    /// The object, which is incomplete unless `errors` is empty.
     pub object: K,
     /// The values that were clamped or dropped.
     pub errors: DecodeErrors,
@@ -276,9 +276,8 @@ pub(crate) fn decode_pruning<K: DeserializeOwned>(
         let path: Vec<_> = error.path().iter().take(depth).collect();
         let Some((Segment::Map { key }, path)) = path.split_first() else {
             // The type of a custom resource requires a spec, but the installed CRD may not.
-            if let Some(fields) = stored
-                .as_object_mut()
-                .filter(|fields| !fields.contains_key("spec"))
+            if let Some(fields) = stored.as_object_mut()
+                && !fields.contains_key("spec")
             {
                 errors.add("spec", format_args!("{error}"));
                 fields.insert("spec".to_owned(), json!({}));
@@ -286,7 +285,10 @@ pub(crate) fn decode_pruning<K: DeserializeOwned>(
             }
             return Err(error.into_inner());
         };
-        let Some(section) = stored.get_mut(key).filter(|_| attempts < MAX_ATTEMPTS) else {
+        if attempts >= MAX_ATTEMPTS {
+            return Err(error.into_inner());
+        }
+        let Some(section) = stored.get_mut(key) else {
             return Err(error.into_inner());
         };
         errors.add(key, format_args!("{error}"));

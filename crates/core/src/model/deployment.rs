@@ -24,9 +24,9 @@ pub struct Deployment {
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
-    /// `spec.strategy`.
+    /// `spec.strategy` as stored, or null if absent.
     pub strategy: Value,
-    /// Status.
+    /// The counts that the Deployment controller last reported, which can lag behind the pods.
     pub status: DeploymentStatus,
 }
 
@@ -39,7 +39,7 @@ pub struct DeploymentStatus {
     pub ready: i32,
     /// Leaders of the current pod template.
     pub updated: i32,
-    /// `status.observedGeneration`.
+    /// The generation of the spec that the status describes, or 0 before the first status.
     pub observed_generation: i64,
 }
 
@@ -50,8 +50,8 @@ impl Deployment {
     }
 }
 
-impl From<wire::Deployment> for Deployment {
-    fn from(deployment: wire::Deployment) -> Self {
+impl From<wire::WireDeployment> for Deployment {
+    fn from(deployment: wire::WireDeployment) -> Self {
         let spec = deployment.spec.unwrap_or_default();
         let status = deployment.status.unwrap_or_default();
         let meta = deployment.metadata.meta;
@@ -82,7 +82,7 @@ pub struct ReplicaSet {
     pub meta: Meta,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
-    /// `status.observedGeneration`.
+    /// The generation of the spec that the status describes, or 0 before the first status.
     pub observed_generation: i64,
 }
 
@@ -93,8 +93,8 @@ impl ReplicaSet {
     }
 }
 
-impl From<wire::ReplicaSet> for ReplicaSet {
-    fn from(replica_set: wire::ReplicaSet) -> Self {
+impl From<wire::WireReplicaSet> for ReplicaSet {
+    fn from(replica_set: wire::WireReplicaSet) -> Self {
         let status = replica_set.status.unwrap_or_default();
         Self {
             meta: replica_set.metadata.meta,

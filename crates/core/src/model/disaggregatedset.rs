@@ -27,8 +27,10 @@ impl Ds {
     pub fn disruption_policy_of(&self, child: &super::Lws) -> Option<&DisruptionPolicy> {
         let name = child.meta.label(ds_label::ROLE);
         let role = self.spec.roles.iter().find(|role| role.name == name)?;
-        let policy = role.spec.as_ref()?.disruption_policy.as_ref();
-        policy.filter(|_| child.meta.is_controlled_by(&self.meta.uid))
+        if !child.meta.is_controlled_by(&self.meta.uid) {
+            return None;
+        }
+        role.spec.as_ref()?.disruption_policy.as_ref()
     }
 
     /// Returns the namespace and name.

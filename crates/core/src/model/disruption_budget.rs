@@ -13,7 +13,7 @@ const MAX_SELECTOR_TERMS: usize = 1000;
 /// A cached PodDisruptionBudget, without its status.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pdb {
-    /// Metadata.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// The spec. An oversized selector is dropped, so it matches no pod.
     pub spec: PodDisruptionBudgetSpec,

@@ -36,7 +36,7 @@ pub enum FieldErrorType {
 pub struct FieldError {
     /// The field path, such as `spec.roles[0].name`.
     pub path: String,
-    /// The type of the error.
+    /// The category, which is shown between the path and the value.
     pub type_: FieldErrorType,
     /// The rejected value, if it is shown.
     pub value: Option<Value>,
@@ -89,7 +89,7 @@ impl ErrorList {
         self.errors.is_empty()
     }
 
-    /// Iterates over the errors.
+    /// Iterates over the errors in the order in which they were found.
     pub fn iter(&self) -> impl Iterator<Item = &FieldError> {
         self.errors.iter()
     }
@@ -99,7 +99,7 @@ impl ErrorList {
         self.warnings.get(..MAX_MESSAGES).unwrap_or(&self.warnings)
     }
 
-    /// Adds an error.
+    /// Appends an error, which denies the request.
     pub fn push(&mut self, error: FieldError) {
         self.errors.push(error);
     }

@@ -8,7 +8,7 @@ use super::{Meta, ObjectKey};
 /// The scheduling fields that a PodGroup shares with its template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodGroupSettings {
-    /// `schedulingPolicy`.
+    /// Whether the pods are scheduled as a gang (`schedulingPolicy`).
     pub policy: PodGroupPolicy,
     /// The node label keys whose value must be the same for all pods.
     pub topology: Vec<String>,
@@ -46,9 +46,9 @@ pub enum Disruption {
 pub struct Claim {
     /// Name in the pod template.
     pub name: String,
-    /// `resourceClaimName`.
+    /// The name of an existing ResourceClaim. Exactly one of this and `template` is set.
     pub claim: Option<String>,
-    /// `resourceClaimTemplateName`.
+    /// The name of the ResourceClaimTemplate from which a claim is created.
     pub template: Option<String>,
 }
 
@@ -57,9 +57,9 @@ pub struct Claim {
 pub struct Workload {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// `spec.controllerRef`.
+    /// The object that the Workload describes (`spec.controllerRef`). It is not an owner reference.
     pub controller_ref: Option<WorkloadControllerRef>,
-    /// `spec.podGroupTemplates`.
+    /// The templates from which PodGroups are created (`spec.podGroupTemplates`).
     pub templates: Vec<StoredTemplate>,
     /// Whether it has `compositePodGroupTemplates`, which this controller never creates.
     pub is_composite: bool,
@@ -68,11 +68,11 @@ pub struct Workload {
 /// The `spec.controllerRef` of a Workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkloadControllerRef {
-    /// API group.
+    /// The API group of the referenced object, which is empty for the core group.
     pub group: Box<str>,
-    /// Kind.
+    /// The kind of the referenced object, such as `LeaderWorkerSet`.
     pub kind: Box<str>,
-    /// Name.
+    /// The name of the referenced object, in the namespace of the Workload.
     pub name: Box<str>,
 }
 
@@ -81,7 +81,7 @@ pub struct WorkloadControllerRef {
 pub struct StoredTemplate {
     /// Name in the Workload.
     pub name: Box<str>,
-    /// The scheduling fields.
+    /// The settings that each PodGroup of this template gets.
     pub settings: PodGroupSettings,
     /// `priority`, which this controller never sets.
     pub priority: Option<i32>,
@@ -98,7 +98,7 @@ pub struct PodGroup {
     pub owners: Vec<OwnerReference>,
     /// The Workload name and template name from `spec.workloadRef`.
     pub workload_ref: Option<(Box<str>, Box<str>)>,
-    /// The scheduling fields.
+    /// The settings in its spec, which were copied from the template.
     pub settings: PodGroupSettings,
 }
 
@@ -135,9 +135,12 @@ impl PodGroupPolicy {
 }
 
 fn topology(constraints: Option<api::PodGroupSchedulingConstraints>) -> Vec<String> {
-    let listed = constraints.and_then(|constraints| constraints.topology);
-    let listed = listed.unwrap_or_default().into_iter();
-    listed.map(|constraint| constraint.key).collect()
+    constraints
+        .and_then(|constraints| constraints.topology)
+        .unwrap_or_default()
+        .into_iter()
+        .map(|constraint| constraint.key)
+        .collect()
 }
 
 fn disruption(mode: Option<&api::DisruptionMode>) -> Option<Disruption> {
@@ -150,8 +153,9 @@ fn disruption(mode: Option<&api::DisruptionMode>) -> Option<Disruption> {
 }
 
 fn claims(claims: Option<Vec<api::PodGroupResourceClaim>>) -> Vec<Claim> {
-    let claims = claims.unwrap_or_default().into_iter();
     claims
+        .unwrap_or_default()
+        .into_iter()
         .map(|claim| Claim {
             name: claim.name,
             claim: claim.resource_claim_name,

@@ -1,8 +1,8 @@
-//! The granularity of gang scheduling. A group, or replica, is one leader pod with its workers.
+//! The granularity of gang scheduling.
 
 use lws_api::scheduling::Scheduling;
 
-/// The scope of one PodGroup.
+/// The *scheduling level* that `spec.scheduling` configures, which is the scope of one PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Level {

@@ -1,8 +1,6 @@
 //! The names and keys that assign pods to groups and subgroups.
 //!
-//! Admission and the controllers must agree on them. Callers supply any randomness. A *key* is the
-//! SHA-1 digest in the `group-key` or `subgroup-key` label. Ordinal and Hash are the values of
-//! `groupIdentity`. As in Kubernetes, a *safe* string uses only the alphabet of generated names.
+//! Admission and the controllers must agree on them. Callers supply any randomness.
 
 use sha1::{Digest, Sha1};
 
@@ -18,17 +16,21 @@ const KEY_SEED_LENGTH: usize = 16;
 /// Splits `<parent>-<ordinal>` at its last dash. Returns `None` unless the ordinal fits in `i32`.
 pub fn parse_ordinal(name: &str) -> Option<(&str, u32)> {
     let (parent, digits) = name.rsplit_once('-')?;
-    let only_digits = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    let ordinal = digits.parse::<i32>().ok().filter(|_| only_digits)?;
+    // `parse` alone would also accept a leading `+`.
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let ordinal = digits.parse::<i32>().ok()?;
     Some((parent, u32::try_from(ordinal).ok()?))
 }
 
-/// Returns the key of an Ordinal group, which stays the same when the group is recreated.
+/// Returns the *group key* of an Ordinal group: the SHA-1 digest in the `group-key` label of its
+/// pods. It stays the same when the group is recreated.
 pub fn group_key(namespace: &str, leader_pod: &str) -> String {
     sha1_hex(&format!("{namespace}/{leader_pod}"))
 }
 
-/// Returns a new key for a Hash group.
+/// Returns a new [group key](group_key) for a Hash group.
 pub fn hash_group_key(namespace: &str, random: u128) -> String {
     sha1_hex(&format!(
         "{namespace}/{}",
@@ -45,6 +47,9 @@ pub fn short_key(group_key: &str) -> &str {
 ///
 /// If `subgroup_size` divides `size - 1` but not `size`, the leader is not counted. Returns `None`
 /// on overflow or division by zero.
+///
+/// With a `subgroup_size` of 2, the workers of a group of 4 are in the subgroups 0, 1 and 1. Those
+/// of a group of 5 are in 0, 0, 1 and 1.
 pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;
@@ -61,7 +66,8 @@ pub fn subgroup_key(group: &str, subgroup_index: &str) -> String {
     sha1_hex(&format!("{group}/{subgroup_index}"))
 }
 
-/// Encodes the lowest `length` base-27 digits of `random` in the alphabet of generated names.
+/// Encodes the lowest `length` base-27 digits of `random` as a *safe string*: one in the alphabet
+/// that Kubernetes uses for generated names.
 pub fn safe_string(random: u128, length: usize) -> String {
     let mut rest = random;
     let mut text = String::with_capacity(length);

@@ -5,35 +5,35 @@ use super::{Meta, ObjectKey};
 /// Kinds that the controllers send requests for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Kind {
-    /// `leaderworkerset.x-k8s.io/v1`.
+    /// A set of groups, created by a user or by a DisaggregatedSet.
     LeaderWorkerSet,
-    /// `apps/v1`.
+    /// The leaders with `groupIdentity: Ordinal`, or the workers of one group.
     StatefulSet,
-    /// `apps/v1`.
+    /// The leaders with `groupIdentity: Hash`.
     Deployment,
-    /// `apps/v1`.
+    /// A stored template of a LeaderWorkerSet or DisaggregatedSet.
     ControllerRevision,
-    /// `v1`.
+    /// The headless Service of a LeaderWorkerSet or of one group.
     Service,
-    /// `v1`.
+    /// A leader or a worker.
     Pod,
-    /// `v1`.
+    /// A claim that a StatefulSet created from `volumeClaimTemplates`.
     PersistentVolumeClaim,
-    /// `v1`, cluster-scoped. It is only read.
+    /// The only cluster-scoped kind. It is read, but never written.
     Node,
-    /// `disaggregatedset.x-k8s.io/v1`.
+    /// A set of roles that are rolled out together.
     DisaggregatedSet,
-    /// `disaggregatedset.x-k8s.io/v1`.
+    /// The scale target of an externally scaled role or sub-role.
     #[strum(serialize = "DisaggregatedSetRoleScaler")]
     RoleScaler,
-    /// `scheduling.k8s.io/v1beta1`.
+    /// The PodGroup templates of native gang scheduling (`scheduling.k8s.io`).
     Workload,
-    /// `scheduling.k8s.io/v1beta1`.
+    /// A gang of native gang scheduling (`scheduling.k8s.io`).
     PodGroup,
     /// PodGroup of `scheduling.volcano.sh/v1beta1`.
     #[strum(serialize = "PodGroup")]
     VolcanoPodGroup,
-    /// `policy/v1`.
+    /// The budget that enforces a `disruptionPolicy`.
     PodDisruptionBudget,
 }
 
@@ -79,9 +79,9 @@ impl Kind {
 /// An object by kind and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Target {
-    /// Kind.
+    /// The kind, which selects the API path.
     pub kind: Kind,
-    /// Namespace and name.
+    /// The namespace and name. They identify whichever object has that name at the time.
     pub key: ObjectKey,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Anyone who can create a pod can copy labels and owner references, but cannot take the name of a
 //! pod that exists. A pod is therefore a member only if it also has a name that the StatefulSet or
-//! ReplicaSet would give it. Ordinal and Hash are the values of `groupIdentity`.
+//! ReplicaSet would give it.
 //!
 //! These checks compare owners by kind and name and accept a pod without one, because restored pods
 //! and the remaining pods of a deleted workload have to be adopted or waited for. The controllers
@@ -32,13 +32,19 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
         .collect();
     pods.retain(|pod| {
         let pod = metadata(pod);
+        if is_leader(lws, &pod) {
+            return true;
+        }
+        let Some(ordinal) = worker_ordinal(lws, &pod) else {
+            return false;
+        };
         // A terminating worker may be left over from a larger group.
-        let limit = sizes
+        if pod.is_terminating() {
+            return true;
+        }
+        sizes
             .get(pod.label(label::GROUP_INDEX))
-            .filter(|_| !pod.is_terminating());
-        is_leader(lws, &pod)
-            || worker_ordinal(lws, &pod)
-                .is_some_and(|ordinal| limit.is_none_or(|size| ordinal < *size))
+            .is_none_or(|size| ordinal < *size)
     });
 }
 
@@ -87,9 +93,11 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
         && pod.controller_ref.as_ref().is_none_or(|owner| {
             matches!(&*owner.kind, "StatefulSet" | "Pod") && *owner.name == *parent
         });
+    if !has_worker_metadata {
+        return None;
+    }
     let ordinals = 1..state::group_size(pod).unwrap_or(u32::MAX);
-    ordinal_in(parent, &pod.key.name)
-        .filter(|ordinal| has_worker_metadata && ordinals.contains(ordinal))
+    ordinal_in(parent, &pod.key.name).filter(|ordinal| ordinals.contains(ordinal))
 }
 
 /// Returns the ordinal of `pod` if it is named like a worker of `leader`, in a group of any size.
@@ -107,8 +115,11 @@ pub(crate) fn is_group_name(name: &str, pod: &Meta) -> bool {
 
 /// Parses `<parent>-<ordinal>`. Leading zeros are rejected, so each ordinal has only one name.
 fn ordinal_in(parent: &str, name: &str) -> Option<u32> {
-    let digits = suffix(parent, name).filter(|digits| *digits == "0" || !digits.starts_with('0'));
-    digits?.parse().ok()
+    let digits = suffix(parent, name)?;
+    if digits != "0" && digits.starts_with('0') {
+        return None;
+    }
+    digits.parse().ok()
 }
 
 fn suffix<'a>(parent: &str, name: &'a str) -> Option<&'a str> {

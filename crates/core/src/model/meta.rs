@@ -39,12 +39,12 @@ impl fmt::Display for Uid {
 pub struct ObjectKey {
     /// Namespace; empty for cluster-scoped objects.
     pub namespace: Arc<str>,
-    /// `metadata.name`.
+    /// The name, which a later object can reuse.
     pub name: Arc<str>,
 }
 
 impl ObjectKey {
-    /// Creates a key.
+    /// Creates a key. `namespace` is empty for a cluster-scoped object.
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
             namespace: namespace.into(),
@@ -172,25 +172,25 @@ impl CompactMap {
 /// The metadata fields that the cache keeps.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Meta {
-    /// Namespace and name.
+    /// The namespace and name, under which the object is cached.
     pub key: ObjectKey,
-    /// UID.
+    /// The identity of the object, which distinguishes it from earlier ones of the same name.
     pub uid: Uid,
-    /// `metadata.resourceVersion`.
+    /// The version that was observed, for preconditions and to tell whether a write is cached.
     pub resource_version: Arc<str>,
-    /// `metadata.generation`.
+    /// The counter of spec changes, or 0 for an object that has none.
     pub generation: i64,
     /// Creation time, from the API server's clock.
     pub creation_timestamp: Option<Timestamp>,
-    /// `metadata.deletionTimestamp`.
+    /// Set once the object is being deleted. For a pod, it is the end of the grace period.
     pub deletion_timestamp: Option<Timestamp>,
-    /// Labels.
+    /// The labels that were kept: see [`Meta::filtered`] and [`Meta::all`].
     pub labels: CompactMap,
-    /// Annotations.
+    /// The annotations that were kept, by the same rule as the labels.
     pub annotations: CompactMap,
     /// All finalizers, because a merge patch replaces the whole list.
     pub finalizers: Box<[Box<str>]>,
-    /// The controller reference.
+    /// The owner reference with `controller: true`, or `None` for an orphan.
     pub controller_ref: Option<ControllerRef>,
     /// Whether there is any owner reference, controller or not.
     pub has_owners: bool,
@@ -269,20 +269,30 @@ impl Meta {
 
     /// Returns the controller reference if it has this kind, in any API group.
     pub(crate) fn controller_of_kind(&self, kind: Kind) -> Option<&ControllerRef> {
-        let owner = self.controller_ref.as_ref()?;
-        (owner.kind == kind.name()).then_some(owner)
+        self.controller_ref
+            .as_ref()
+            .filter(|owner| owner.kind == kind.name())
     }
 
-    /// Returns the key of the LeaderWorkerSet that the object is labeled with.
+    /// Returns the key of the LeaderWorkerSet in the object's *name label*,
+    /// `leaderworkerset.sigs.k8s.io/name`. Anyone can set that label, so it is no proof of
+    /// ownership.
     pub fn lws_key(&self) -> Option<ObjectKey> {
         let name = self.label(label::NAME);
-        (!name.is_empty()).then(|| self.key.sibling(name))
+        if name.is_empty() {
+            return None;
+        }
+        Some(self.key.sibling(name))
     }
 
-    /// Returns the key of the DisaggregatedSet that the object is labeled with.
+    /// Returns the key of the DisaggregatedSet in the object's name label,
+    /// `disaggregatedset.x-k8s.io/name`.
     pub fn ds_key(&self) -> Option<ObjectKey> {
         let name = self.label(ds_label::NAME);
-        (!name.is_empty()).then(|| self.key.sibling(name))
+        if name.is_empty() {
+            return None;
+        }
+        Some(self.key.sibling(name))
     }
 
     /// Parses the `group-index` label, which is a number with `groupIdentity: Ordinal`.
@@ -373,7 +383,8 @@ const TOOL_KEYS: &[&str] = &[
     lws_api::names::annotation::LAST_APPLIED,
 ];
 
-/// Returns whether a label or annotation marks an object as managed by a deployment tool.
+/// Returns whether `key` is a *tool key*: a label or annotation by which a deployment tool, such as
+/// Argo CD, tracks its objects.
 ///
 /// Children must not inherit it: the tool would find objects that are not in its manifests and
 /// prune them.

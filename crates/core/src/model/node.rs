@@ -44,8 +44,8 @@ impl NodeState {
     }
 }
 
-impl From<wire::Node> for Node {
-    fn from(node: wire::Node) -> Self {
+impl From<wire::WireNode> for Node {
+    fn from(node: wire::WireNode) -> Self {
         let conditions = node.status.and_then(|status| status.conditions);
         let ready = conditions.iter().flatten().find(|c| c.type_ == "Ready");
         let since = ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0));

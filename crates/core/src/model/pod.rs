@@ -11,7 +11,7 @@ use super::{Meta, ObjectKey, PodConditions, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 
-/// `status.phase`.
+/// The stage of a pod's lifecycle, from `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Phase {
     /// Not all containers have started, or the phase is not set yet.
@@ -30,19 +30,19 @@ pub enum Phase {
 /// A restarted container and its last termination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restart {
-    /// Container name.
+    /// The name of the container in the pod's spec.
     pub container: Box<str>,
     /// Whether it is an init container.
     pub init: bool,
-    /// `restartCount`.
+    /// The number of restarts since the pod was created (`restartCount`).
     pub count: i32,
-    /// `lastState.terminated.exitCode`.
+    /// `lastState.terminated.exitCode`, or `None` if the kubelet reports no last termination.
     pub exit_code: Option<i32>,
     /// `lastState.terminated.reason`, such as `OOMKilled`.
     pub reason: Box<str>,
     /// The end of `lastState.terminated.message`.
     pub message: Box<str>,
-    /// `lastState.terminated.finishedAt`.
+    /// `lastState.terminated.finishedAt`, from the node's clock.
     pub finished: Option<jiff::Timestamp>,
 }
 
@@ -71,7 +71,7 @@ pub struct Pod {
     pub awaits_only_finalizers: bool,
     /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
-    /// Phase.
+    /// `status.phase`, which is `Pending` until the kubelet reports one.
     pub phase: Phase,
     /// Condition `Ready` is True.
     pub ready: bool,
@@ -83,11 +83,12 @@ pub struct Pod {
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
-    /// The status of the `group-ready` condition.
+    /// The status of the `group-ready` condition, or `None` if it was never set. The readiness gate
+    /// is *open* while this is `Some(true)`, and otherwise *closed*.
     pub group_ready: Option<bool>,
-    /// All conditions.
+    /// The status of every condition, for the rules of a failure policy.
     pub conditions: PodConditions,
-    /// `spec.terminationGracePeriodSeconds`.
+    /// `spec.terminationGracePeriodSeconds`, 30 if absent.
     pub grace_period_seconds: u32,
     /// The init containers and containers that have restarted.
     pub restarts: Box<[Restart]>,
@@ -126,7 +127,8 @@ impl Pod {
     }
 
     /// Returns whether the pod has the `group-replacement` scheduling gate. It holds back a new
-    /// leader, for example until the pods of the group that it replaces have exited.
+    /// leader, for example until the pods of the group that it replaces have exited. A leader whose
+    /// gate has been removed is *admitted*.
     pub fn is_gated(&self) -> bool {
         self.gates
             .iter()
@@ -138,7 +140,11 @@ impl Pod {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
-    /// Returns whether this leader's group is stopped because it exceeded `maxGroupRestarts`.
+    /// Returns whether this leader's group is *exhausted*: stopped because it exceeded
+    /// `maxGroupRestarts`.
+    ///
+    /// Its pods are deleted, but a finalizer *retains* the pod objects, so that the group is not
+    /// replaced. The group is *released* when that finalizer is removed.
     pub fn is_exhausted(&self) -> bool {
         state::is_exhausted(&self.meta)
     }
@@ -184,14 +190,11 @@ impl Pod {
     }
 }
 
-impl From<wire::Pod> for Pod {
-    fn from(pod: wire::Pod) -> Self {
+impl From<wire::WirePod> for Pod {
+    fn from(pod: wire::WirePod) -> Self {
         let spec = pod.spec.unwrap_or_default();
         let status = pod.status.unwrap_or_default();
-        let reported = |kind: &str| {
-            let mut conditions = status.conditions.iter().flatten();
-            conditions.find(|c| c.type_ == kind)
-        };
+        let reported = |kind: &str| status.conditions.iter().flatten().find(|c| c.type_ == kind);
         let condition = |kind: &str| reported(kind).filter(|c| c.status == "True");
         let mut conditions = status.conditions.iter().flatten();
         let unscheduled = conditions.find(|c| c.type_ == "PodScheduled" && c.status == "False");
@@ -252,18 +255,19 @@ impl From<wire::Pod> for Pod {
 }
 
 fn claims(meta: &Meta, spec: &wire::PodSpec) -> Box<[Box<str>]> {
-    let volumes = spec
-        .volumes
-        .iter()
-        .flatten()
-        .filter(|_| meta.is_terminating());
-    let names = volumes.filter_map(|volume| match &volume.persistent_volume_claim {
-        Some(source) => Some(source.claim_name.clone()),
-        None => volume
-            .ephemeral
-            .map(|_| format!("{}-{}", meta.key.name, volume.name)),
-    });
-    names.map(Into::into).collect()
+    if !meta.is_terminating() {
+        return Box::default();
+    }
+    let mut names = Vec::new();
+    for volume in spec.volumes.iter().flatten() {
+        if let Some(source) = &volume.persistent_volume_claim {
+            names.push(source.claim_name.as_str().into());
+        } else if volume.ephemeral.is_some() {
+            // Kubernetes names the claim of an ephemeral volume after the pod and the volume.
+            names.push(format!("{}-{}", meta.key.name, volume.name).into());
+        }
+    }
+    names.into()
 }
 
 fn phase(text: Option<&str>) -> Phase {

@@ -184,7 +184,10 @@ fn factor(suffix: &str) -> Option<Factor> {
         return Some(factor);
     }
     let power: i32 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-    (power.unsigned_abs() <= MAX_EXPONENT).then_some(Factor::Decimal(power))
+    if power.unsigned_abs() > MAX_EXPONENT {
+        return None;
+    }
+    Some(Factor::Decimal(power))
 }
 
 fn times_1024(digits: &[u8]) -> Vec<u8> {

@@ -5,7 +5,11 @@ use std::cmp::Ordering;
 /// Compares two versions of one kind as decimal integers of any length. Returns `None` if either is
 /// not a positive integer without leading zeros.
 pub(crate) fn compare(a: &str, b: &str) -> Option<Ordering> {
-    (is_version(a) && is_version(b)).then(|| a.len().cmp(&b.len()).then_with(|| a.cmp(b)))
+    if !is_version(a) || !is_version(b) {
+        return None;
+    }
+    // Without leading zeros, the longer number is the greater one.
+    Some((a.len(), a).cmp(&(b.len(), b)))
 }
 
 fn is_version(text: &str) -> bool {

@@ -20,7 +20,8 @@ pub struct Revision {
 }
 
 impl Revision {
-    /// Returns the revision key, which is the `template-revision-hash` label.
+    /// Returns the *revision key*: the value of the `template-revision-hash` label, which
+    /// identifies a revision of a LeaderWorkerSet on its workloads and pods.
     pub fn key(&self) -> &str {
         self.meta.label(label::REVISION)
     }

@@ -13,9 +13,9 @@ pub struct Service {
     pub meta: Meta,
     /// `spec.clusterIP` is `None`.
     pub is_headless: bool,
-    /// `spec.selector`.
+    /// The labels of the pods that get DNS names (`spec.selector`), empty if absent.
     pub selector: BTreeMap<String, String>,
-    /// `spec.publishNotReadyAddresses`.
+    /// Whether unready pods get DNS names too (`spec.publishNotReadyAddresses`).
     pub publishes_not_ready: bool,
 }
 

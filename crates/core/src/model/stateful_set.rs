@@ -32,20 +32,20 @@ pub struct StatefulSet {
     pub may_delete_claims: bool,
     /// Whether it has claim templates and a `persistentVolumeClaimRetentionPolicy` with `Delete`.
     pub deletes_claims: bool,
-    /// Keys of the labels and annotations by which tools such as Argo CD track the object.
+    /// The [tool keys](super::is_tool_key) among its labels and annotations.
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
-    /// Status.
+    /// The state that the StatefulSet controller last reported, which can lag behind the pods.
     pub status: StatefulSetStatus,
 }
 
 /// The cached fields of a StatefulSet's status.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct StatefulSetStatus {
-    /// `status.observedGeneration`.
+    /// The generation of the spec that the status describes, or 0 before the first status.
     pub observed_generation: i64,
     /// Pods that exist.
     pub replicas: i32,
@@ -92,8 +92,8 @@ impl StatefulSet {
     }
 }
 
-impl From<wire::StatefulSet> for StatefulSet {
-    fn from(sts: wire::StatefulSet) -> Self {
+impl From<wire::WireStatefulSet> for StatefulSet {
+    fn from(sts: wire::WireStatefulSet) -> Self {
         let spec = sts.spec.unwrap_or_default();
         let status = sts.status.unwrap_or_default();
         let meta = sts.metadata.meta;

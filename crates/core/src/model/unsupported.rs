@@ -101,14 +101,13 @@ impl Unsupported {
         }
         let effect = if self.blocks_scaling() {
             "Scaling and rollouts are paused because of"
-        } else if self.blocks_recreation() && !self.blocks_rollout() {
-            "Group recreation is paused because of"
-        } else if self.blocks_recreation() {
-            "Rollouts and group recreation are paused because of"
-        } else if self.blocks_rollout() {
-            "Rollouts are paused because of"
         } else {
-            "Ignoring"
+            match (self.blocks_rollout(), self.blocks_recreation()) {
+                (true, true) => "Rollouts and group recreation are paused because of",
+                (true, false) => "Rollouts are paused because of",
+                (false, true) => "Group recreation is paused because of",
+                (false, false) => "Ignoring",
+            }
         };
         let fields: Vec<String> = self
             .unknown

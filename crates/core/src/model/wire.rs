@@ -1,4 +1,5 @@
-//! Partial API types for decoding pods, nodes and workloads as the API server sends them.
+//! *Wire types*: partial API types for decoding pods, nodes and workloads as the API server sends
+//! them.
 //!
 //! These kinds cause most watch events. Most of each object is `managedFields` and container
 //! settings, which the controllers never read and these types skip.
@@ -24,27 +25,31 @@ pub use metadata::Metadata;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(bound = "S: Deserialize<'de>, T: Deserialize<'de>")]
 pub struct PartialObject<K, S, T> {
-    /// Metadata.
+    /// The metadata, which is empty if the object has none.
     #[serde(default)]
     pub metadata: Metadata,
-    /// Spec.
+    /// The decoded fields of the spec, or `None` if the object has no spec.
     pub spec: Option<S>,
-    /// Status.
+    /// The decoded fields of the status, or `None` if the object has no status.
     pub status: Option<T>,
     #[serde(skip)]
     kind: PhantomData<K>,
 }
 
-/// A pod.
-pub type Pod = PartialObject<core::Pod, PodSpec, PodStatus>;
-/// A Node.
-pub type Node = PartialObject<core::Node, IgnoredAny, NodeStatus>;
-/// A StatefulSet.
-pub type StatefulSet = PartialObject<apps::StatefulSet, StatefulSetSpec, apps::StatefulSetStatus>;
-/// A Deployment.
-pub type Deployment = PartialObject<apps::Deployment, DeploymentSpec, apps::DeploymentStatus>;
-/// A ReplicaSet.
-pub type ReplicaSet = PartialObject<apps::ReplicaSet, ReplicaSetSpec, apps::ReplicaSetStatus>;
+/// A pod as it is decoded, before its conversion into the cached [`Pod`](super::Pod).
+pub type WirePod = PartialObject<core::Pod, PodSpec, PodStatus>;
+/// A Node as it is decoded, before its conversion into the cached [`Node`](super::Node).
+pub type WireNode = PartialObject<core::Node, IgnoredAny, NodeStatus>;
+/// A StatefulSet as it is decoded, before its conversion into the cached
+/// [`StatefulSet`](super::StatefulSet).
+pub type WireStatefulSet =
+    PartialObject<apps::StatefulSet, StatefulSetSpec, apps::StatefulSetStatus>;
+/// A Deployment as it is decoded, before its conversion into the cached
+/// [`Deployment`](super::Deployment).
+pub type WireDeployment = PartialObject<apps::Deployment, DeploymentSpec, apps::DeploymentStatus>;
+/// A ReplicaSet as it is decoded, before its conversion into the cached
+/// [`ReplicaSet`](super::ReplicaSet).
+pub type WireReplicaSet = PartialObject<apps::ReplicaSet, ReplicaSetSpec, apps::ReplicaSetStatus>;
 
 /// The decoded fields of a pod's spec.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -12,8 +12,10 @@ use super::{CompactMap, Meta};
 /// Parses the pod template if its pods are leaders. Worker templates are not cached, because there
 /// is one per group and no controller reads them.
 pub(super) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Arc<Value>> {
-    let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
-    template.and_then(RawTemplate::parse).map(Arc::new)
+    if meta.label(label::ROLE) != role::LEADER {
+        return None;
+    }
+    template?.parse().map(Arc::new)
 }
 
 pub(super) fn template_annotations(template: Option<&RawTemplate>) -> CompactMap {

@@ -14,7 +14,7 @@ use crate::model::Restart;
 /// stores its serialized form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodFailureCause {
-    /// The failed pod.
+    /// The name of the failed pod, in the namespace of its group.
     pub pod: Arc<str>,
     /// The node it was bound to, empty if none.
     pub node: Box<str>,

@@ -7,7 +7,7 @@ use crate::model::{Kind, Lws, ObjectKey, Pod, Target, Uid};
 /// The maximum length of a note that the API server accepts, in bytes.
 pub const MAX_NOTE_BYTES: usize = 1024;
 
-/// Event type.
+/// The severity of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum EventType {
     /// Expected behavior.
@@ -23,7 +23,7 @@ impl EventType {
     }
 }
 
-/// Event action.
+/// The operation that an event reports, for its `action` field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Action {
     /// Creating an object.
@@ -56,7 +56,7 @@ impl Action {
 /// An object that an event is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reference {
-    /// Kind and name.
+    /// The kind and name, under which `kubectl describe` finds the event.
     pub target: Target,
     /// UID, empty if not known yet.
     pub uid: Uid,
@@ -97,11 +97,11 @@ pub struct Event {
     pub regarding: Reference,
     /// A second object that explains it.
     pub related: Option<Reference>,
-    /// Type.
+    /// Whether the event reports a problem.
     pub type_: EventType,
     /// The reason, in CamelCase.
     pub reason: &'static str,
-    /// Action.
+    /// The operation that was performed or attempted.
     pub action: Action,
     /// The human-readable message.
     pub note: String,

@@ -2,10 +2,7 @@
 //!
 //! An [`Intent`] can need several [`Request`]s: for example, a create that finds the name taken is
 //! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
-//! lost response at every point. To *upgrade* `managedFields` is to convert the entry of a POST
-//! into an apply entry, like client-go's `csaupgrade`. An existing object with the required name is
-//! a *leftover* if it is about to be deleted, and *foreign* if it has another owner; see
-//! [`Ownership`].
+//! lost response at every point.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,9 +20,9 @@ use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, S
 /// One request to the API server.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// POST.
+    /// A POST, which fails if the name is taken.
     Create {
-        /// The object.
+        /// The kind, namespace and name of the new object.
         target: Target,
         /// The complete object.
         body: Arc<Value>,
@@ -39,21 +36,21 @@ pub enum Request {
         /// The complete object.
         body: Arc<Value>,
     },
-    /// GET.
+    /// A GET of one object.
     Read {
-        /// The object.
+        /// The object to read from the API server, bypassing the cache.
         target: Target,
     },
     /// PATCH, `application/apply-patch+yaml`, forced.
     Apply {
-        /// The object.
+        /// The existing object to apply the configuration to.
         target: Target,
         /// Body with `metadata.uid`.
         body: Value,
     },
     /// PATCH, `application/merge-patch+json`.
     Patch {
-        /// The object.
+        /// The object to merge the patch into.
         target: Target,
         /// The subresource to patch.
         subresource: Subresource,
@@ -63,20 +60,20 @@ pub enum Request {
     /// PATCH of the status, `application/strategic-merge-patch+json`, which merges conditions by
     /// type.
     MergeStatus {
-        /// The object.
+        /// The pod whose condition is set.
         target: Target,
         /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
         body: Value,
     },
     /// DELETE with a UID precondition.
     Delete {
-        /// The object.
+        /// The object to delete, by name.
         target: Target,
-        /// The UID.
+        /// The UID precondition, which protects a replacement of the same name.
         uid: Uid,
         /// The optional resourceVersion precondition.
         resource_version: Option<Arc<str>>,
-        /// The propagation policy.
+        /// Whether the object remains until its dependents are deleted.
         propagation: Propagation,
         /// The grace period of a pod, or `None` for the one in its spec.
         grace_period_seconds: Option<u32>,
@@ -627,8 +624,9 @@ fn with_precondition(mut body: Value, precondition: &Precondition) -> Value {
     body
 }
 
-/// Builds a patch that converts the `managedFields` entry of a POST into an apply entry. Otherwise
-/// a later apply could not remove the fields that the POST set.
+/// Builds the patch that *upgrades* `managedFields`: it converts the entry of a POST into an apply
+/// entry, like client-go's `csaupgrade`. Otherwise a later apply could not remove the fields that
+/// the POST set.
 fn managed_fields_patch(object: &Value) -> Value {
     let meta = metadata(object);
     let mut entries = object

@@ -10,14 +10,15 @@ use super::events::Event;
 use super::ownership::ExpectedController;
 use crate::model::{Kind, Meta, Pod, Target, Uid};
 
-/// One write, or a check that precedes one.
+/// The API operation of one step: a write, or a check that precedes one. It can take several
+/// requests.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Intent {
     /// POST. Unlike an apply, it cannot take over a foreign object of the same name.
     Create {
         /// The object to create.
         target: Target,
-        /// The whole object.
+        /// The complete manifest, including its owner reference.
         body: Arc<Value>,
         /// The check for an existing object, which is fetched with a GET.
         on_already_exists: OnAlreadyExists,
@@ -68,7 +69,7 @@ pub enum Intent {
     },
     /// Strategic merge patch that sets one pod condition and preserves those of the kubelet.
     SetCondition {
-        /// The pod.
+        /// The pod whose condition is set.
         target: Target,
         /// The condition on the stored object.
         precondition: Precondition,
@@ -291,14 +292,14 @@ impl Precondition {
 pub enum OnAlreadyExists {
     /// Accepts an object with the expected controller.
     AcceptIfControlled {
-        /// The expected controller.
+        /// The owner that the existing object must have.
         controller: ExpectedController,
         /// The error message for a foreign object.
         foreign: String,
     },
     /// Also accepts a headless Service that has no controller and the same selector.
     AcceptIfSelectorMatches {
-        /// The expected controller.
+        /// The owner that the existing object must have.
         controller: ExpectedController,
         /// The desired selector.
         selector: BTreeMap<String, String>,
@@ -307,14 +308,14 @@ pub enum OnAlreadyExists {
     },
     /// Accepts an object with the expected controller unless it is terminating.
     AcceptUnlessTerminating {
-        /// The expected controller.
+        /// The owner that the existing object must have.
         controller: ExpectedController,
         /// The event for a foreign object. It replaces [`Step::on_failure`].
         foreign: Box<Event>,
     },
     /// Accepts a ControllerRevision with the expected controller and the same `data`.
     AcceptIfSameData {
-        /// The expected controller.
+        /// The owner that the existing object must have.
         controller: ExpectedController,
     },
 }

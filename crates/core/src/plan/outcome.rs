@@ -32,20 +32,20 @@ pub enum ErrorKind {
 /// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Kind of failure.
+    /// The category, which selects the retry delay.
     pub kind: ErrorKind,
-    /// The error message.
+    /// The text from the API server or the client, for logs, events and conditions.
     pub message: String,
-    /// The server's `Retry-After`.
+    /// The delay that the server requested with `Retry-After`, if any.
     pub retry_after: Option<Duration>,
 }
 
 /// A write that the cache must observe before its key is reconciled again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// The object.
+    /// The kind and name under which the cache stores the object.
     pub target: Target,
-    /// Its UID.
+    /// The UID of the written object, which tells it from a replacement of the same name.
     pub uid: Uid,
     /// The state to wait for.
     pub expectation: Expectation,

@@ -19,11 +19,11 @@ use crate::plan::{Intent, Reason, Step, Subresource};
 /// The controller reference that an owned object must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedController {
-    /// Kind, e.g. `LeaderWorkerSet` or `Pod`.
+    /// The kind of the owner, such as `LeaderWorkerSet` or `Pod`.
     pub kind: &'static str,
-    /// Name.
+    /// The name of the owner, by which the objects of its predecessor are recognized.
     pub name: String,
-    /// UID.
+    /// The UID of the owner, which alone proves ownership.
     pub uid: Uid,
 }
 
@@ -34,7 +34,7 @@ pub enum Ownership {
     Owned,
     /// Terminating, or controlled by a deleted owner of the same name. Its name will become free.
     Leftover,
-    /// Any other object.
+    /// Any other object with a name that the controller needs. It is never modified.
     Foreign,
 }
 
@@ -54,8 +54,8 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
     }
 }
 
-/// Returns whether `lws` may adopt a leader workload: the StatefulSet or Deployment of its leaders.
-/// `selector` is the workload's `matchLabels`.
+/// Returns whether `lws` may adopt a [leader workload](leader_selector). `selector` is the
+/// workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
     !meta.is_terminating()
         && meta.controller_ref.is_none()
@@ -100,14 +100,19 @@ pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.
 pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
     let index = service.selector.get(label::GROUP_INDEX)?;
-    let matches = service.meta.is_adoptable()
+    let selector = BTreeMap::from([
+        (label::NAME.to_owned(), lws.name.to_string()),
+        (label::GROUP_INDEX.to_owned(), index.clone()),
+    ]);
+    if service.meta.is_adoptable()
         && service.meta.label(label::NAME) == &*lws.name
         && *service.meta.key.name == group_name(lws, index)
-        && service.is_reusable_for(&BTreeMap::from([
-            (label::NAME.to_owned(), lws.name.to_string()),
-            (label::GROUP_INDEX.to_owned(), index.clone()),
-        ]));
-    matches.then_some(index)
+        && service.is_reusable_for(&selector)
+    {
+        Some(index)
+    } else {
+        None
+    }
 }
 
 /// Builds the reference from a child to its controller.
@@ -173,7 +178,8 @@ pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> S
     Step::new(Reason::OrphanAdopted, intent)
 }
 
-/// Returns the selector of the leader workload.
+/// Returns the selector of the *leader workload*: the StatefulSet (`groupIdentity: Ordinal`) or
+/// Deployment (`Hash`) that creates the leader pods.
 pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
     BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),

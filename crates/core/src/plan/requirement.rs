@@ -18,7 +18,7 @@ pub enum Requirement {
     FailurePolicy {
         /// The cached generation. If it is current, the policy is too.
         generation: i64,
-        /// The cached policy.
+        /// The cached policy, which is compared if the generation has changed.
         policy: Option<Box<FailurePolicy>>,
     },
 }
@@ -30,9 +30,8 @@ impl Requirement {
             return *self == Self::NodeState(NodeState::Deleted);
         };
         match self {
-            Self::NodeState(state) => {
-                wire::Node::deserialize(object).is_ok_and(|node| Node::from(node).state == *state)
-            }
+            Self::NodeState(state) => wire::WireNode::deserialize(object)
+                .is_ok_and(|node| Node::from(node).state == *state),
             Self::SharedClaim => {
                 let modes = object
                     .pointer("/spec/accessModes")

@@ -7,7 +7,7 @@ use crate::model::Target;
 /// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// The write.
+    /// The API operation, with its preconditions.
     pub intent: Intent,
     /// The reason, for logs and metrics.
     pub reason: Reason,
@@ -21,7 +21,7 @@ pub struct Step {
     pub on_failure: Option<Event>,
     /// The prefix of the error message on failure.
     pub context: Option<String>,
-    /// The error policy.
+    /// The effect of a failure on the remaining steps and on the status.
     pub on_error: OnError,
     /// The batch for [`OnError::SkipBatch`]: consecutive steps with the same number.
     pub batch: u32,

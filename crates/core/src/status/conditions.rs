@@ -28,12 +28,12 @@ pub const NODE_LOST: &str = "NodeLost";
 pub struct ConditionDetail {
     /// The reason, in CamelCase.
     pub reason: String,
-    /// The message.
+    /// The explanation for the user, which is short enough to be the note of an event.
     pub message: String,
 }
 
 impl ConditionDetail {
-    /// Creates a cause, shortening a message that is too long for an event.
+    /// Creates the detail, shortening a message that is too long for an event.
     pub fn new(reason: &str, message: impl Into<String>) -> Self {
         let mut message = message.into();
         truncate(&mut message);

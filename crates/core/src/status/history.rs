@@ -22,12 +22,15 @@ pub fn promote(revisions: &[Arc<Revision>], current: &Revision, owner: &Meta) ->
         .annotations
         .get(CHANGE_CAUSE)
         .or(current.change_cause());
-    let differs = number != current.number || cause != current.change_cause();
-    (differs && current.meta.is_controlled_by(&owner.uid)).then(|| {
-        let body = json!({"revision": number, "metadata": {"annotations": {CHANGE_CAUSE: cause}}});
-        let intent = Intent::patch_unchanged(Kind::ControllerRevision, &current.meta, body);
-        Step::new(Reason::RevisionDiffers, intent).on_error(OnError::Continue)
-    })
+    if !current.meta.is_controlled_by(&owner.uid) {
+        return None;
+    }
+    if number == current.number && cause == current.change_cause() {
+        return None;
+    }
+    let body = json!({"revision": number, "metadata": {"annotations": {CHANGE_CAUSE: cause}}});
+    let intent = Intent::patch_unchanged(Kind::ControllerRevision, &current.meta, body);
+    Some(Step::new(Reason::RevisionDiffers, intent).on_error(OnError::Continue))
 }
 
 /// Returns the unused revisions that `owner` controls, except for the `limit` newest, oldest first.
@@ -55,6 +58,8 @@ fn controlled_by<'a>(
     revisions: &'a [Arc<Revision>],
     owner: &Uid,
 ) -> impl Iterator<Item = &'a Revision> {
-    let all = revisions.iter().map(Arc::as_ref);
-    all.filter(move |revision| revision.meta.is_controlled_by(owner))
+    revisions
+        .iter()
+        .map(Arc::as_ref)
+        .filter(move |revision| revision.meta.is_controlled_by(owner))
 }

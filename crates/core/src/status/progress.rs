@@ -1,9 +1,8 @@
 //! Measures `progressDeadlineSeconds` for LeaderWorkerSets and DisaggregatedSets.
 //!
 //! The status records the furthest point that a rollout has reached, and when. Only getting beyond
-//! that point is progress. Its *score* is the sum of the updated, ready and available groups, minus
-//! the outdated ones. Comparing with the previous status, as a Deployment does, would let a group
-//! that repeatedly becomes ready and crashes postpone the deadline indefinitely.
+//! that point is progress. Comparing with the previous status, as a Deployment does, would let a
+//! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
 
 use std::time::Duration;
 
@@ -59,11 +58,12 @@ impl ObservedRollout {
         let mut next = RolloutProgress {
             target: self.target.clone(),
             replicas: self.replicas.into(),
-            score: i64::from(self.updated) + i64::from(self.ready) + i64::from(self.available)
-                - i64::from(self.outdated),
+            score: self.score(),
             last_progress_time: Some(Time(now)),
         };
-        if let Some(best) = running.filter(|best| best.score >= next.score) {
+        if let Some(best) = running
+            && best.score >= next.score
+        {
             next.last_progress_time.clone_from(&best.last_progress_time);
             // After a scale-down, the earlier score may be out of reach.
             if best.replicas <= next.replicas {
@@ -71,6 +71,13 @@ impl ObservedRollout {
             }
         }
         Some(next)
+    }
+
+    /// Returns the *score*, which rises with each stage that the replacement of a group passes: its
+    /// removal, and its successor being created, ready and available.
+    fn score(&self) -> i64 {
+        i64::from(self.updated) + i64::from(self.ready) + i64::from(self.available)
+            - i64::from(self.outdated)
     }
 }
 
@@ -96,10 +103,11 @@ pub fn exceeded(
     now: Timestamp,
 ) -> Option<ConditionDetail> {
     let seconds = deadline?;
-    (expires_at(progress, deadline)? <= now).then(|| {
-        let message = format!("The rollout exceeded its progress deadline of {seconds}s");
-        ConditionDetail::new(DEADLINE_EXCEEDED, message)
-    })
+    if now < expires_at(progress, deadline)? {
+        return None;
+    }
+    let message = format!("The rollout exceeded its progress deadline of {seconds}s");
+    Some(ConditionDetail::new(DEADLINE_EXCEEDED, message))
 }
 
 /// Sets `Progressing` to false with `cause`. Returns whether the reason is new.

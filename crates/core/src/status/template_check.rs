@@ -50,7 +50,7 @@ pub(crate) struct Rejection {
 pub(crate) struct Report {
     /// The cause of the `Stalled` condition.
     pub stalled: Option<ConditionDetail>,
-    /// `status.dryRunFailure`.
+    /// The next `status.dryRunFailure`, or `None` to remove it.
     pub failure: Option<DryRunFailure>,
 }
 
@@ -288,7 +288,7 @@ fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
         "metadata": {"name": leader, "labels": labels},
         "spec": {"hostname": leader, "subdomain": &*lws.key().name, "containers": containers},
     });
-    let leader = Pod::from(serde_json::from_value::<wire::Pod>(leader).ok()?);
+    let leader = Pod::from(serde_json::from_value::<wire::WirePod>(leader).ok()?);
     Some(worker_sts(&WorkerSts {
         lws,
         spec: &lws.spec,

@@ -17,15 +17,27 @@ impl Unsupported {
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let cause = (*self != Self::default())
-            .then(|| ConditionDetail::new(UNSUPPORTED_FIELDS, self.message()));
-        let known = conditions::find_true(conditions, UNSUPPORTED_FIELDS);
-        let event = cause
-            .as_ref()
-            .filter(|cause| known.is_none_or(|known| known.message != cause.message))
-            .map(|cause| cause.message.as_str())
-            .map(|note| Event::warning(object, UNSUPPORTED_FIELDS, Action::Ignore, note));
-        conditions::set_or_remove(conditions, UNSUPPORTED_FIELDS, cause, generation, now);
+        if *self == Self::default() {
+            conditions::set_or_remove(conditions, UNSUPPORTED_FIELDS, None, generation, now);
+            return None;
+        }
+        let detail = ConditionDetail::new(UNSUPPORTED_FIELDS, self.message());
+        let event = match conditions::find_true(conditions, UNSUPPORTED_FIELDS) {
+            Some(known) if known.message == detail.message => None,
+            Some(_) | None => Some(Event::warning(
+                object,
+                UNSUPPORTED_FIELDS,
+                Action::Ignore,
+                detail.message.as_str(),
+            )),
+        };
+        conditions::set_or_remove(
+            conditions,
+            UNSUPPORTED_FIELDS,
+            Some(detail),
+            generation,
+            now,
+        );
         event
     }
 }

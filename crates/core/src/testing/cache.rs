@@ -141,13 +141,13 @@ impl_cached! {
     Lws: Some(Kind::LeaderWorkerSet), via::<LeaderWorkerSet, _>, apply_leader_worker_sets;
     Ds: Some(Kind::DisaggregatedSet), via::<DisaggregatedSet, _>, apply_disaggregated_sets;
     RoleScaler: Some(Kind::RoleScaler), via::<DisaggregatedSetRoleScaler, _>, apply_scalers;
-    Pod: Some(Kind::Pod), via::<wire::Pod, _>, apply_pods;
-    StatefulSet: Some(Kind::StatefulSet), via::<wire::StatefulSet, _>, apply_stateful_sets;
-    Deployment: Some(Kind::Deployment), via::<wire::Deployment, _>, apply_deployments;
-    ReplicaSet: None, via::<wire::ReplicaSet, _>, apply_replica_sets;
+    Pod: Some(Kind::Pod), via::<wire::WirePod, _>, apply_pods;
+    StatefulSet: Some(Kind::StatefulSet), via::<wire::WireStatefulSet, _>, apply_stateful_sets;
+    Deployment: Some(Kind::Deployment), via::<wire::WireDeployment, _>, apply_deployments;
+    ReplicaSet: None, via::<wire::WireReplicaSet, _>, apply_replica_sets;
     Revision: Some(Kind::ControllerRevision), via::<apps::ControllerRevision, _>, apply_revisions;
     Service: Some(Kind::Service), via::<core::Service, _>, apply_services;
-    Node: Some(Kind::Node), via::<wire::Node, _>, apply_nodes;
+    Node: Some(Kind::Node), via::<wire::WireNode, _>, apply_nodes;
     Pdb: Some(Kind::PodDisruptionBudget), via::<PodDisruptionBudget, _>, apply_pdbs;
     Workload: Some(Kind::Workload), via::<scheduling::Workload, _>, apply_workloads;
     PodGroup: Some(Kind::PodGroup), via::<scheduling::PodGroup, _>, apply_pod_groups;

@@ -169,11 +169,11 @@ async fn groups(cluster: &Cluster, object: Lws) -> Result<Running> {
     let mut cache = Cache::default();
     let key = object.key().clone();
     cache.apply_leader_worker_sets(Change::Applied(object));
-    let pods = cluster.list::<wire::Pod>(&selector).await?;
+    let pods = cluster.list::<wire::WirePod>(&selector).await?;
     cache.apply_pods(relisted(pods));
-    let stateful_sets = cluster.list::<wire::StatefulSet>(&selector).await?;
+    let stateful_sets = cluster.list::<wire::WireStatefulSet>(&selector).await?;
     cache.apply_stateful_sets(relisted(stateful_sets));
-    let deployments = cluster.list::<wire::Deployment>(&selector).await?;
+    let deployments = cluster.list::<wire::WireDeployment>(&selector).await?;
     cache.apply_deployments(relisted(deployments));
     let revisions = cluster.list::<ControllerRevision>(&selector).await?;
     cache.apply_revisions(relisted(revisions));

@@ -39,7 +39,7 @@ pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Op
 
 async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<String>> {
     let selector = name.selector();
-    let pods = cluster.list::<wire::Pod>(&selector).await?;
+    let pods = cluster.list::<wire::WirePod>(&selector).await?;
     let pods: Vec<Pod> = pods.into_iter().map(Pod::from).collect();
     if name.kind == Kind::LeaderWorkerSet {
         let lws = cluster.api::<LeaderWorkerSet>().get(&name.name).await?;

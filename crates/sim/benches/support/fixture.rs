@@ -89,8 +89,12 @@ impl ScaledCluster<'_> {
                 Cache::apply_revisions,
             ),
             self.list::<Service, _>(Kind::Service, cache, Cache::apply_services),
-            self.list::<wire::StatefulSet, _>(Kind::StatefulSet, cache, Cache::apply_stateful_sets),
-            self.list::<wire::Pod, _>(Kind::Pod, cache, Cache::apply_pods),
+            self.list::<wire::WireStatefulSet, _>(
+                Kind::StatefulSet,
+                cache,
+                Cache::apply_stateful_sets,
+            ),
+            self.list::<wire::WirePod, _>(Kind::Pod, cache, Cache::apply_pods),
         ];
         let decoding: Duration = lists.iter().map(|(time, _)| time).sum();
         let start = Instant::now();

@@ -81,10 +81,14 @@ impl Update<'_> {
                 cache.apply_leader_worker_sets(self.map(decode::<LeaderWorkerSet, _>))
             }
             Kind::StatefulSet => {
-                cache.apply_stateful_sets(self.map(decode::<wire::StatefulSet, _>))
+                cache.apply_stateful_sets(self.map(decode::<wire::WireStatefulSet, _>))
             }
-            Kind::Deployment => cache.apply_deployments(self.map(decode::<wire::Deployment, _>)),
-            Kind::ReplicaSet => cache.apply_replica_sets(self.map(decode::<wire::ReplicaSet, _>)),
+            Kind::Deployment => {
+                cache.apply_deployments(self.map(decode::<wire::WireDeployment, _>))
+            }
+            Kind::ReplicaSet => {
+                cache.apply_replica_sets(self.map(decode::<wire::WireReplicaSet, _>))
+            }
             Kind::ControllerRevision => {
                 cache.apply_revisions(self.map(decode::<apps::ControllerRevision, _>))
             }
@@ -92,7 +96,7 @@ impl Update<'_> {
             Kind::PodDisruptionBudget => {
                 cache.apply_pdbs(self.map(decode::<PodDisruptionBudget, _>))
             }
-            Kind::Pod => cache.apply_pods(self.map(decode::<wire::Pod, _>)),
+            Kind::Pod => cache.apply_pods(self.map(decode::<wire::WirePod, _>)),
             Kind::DisaggregatedSet => {
                 cache.apply_disaggregated_sets(self.map(decode::<DisaggregatedSet, _>))
             }
@@ -104,7 +108,7 @@ impl Update<'_> {
             Kind::VolcanoPodGroup => {
                 cache.apply_volcano_groups(self.map(|o| VolcanoGroup::new(&metadata(o))))
             }
-            Kind::Node => cache.apply_nodes(self.map(decode::<wire::Node, _>)),
+            Kind::Node => cache.apply_nodes(self.map(decode::<wire::WireNode, _>)),
             Kind::PersistentVolumeClaim => {
                 cache.apply_claims(self.map(|o| VolumeClaim::new(&metadata(o))))
             }

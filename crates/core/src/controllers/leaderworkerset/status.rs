@@ -242,11 +242,13 @@ fn last_applied(
 }
 
 fn stateful_set(response: &Value) -> Option<StatefulSet> {
-    wire::StatefulSet::deserialize(response)
+    wire::WireStatefulSet::deserialize(response)
         .ok()
         .map(Into::into)
 }
 
 fn deployment(response: &Value) -> Option<Deployment> {
-    wire::Deployment::deserialize(response).ok().map(Into::into)
+    wire::WireDeployment::deserialize(response)
+        .ok()
+        .map(Into::into)
 }

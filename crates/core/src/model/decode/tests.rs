@@ -53,8 +53,8 @@ fn invalid_field_value_never_fails_a_list_a_watch_or_a_response() {
             let rest = rest.replace('@', value);
             let object =
                 format!(r#"{{"metadata": {{"name": "bad", "labels": {{"a": "b"}}, {rest}}}"#);
-            assert_decodes::<Lenient<wire::Pod>>(&object);
-            assert_decodes::<Lenient<wire::StatefulSet>>(&object);
+            assert_decodes::<Lenient<wire::WirePod>>(&object);
+            assert_decodes::<Lenient<wire::WireStatefulSet>>(&object);
             assert_decodes::<Lenient<Service>>(&object);
             assert_decodes::<Lenient<ControllerRevision>>(&object);
             assert_decodes::<Lenient<PartialObjectMeta<Node>>>(&object);
@@ -76,7 +76,7 @@ fn kube_deserialize_guard_does_not_isolate_bad_metadata() {
 #[test]
 fn extreme_timestamps_keep_a_pod_ready_and_terminating() {
     let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": OUT_OF_RANGE});
-    let pod: Lenient<wire::Pod> = decode(&json!({
+    let pod: Lenient<wire::WirePod> = decode(&json!({
         "metadata": {"deletionTimestamp": "12026-01-01T00:00:00Z", "annotations": {"time": "x"}},
         "status": {"conditions": vec![ready; 200]},
     }));

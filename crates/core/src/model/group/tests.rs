@@ -40,7 +40,7 @@ fn ready_pod(name: &str, owner_uid: &str, since: i64) -> Pod {
     );
     let status = json!({"phase": "Running", "conditions": conditions});
     let pod = json!({"metadata": metadata(name, owner_uid), "status": status});
-    serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+    serde_json::from_value::<wire::WirePod>(pod).unwrap().into()
 }
 
 fn map(key: &str, value: &str) -> CompactMap {
@@ -56,7 +56,7 @@ impl Objects {
         let sts = json!({
             "metadata": metadata("workers", "demo-0"), "spec": {"replicas": 2}, "status": status,
         });
-        let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
+        let sts: wire::WireStatefulSet = serde_json::from_value(sts).unwrap();
         Self {
             leader: ready_pod("demo-0", "leaders", 10),
             sts: Some(sts.into()),

@@ -1,9 +1,7 @@
 //! The `group-restart-counts` annotation of a LeaderWorkerSet.
 //!
 //! It counts how often each group was recreated. The counts are stored on the LeaderWorkerSet
-//! because they must outlive both the group's pods and the manager process. A *revision key* is the
-//! value of the `template-revision-hash` label, and to *charge* is to count against
-//! `maxGroupRestarts`.
+//! because they must outlive both the group's pods and the manager process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -132,7 +130,8 @@ impl RestartCounts {
         unused.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
-    /// Counts the recreation of the group that `leader` leads.
+    /// *Charges* the recreation of the group that `leader` leads: counts it against
+    /// `maxGroupRestarts`.
     pub fn charge(&mut self, revision_key: &str, group_index: &str, leader: &Uid) {
         let key = Self::key(revision_key, group_index);
         let count = self.counts.entry(key.clone()).or_default();
@@ -188,11 +187,18 @@ impl RestartCounts {
 
     /// Builds the merge patch that stores the counts, or removes the annotations if there are none.
     pub fn patch(&self) -> Value {
-        let text = (!self.counts.is_empty()).then(|| json!(self.counts).to_string());
+        let text = if self.counts.is_empty() {
+            None
+        } else {
+            Some(json!(self.counts).to_string())
+        };
         let mut counted_leaders = self.counted_leaders.clone();
         counted_leaders.retain(|key, _| self.counts.contains_key(key));
-        let counted_leaders =
-            (!counted_leaders.is_empty()).then(|| json!(counted_leaders).to_string());
+        let counted_leaders = if counted_leaders.is_empty() {
+            None
+        } else {
+            Some(json!(counted_leaders).to_string())
+        };
         json!({"metadata": {"annotations": {
             annotation::GROUP_RESTART_COUNTS: text,
             annotation::GROUP_RESTART_CHARGED_LEADERS: counted_leaders,

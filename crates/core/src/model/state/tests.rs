@@ -13,7 +13,7 @@ fn pod(uid: &str, annotations: impl IntoIterator<Item = Annotation>) -> Pod {
         "metadata": {"uid": uid, "labels": {label::REVISION: "r"}, "annotations": annotations},
         "status": {"containerStatuses": [{"name": "app", "restartCount": 2}]},
     });
-    Pod::from(serde_json::from_value::<wire::Pod>(object).unwrap())
+    Pod::from(serde_json::from_value::<wire::WirePod>(object).unwrap())
 }
 
 #[test]

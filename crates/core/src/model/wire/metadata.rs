@@ -19,13 +19,13 @@ const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 pub struct Metadata {
     /// All metadata except `managedFields`.
     pub(in crate::model) object_meta: ObjectMeta,
-    /// The cached fields.
+    /// The part of `object_meta` that the cache keeps.
     pub(crate) meta: Meta,
     /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub(crate) needs_managed_fields_upgrade: bool,
-    /// Keys of the labels and annotations by which tools such as Argo CD track the object.
+    /// The [tool keys](is_tool_key) among the labels and annotations.
     pub(crate) tool_keys: Box<[Box<str>]>,
 }
 

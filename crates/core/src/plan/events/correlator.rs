@@ -105,7 +105,9 @@ impl EventCorrelator {
             }
             created
         };
-        self.deadline = self.deadline.into_iter().chain([deadline]).min();
+        if self.deadline.is_none_or(|known| deadline < known) {
+            self.deadline = Some(deadline);
+        }
         post
     }
 
@@ -128,6 +130,10 @@ impl EventCorrelator {
         self.deadline
     }
 
+    /// Takes a token from the event's bucket, and returns whether there was one.
+    ///
+    /// A bucket is stored as the time at which it is full again, so it needs no periodic refill.
+    /// Each token moves that time by one [`REFILL_PERIOD`], up to `burst` periods from now.
     fn take_token(&mut self, event: &Event, now: Duration) -> bool {
         let burst = match event.action {
             Action::Delete => DELETION_BURST,

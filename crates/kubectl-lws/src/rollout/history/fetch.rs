@@ -30,7 +30,7 @@ pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<History> {
         Kind::LeaderWorkerSet => {
             let lws = Lws::from(get_standalone_lws(cluster, name).await?);
             let selector = format!("{selector},{}=0", label::WORKER_INDEX);
-            let mut leaders = to_model::<wire::Pod, Pod>(cluster.list(&selector).await?);
+            let mut leaders = to_model::<wire::WirePod, Pod>(cluster.list(&selector).await?);
             retain_members(&lws, &mut leaders, |pod| pod.meta.clone());
             Ok(from_lws(&lws, &revisions, &leaders))
         }
