@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{ObjectKey, Uid};
 use lws_core::plan::outcome::Outcome;
-use lws_core::plan::{CauseEvent, Intent, Plan, Reason, Step};
+use lws_core::plan::{CauseEvent, Intent, Intervention, Plan, PodFailureCause};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use lws_core::status::conditions::find_true;
 use lws_webhook::Registrar;
@@ -34,16 +34,15 @@ pub(super) enum Counter {
 }
 
 impl Counter {
-    /// Returns the counter to increment if `step`, a planned write, succeeds.
-    fn for_step(step: &Step) -> Option<Self> {
-        let (reason, cause) = match (step.reason, &step.intent) {
-            (Reason::BackoffStarted, _) => return Some(Self::Backoffs),
-            (Reason::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
-            // The leader and its workers are in different PodGroups.
-            (Reason::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
-            (Reason::NodeLost, Intent::Delete { .. }) => ("NodeLost", "node_lost"),
-            (Reason::GroupFailed | Reason::LeaderTerminated, Intent::Delete { .. }) => {
-                let cause = match step.cause.as_ref()?.event {
+    /// Returns the counter of an intervention. `cause` is the pod failure that led to it.
+    fn new(intervention: Intervention, cause: Option<&PodFailureCause>) -> Option<Self> {
+        let (reason, cause) = match intervention {
+            Intervention::Backoff => return Some(Self::Backoffs),
+            Intervention::Exhaustion => return Some(Self::Exhaustions),
+            Intervention::RecreationOfSplitGang => ("UpgradeSplit", "gang_split"),
+            Intervention::RecreationAfterNodeLoss => ("NodeLost", "node_lost"),
+            Intervention::RecreationAfterFailure | Intervention::RecreationAfterLeaderExit => {
+                let cause = match cause?.event {
                     CauseEvent::Restarted => "container_restarted",
                     CauseEvent::StartupDeadline => "startup_deadline",
                     CauseEvent::UnreadyDeadline => "unready_deadline",
@@ -54,7 +53,6 @@ impl Counter {
                 };
                 ("PodRestart", cause)
             }
-            _ => return None,
         };
         Some(Self::Recreations { reason, cause })
     }
@@ -76,7 +74,7 @@ struct State {
     /// Counter values by LeaderWorkerSet.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
-    counted: BTreeMap<ObjectKey, (Uid, Reason)>,
+    counted: BTreeMap<ObjectKey, (Uid, Intervention)>,
     /// The result of [`Progress::blocked`], as of the last reconcile of each DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
@@ -233,7 +231,10 @@ impl Progress {
             if result.response().is_none() {
                 continue;
             }
-            let Some(counter) = Counter::for_step(step) else {
+            let Some(intervention) = step.intervention else {
+                continue;
+            };
+            let Some(counter) = Counter::new(intervention, step.cause.as_ref()) else {
                 continue;
             };
             let (Intent::Delete {
@@ -250,7 +251,7 @@ impl Progress {
                 continue;
             };
             let mut state = self.state.lock();
-            let action = (precondition.uid.clone(), step.reason);
+            let action = (precondition.uid.clone(), intervention);
             let last_counted = state.counted.insert(target.key.clone(), action.clone());
             if last_counted != Some(action) {
                 let counters = state.counters.entry(lws.clone()).or_default();
@@ -280,7 +281,7 @@ impl Progress {
 mod tests {
     use lws_core::model::{Kind, Target};
     use lws_core::plan::outcome::StepResult;
-    use lws_core::plan::{Precondition, Propagation};
+    use lws_core::plan::{Precondition, Propagation, Step};
 
     use super::*;
 
@@ -299,13 +300,13 @@ mod tests {
     fn counts_successful_writes_once_per_leader() {
         let progress = Progress::register(&Registry::new()).unwrap();
         let lws = ObjectKey::new("ns", "x");
-        for (leader_uid, reason, succeeded) in [
-            ("a", Reason::BackoffStarted, true),
-            ("a", Reason::BudgetExhausted, true),
-            ("a", Reason::BudgetExhausted, true),
-            ("b", Reason::BudgetExhausted, true),
-            ("c", Reason::BudgetExhausted, false),
-            ("d", Reason::GroupSplit, true),
+        for (leader_uid, intervention, succeeded) in [
+            ("a", Intervention::Backoff, true),
+            ("a", Intervention::Exhaustion, true),
+            ("a", Intervention::Exhaustion, true),
+            ("b", Intervention::Exhaustion, true),
+            ("c", Intervention::Exhaustion, false),
+            ("d", Intervention::RecreationOfSplitGang, true),
         ] {
             let intent = Intent::Delete {
                 target: Target {
@@ -320,7 +321,7 @@ mod tests {
                 grace_period_seconds: None,
             };
             let plan = Plan {
-                steps: vec![Step::new(reason, intent)],
+                steps: vec![Step::intervene(intervention, intent)],
                 ..Plan::default()
             };
             let result = if succeeded {

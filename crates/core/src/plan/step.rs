@@ -1,7 +1,7 @@
 //! One write of a plan, with what follows from its success or failure.
 
 use super::events::{Action, Event, Reference};
-use super::{Intent, PodFailureCause, Reason};
+use super::{Intent, Intervention, PodFailureCause, Reason};
 use crate::model::Target;
 
 /// One write with its reason, events and error policy.
@@ -13,7 +13,9 @@ pub struct Step {
     pub reason: Reason,
     /// The role of the step, if the status depends on more than its success or failure.
     pub purpose: Option<Purpose>,
-    /// The pod failure that caused the write, for the log.
+    /// The action on a group that takes effect with this write, if there is one.
+    pub intervention: Option<Intervention>,
+    /// The pod failure that caused the write, for the log and for a metric label.
     pub cause: Option<PodFailureCause>,
     /// The events to record if this reconcile performs the write.
     pub on_success: Vec<Event>,
@@ -34,12 +36,21 @@ impl Step {
             intent,
             reason,
             purpose: None,
+            intervention: None,
             cause: None,
             on_success: Vec::new(),
             on_failure: None,
             context: None,
             on_error: OnError::Stop,
             batch: 0,
+        }
+    }
+
+    /// Creates the step with which `intervention` takes effect.
+    pub fn intervene(intervention: Intervention, intent: Intent) -> Self {
+        Self {
+            intervention: Some(intervention),
+            ..Self::new(intervention.reason(), intent)
         }
     }
 

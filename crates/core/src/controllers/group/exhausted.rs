@@ -13,7 +13,7 @@ use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::model::state::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
-use crate::plan::{PlanError, PodFailureCause, Reason, Step};
+use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, Step};
 
 /// The next action on an exhausted group.
 ///
@@ -102,7 +102,7 @@ pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> 
     let event = group.warning("ReplicaRestartBudgetExceeded", Action::Delete, note);
     steps.extend(recreate::delete_group(
         group,
-        Reason::BudgetExhausted,
+        Intervention::Exhaustion,
         event,
         cause,
     ));

@@ -18,7 +18,7 @@ use super::{
 use crate::cache::Cache;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
-use crate::plan::{Plan, PlanError, Reason};
+use crate::plan::{Intervention, Plan, PlanError, Reason};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -144,8 +144,11 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
-            plan.steps
-                .extend(recreate::after_failure(group, cause, Reason::GroupFailed));
+            plan.steps.extend(recreate::after_failure(
+                group,
+                cause,
+                Intervention::RecreationAfterFailure,
+            ));
         }
         Response::StartBackoff {
             cause,

@@ -10,7 +10,9 @@ use super::recorded_failure::RecordedFailure;
 use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::events::{Action, Event};
-use crate::plan::{CauseEvent, Intent, OnError, PodFailureCause, Propagation, Reason, Step};
+use crate::plan::{
+    CauseEvent, Intent, Intervention, OnError, PodFailureCause, Propagation, Reason, Step,
+};
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
 pub(super) enum Recreation<'a> {
@@ -36,12 +38,18 @@ impl Recreation<'_> {
 
     pub(super) fn steps(&self, group: &GroupContext<'_>) -> Vec<Step> {
         match self {
-            Self::LeaderTerminated => {
-                after_failure(group, terminal_cause(group), Reason::LeaderTerminated)
-            }
+            Self::LeaderTerminated => after_failure(
+                group,
+                terminal_cause(group),
+                Intervention::RecreationAfterLeaderExit,
+            ),
             Self::NodeLost(lost) => {
                 let mut steps = vec![steps::verify_failure_policy(group.lws), lost.verify_node()];
-                steps.extend(after_failure(group, lost.cause(), Reason::NodeLost));
+                steps.extend(after_failure(
+                    group,
+                    lost.cause(),
+                    Intervention::RecreationAfterNodeLoss,
+                ));
                 steps
             }
             Self::SplitGang => {
@@ -53,7 +61,7 @@ impl Recreation<'_> {
                     group.index()
                 );
                 let event = group.event("RecreateGroup", Action::Delete, note);
-                delete_group(group, Reason::GroupSplit, event, None)
+                delete_group(group, Intervention::RecreationOfSplitGang, event, None)
             }
         }
     }
@@ -67,7 +75,7 @@ fn terminal_cause(group: &GroupContext<'_>) -> PodFailureCause {
 pub(super) fn after_failure(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
-    reason: Reason,
+    intervention: Intervention,
 ) -> Vec<Step> {
     // The note says "Worker pod" even for a failed leader, as in the upstream Go controller,
     // because users match on that text.
@@ -78,7 +86,7 @@ pub(super) fn after_failure(
         group.index()
     );
     let event = group.event("RecreateGroup", Action::Delete, note);
-    delete_group(group, reason, event, Some(cause))
+    delete_group(group, intervention, event, Some(cause))
 }
 
 /// Deletes the leader and records `event`. Every deletion of a live leader is built here.
@@ -88,7 +96,7 @@ pub(super) fn after_failure(
 /// workers are then deleted before their leader, whose deletion starts the garbage collector.
 pub(super) fn delete_group(
     group: &GroupContext<'_>,
-    reason: Reason,
+    intervention: Intervention,
     event: Event,
     cause: Option<PodFailureCause>,
 ) -> Vec<Step> {
@@ -114,7 +122,7 @@ pub(super) fn delete_group(
     }
     let delete = Intent::delete_pod(group.leader, Propagation::Foreground, leader_grace_period);
     steps.push(
-        Step::new(reason, delete)
+        Step::intervene(intervention, delete)
             .event_on_success(event)
             .caused_by(cause),
     );

@@ -13,10 +13,10 @@ use super::context::GroupContext;
 use super::timers::Timers;
 use super::{backoff, exhausted, steps};
 use crate::model::state::RestartCounts;
-use crate::model::{Kind, state};
+use crate::model::{Kind, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{PlanError, PodFailureCause, Reason, Step};
+use crate::plan::{Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
 
 /// The response to a pod failure.
 pub(super) enum Response {
@@ -127,7 +127,13 @@ pub(super) fn start_backoff(
     );
     let event = group.event("GroupRestartBackoff", Action::Update, note);
     let body = MetadataPatch::annotations([state::encode_recreate_pending(now)]).body();
-    steps::patch(Kind::Pod, &group.leader.meta, body, Reason::BackoffStarted)
+    let leader = &group.leader.meta;
+    let intent = Intent::patch(
+        Target::of(Kind::Pod, leader),
+        Precondition::same_object(leader),
+        body,
+    );
+    Step::intervene(Intervention::Backoff, intent)
         .event_on_success(event)
         .caused_by(cause)
 }
