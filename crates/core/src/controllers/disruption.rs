@@ -1,9 +1,8 @@
-//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`. Their *owner* is a
-//! LeaderWorkerSet or a DisaggregatedSet.
+//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`, for both kinds of set.
 //!
-//! A *scope* is the leader pods that one budget selects: those of a LeaderWorkerSet, or those of
-//! one role in one slice (one copy of all roles) of a DisaggregatedSet, across revisions. See
-//! `docs/design/evictions.md`.
+//! [`DisruptionBudgets`] is the snapshot. `coverage` classifies the budget of each scope, `writes`
+//! decides what to change, `step` builds those writes, and `update_condition` reports the result.
+//! See `docs/design/evictions.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +30,8 @@ pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
 /// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
 pub const BUDGET_MANAGED: &str = "BudgetManaged";
 
-/// The scopes of an owner, and the PodDisruptionBudgets that may select their pods.
+/// The PodDisruptionBudgets that an *owner*, a LeaderWorkerSet or a DisaggregatedSet, needs, and
+/// the existing ones that may select its pods.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DisruptionBudgets {
     owner_kind: Kind,
@@ -44,6 +44,8 @@ pub struct DisruptionBudgets {
     others: Vec<Arc<Pdb>>,
 }
 
+/// The leader pods that one budget selects: those of a LeaderWorkerSet, or those of one role in one
+/// slice of a DisaggregatedSet, across revisions.
 #[derive(Clone, Debug, PartialEq)]
 struct Scope {
     /// The DisaggregatedSet role, or an empty string.
@@ -117,6 +119,7 @@ impl Scope {
                     .map(String::as_str)
                     .or_else(|| template.label(key))
             };
+            // Without leaders, the answer is about the ones that will be created.
             if leaders.is_empty() {
                 return pdb.selects(common);
             }
@@ -133,6 +136,7 @@ impl DisruptionBudgets {
         let controller = lws.meta.controller_ref.as_ref();
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
+        // The budgets of a DisaggregatedSet cover its children.
         if !is_child && let Some(policy) = lws.spec.disruption_policy.clone() {
             let mut scope = Scope {
                 role: String::new(),
@@ -223,6 +227,10 @@ impl DisruptionBudgets {
         }
     }
 
+    /// Classifies the budget of `scope`, which is to have this `name`.
+    ///
+    /// An orphan or a leftover also selects the leaders, so those come first: either would pass for
+    /// a user's budget. A user's budget in turn comes before the owned one, which is then deleted.
     fn coverage(&self, name: &str, scope: &Scope) -> Coverage<'_> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
@@ -267,11 +275,16 @@ impl DisruptionBudgets {
                 .map(|min| disruption_budget::spec(&scope.selector, min));
             match self.coverage(name, scope) {
                 Coverage::Missing => {
-                    writes.extend(desired.map(|spec| BudgetWrite::Create(name, spec)))
+                    if let Some(spec) = desired {
+                        writes.push(BudgetWrite::Create(name, spec));
+                    }
                 }
                 Coverage::Owned(pdb) => {
                     needed.insert(name.as_str());
-                    writes.extend(desired.and_then(|spec| BudgetWrite::update(pdb, spec)));
+                    // While the desired size is unknown, the last limit stays in force.
+                    if let Some(spec) = desired {
+                        writes.extend(BudgetWrite::update(pdb, spec));
+                    }
                 }
                 Coverage::Orphaned(pdb) => {
                     writes.extend([BudgetWrite::CheckOwner, BudgetWrite::Adopt(pdb)]);
@@ -376,18 +389,33 @@ enum Protection {
     BudgetManaged,
 }
 
+impl Protection {
+    /// Returns whether a budget is in force, even if it is not the one that the policy asks for.
+    fn limits_evictions(self) -> bool {
+        matches!(self, Self::BudgetUserProvided | Self::BudgetManaged)
+    }
+
+    /// Returns whether `disruptionPolicy` has no effect until the user changes something.
+    fn ignores_policy(self) -> bool {
+        matches!(
+            self,
+            Self::InvalidPolicy | Self::NameConflict | Self::BudgetUserProvided
+        )
+    }
+}
+
 fn name_conflict(name: &str) -> String {
     format!("PodDisruptionBudget {name} already exists and is not controlled by this set")
 }
 
-/// Updates [`DISRUPTION_PROTECTED`]. Returns a warning if it changed and the policy is not in force.
+/// Updates [`DISRUPTION_PROTECTED`]. Returns a warning if it changed and the policy is ignored.
 pub(super) fn update_condition(
     budgets: Option<&DisruptionBudgets>,
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> Option<Event> {
-    let Some((budgets, (protection, message))) =
-        budgets.zip(budgets.and_then(DisruptionBudgets::protection))
+    let (Some(budgets), Some((protection, message))) =
+        (budgets, budgets.and_then(DisruptionBudgets::protection))
     else {
         conditions.retain(|condition| condition.type_ != DISRUPTION_PROTECTED);
         return None;
@@ -396,21 +424,21 @@ pub(super) fn update_condition(
     let is_new = conditions
         .iter()
         .all(|old| old.type_ != DISRUPTION_PROTECTED || old.message != message);
-    let is_protected = protection >= Protection::BudgetUserProvided;
     let condition = Condition {
         type_: DISRUPTION_PROTECTED.to_owned(),
-        status: if is_protected { "True" } else { "False" }.to_owned(),
+        status: if protection.limits_evictions() {
+            "True"
+        } else {
+            "False"
+        }
+        .to_owned(),
         reason,
         message: message.clone(),
         observed_generation: Some(budgets.owner.generation),
         last_transition_time: Time(now),
     };
     put(conditions, condition);
-    let is_ignored = !matches!(
-        protection,
-        Protection::BudgetPending | Protection::BudgetManaged
-    );
-    if !is_new || !is_ignored {
+    if !is_new || !protection.ignores_policy() {
         return None;
     }
     Some(Event::warning(
