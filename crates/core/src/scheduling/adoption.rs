@@ -7,8 +7,10 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 
+use super::native::names::split_random_suffix;
 use super::native::workload;
-use super::{GangSnapshot, split_random_suffix, volcano};
+use super::snapshot::GangSnapshot;
+use super::volcano::names as volcano;
 use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload};
 use crate::plan::Step;
 use crate::plan::ownership::{
@@ -22,18 +24,22 @@ impl GangSnapshot {
     /// Returns the writes for orphaned PodGroups and duplicate Workloads. If the LeaderWorkerSet
     /// has no Workload, the code that would create one adopts the orphan instead.
     pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &LeadersByIndex<'_>) -> Vec<Step> {
-        let native = self.pod_groups.values();
-        let duplicates = self
-            .adoptable_workloads(lws)
-            .filter(|_| !self.workloads.is_empty());
-        self.orphaned_volcano_groups
-            .iter()
-            .filter_map(|group| volcano_group(lws, leaders, &group.meta))
-            .chain(native.filter_map(|group| pod_group(lws, group)))
-            .chain(duplicates.map(|orphan| delete_orphan(Kind::Workload, &orphan.meta)))
-            .collect()
+        let mut steps = Vec::new();
+        for group in &self.orphaned_volcano_groups {
+            steps.extend(volcano_group(lws, leaders, &group.meta));
+        }
+        for group in self.pod_groups.values() {
+            steps.extend(pod_group(lws, group));
+        }
+        if !self.workloads.is_empty() {
+            for duplicate in self.adoptable_workloads(lws) {
+                steps.push(delete_orphan(Kind::Workload, &duplicate.meta));
+            }
+        }
+        steps
     }
 
+    /// Returns the ownerless Workloads that were created for a LeaderWorkerSet of this name.
     pub(super) fn adoptable_workloads(&self, lws: &Lws) -> impl Iterator<Item = &Arc<Workload>> {
         self.orphaned_workloads.iter().filter(|orphan| {
             orphan.meta.is_adoptable()
@@ -54,9 +60,14 @@ impl GangSnapshot {
     ) -> Option<&'a str> {
         let (name, _) =
             split_random_suffix(leader_annotations?.get_or_empty(annotation::WORKLOAD_NAME));
-        let mut orphans = self.orphaned_workloads.iter();
-        let is_free = orphans.all(|orphan| &*orphan.key().name != name);
-        (is_free && is_named_after(lws, name)).then_some(name)
+        let is_taken = self
+            .orphaned_workloads
+            .iter()
+            .any(|orphan| &*orphan.key().name == name);
+        if is_taken || !is_named_after(lws, name) {
+            return None;
+        }
+        Some(name)
     }
 }
 
@@ -72,11 +83,12 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
         && meta.label(label::NAME) == &*lws.key().name
         && !meta.label(label::SCHEDULING_LEVEL).is_empty()
         && is_named_after(lws, &meta.key.name);
-    is_adoptable.then(|| {
-        let mut owners = group.owners.clone();
-        owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
-        adopt(Kind::PodGroup, meta, owners)
-    })
+    if !is_adoptable {
+        return None;
+    }
+    let mut owners = group.owners.clone();
+    owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
+    Some(adopt(Kind::PodGroup, meta, owners))
 }
 
 /// Adopts a Volcano PodGroup for its LeaderWorkerSet or leader, or deletes it if that leader is

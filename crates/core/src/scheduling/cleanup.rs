@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::plan::{LwsGangPlan, LwsInput};
+use super::interface::{LwsGangPlan, LwsInput};
 use crate::model::{Kind, Meta};
 use crate::plan::{Intent, OnError, Reason, Step};
 
@@ -35,14 +35,12 @@ impl LwsGangPlan {
         for group in unused {
             self.status.unused.push(group.uid.clone());
             let since = gangs.unused_since.get(&group.key.name);
-            match remaining_grace(since.copied(), input.now) {
-                Some(remaining) => self.requeue(remaining),
-                None if has_uncached_leader(group) => {}
-                None => {
-                    let intent = Intent::delete_unchanged(kind, group);
-                    let step = Step::new(Reason::PodGroupObsolete, intent);
-                    self.plan.steps.push(step.on_error(OnError::Continue));
-                }
+            if let Some(remaining) = remaining_grace(since.copied(), input.now) {
+                self.requeue(remaining);
+            } else if !has_uncached_leader(group) {
+                let intent = Intent::delete_unchanged(kind, group);
+                let step = Step::new(Reason::PodGroupObsolete, intent);
+                self.plan.steps.push(step.on_error(OnError::Continue));
             }
         }
     }

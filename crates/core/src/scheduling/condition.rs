@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+use super::error::{SchedulingError, SchedulingReason};
 use crate::model::{Lws, Uid};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Purpose, Step};
-use crate::scheduling::{SchedulingError, SchedulingReason};
 use crate::status::conditions::put;
 
 const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";

@@ -2,7 +2,7 @@
 
 use crate::plan::batch::truncate_messages;
 
-/// Reasons of the condition `WorkloadSchedulingCreated` when it is False.
+/// The reasons of the condition `WorkloadSchedulingCreated` when it is False.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 pub enum SchedulingReason {
     /// The API server does not serve a required kind, or drops a required field.
@@ -36,9 +36,9 @@ impl SchedulingReason {
 /// An error that is reported in a condition or an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchedulingError {
-    /// The machine-readable reason.
+    /// The reason of the condition or event, in CamelCase.
     pub reason: SchedulingReason,
-    /// The message for the user.
+    /// The message of the condition or event. It may join the errors of several groups.
     pub message: String,
 }
 
@@ -50,12 +50,14 @@ impl SchedulingError {
         }
     }
 
-    /// Combines errors under the reason of the first. Returns `None` if there are none.
-    pub(crate) fn joined(errors: Vec<Self>) -> Option<Self> {
-        let reason = errors.first()?.reason;
+    /// Fails with all `errors` combined under the reason of the first, unless there are none.
+    pub(crate) fn combine(errors: Vec<Self>) -> Result<(), Self> {
+        let Some(reason) = errors.first().map(|error| error.reason) else {
+            return Ok(());
+        };
         let mut messages: Vec<_> = errors.into_iter().map(|error| error.message).collect();
         truncate_messages(&mut messages);
-        Some(Self::new(reason, messages.join("; ")))
+        Err(Self::new(reason, messages.join("; ")))
     }
 
     pub(crate) fn no_provider() -> Self {

@@ -14,7 +14,7 @@ use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::{Action, Event};
 use crate::plan::{OnError, Plan, PlanError, Purpose, Step};
 
-/// A LeaderWorkerSet whose leader workload (StatefulSet or Deployment) is about to be written.
+/// A LeaderWorkerSet whose leader StatefulSet or Deployment is about to be written.
 pub(crate) struct LwsInput<'a> {
     pub lws: &'a Lws,
     pub gangs: &'a GangSnapshot,
@@ -45,8 +45,11 @@ pub(crate) struct Ordinals<'a> {
 impl LwsInput<'_> {
     /// Returns the leaders that are not terminating, ordered by group index.
     pub(super) fn live_leaders(&self) -> impl Iterator<Item = &Arc<Pod>> {
-        let mut leaders: Vec<_> = self.leaders.iter().collect();
-        leaders.retain(|leader| !leader.meta.is_terminating());
+        let mut leaders: Vec<_> = self
+            .leaders
+            .iter()
+            .filter(|leader| !leader.meta.is_terminating())
+            .collect();
         leaders.sort_by_cached_key(|leader| leader.meta.group_index());
         leaders.into_iter()
     }
@@ -75,13 +78,13 @@ pub(crate) struct LwsGangPlan {
 
 impl LwsGangPlan {
     /// Adds a step whose failure skips the leader workload and is reported in the condition.
-    pub(super) fn require(&mut self, step: Option<Step>, purpose: Purpose) {
-        if let Some(step) = step {
-            let step = step.purpose(purpose).on_error(OnError::SkipToStatus);
-            self.plan.steps.push(step);
-        }
+    pub(super) fn require(&mut self, step: Step, purpose: Purpose) {
+        self.plan
+            .steps
+            .push(step.purpose(purpose).on_error(OnError::SkipToStatus));
     }
 
+    /// Requests another reconcile after at most `delay`.
     pub(super) fn requeue(&mut self, delay: Duration) {
         self.plan.requeue_after = Some(delay.min(self.plan.requeue_after.unwrap_or(delay)));
     }
@@ -108,6 +111,7 @@ impl GroupInput<'_> {
 pub(crate) struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
+    /// A warning about the reason in `blocked`, unless that is a routine wait.
     pub event: Option<Event>,
     /// The reason why the leader must keep its scheduling gate and get no workers, if any.
     pub blocked: Option<SchedulingError>,

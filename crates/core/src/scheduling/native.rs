@@ -1,12 +1,15 @@
 //! Gang scheduling with the Workloads and PodGroups of `scheduling.k8s.io`.
+//!
+//! A Workload holds PodGroup templates, and each PodGroup is an instance of one of them. `plan`
+//! has the entry points. `templates` and `desired` compute the two kinds of object from the spec,
+//! `drift` compares them with the stored ones, and `workload` and `pod_groups` build the writes.
 
-pub(super) mod desired;
+mod desired;
 mod drift;
-pub(super) mod min_count;
 pub(super) mod names;
 pub(super) mod parent;
 pub(super) mod plan;
-pub(super) mod pod_groups;
+mod pod_groups;
 pub mod resources;
 pub(crate) mod templates;
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use lws_api::scheduling::Scheduling;
 
 use super::error::SchedulingError;
+use super::interface::{GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
 use super::native::plan as native;
-use super::plan::{GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
 use super::snapshot::GangSnapshot;
 use super::volcano::plan as volcano;
 use crate::model::{Lws, Pod, PodGroupRef, SchedulerProvider, StatefulSet};

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::native::parent;
-use super::{Parent, PodGroupScope, SchedulingError, TemplateSource, volcano, worker_annotation};
+use super::error::SchedulingError;
+use super::native::names::{PodGroupScope, worker_annotation};
+use super::native::parent::{self, Parent, TemplateSource};
+use super::volcano::names as volcano;
 use crate::cache::{Cache, PodGroups};
 use crate::model::{
     Capabilities, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
@@ -36,7 +38,8 @@ pub struct GangSnapshot {
 impl GangSnapshot {
     /// Collects the objects that are labeled with the name of `lws` or that its leaders reference.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
-        let (key, mut gangs) = (lws.key(), Self::new(lws, cache));
+        let key = lws.key();
+        let mut gangs = Self::new(lws, cache);
         if gangs.uses_volcano() {
             let all = cache.volcano_groups();
             let referenced = cache
@@ -80,15 +83,18 @@ impl GangSnapshot {
                 gangs.volcano_groups.insert(key.name, group.clone());
             }
         } else if lws.spec.scheduling.is_some() {
-            let for_workers = gangs.workloads.first().map(|workload| {
-                PodGroupScope::Workers
-                    .name_for(worker_annotation(leader, &workload.key().name), leader)
-            });
-            gangs.pod_groups = std::iter::once(&*leader.scheduling_group)
-                .chain(for_workers.as_deref())
-                .filter_map(|name| cache.pod_groups().get(&leader.key().sibling(name)))
-                .map(|group| (group.key().name.clone(), group.clone()))
-                .collect();
+            let mut names = vec![leader.scheduling_group.to_string()];
+            if let Some(workload) = gangs.workloads.first() {
+                let prefix = worker_annotation(leader, &workload.key().name);
+                names.push(PodGroupScope::Workers.name_for(prefix, leader));
+            }
+            for name in names {
+                if let Some(group) = cache.pod_groups().get(&leader.key().sibling(&name)) {
+                    gangs
+                        .pod_groups
+                        .insert(group.key().name.clone(), group.clone());
+                }
+            }
         }
         gangs
     }

@@ -1,16 +1,15 @@
-//! Computes the desired PodGroups at each scheduling [`Level`]. Their templates come from the
-//! LeaderWorkerSet's own Workload or from a *parent* Workload, which belongs to one of its owners.
+//! Computes the desired PodGroups at each scheduling [`Level`], from a [`TemplateSource`].
 
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
 
 use super::drift::compare_template;
-use super::templates::{Sizes, templates};
+use super::names::{PodGroupScope, pod_group_name, worker_annotation};
+use super::parent::TemplateSource;
+use super::resources::DesiredPodGroup;
+use super::templates::{DesiredTemplate, Sizes, templates};
 use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
-use crate::scheduling::{
-    DesiredPodGroup, DesiredTemplate, PodGroupScope, SchedulingError, TemplateSource,
-    pod_group_name, worker_annotation,
-};
+use crate::scheduling::error::SchedulingError;
 
 /// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
 /// replicas. `templates` are the desired templates of its own Workload.
@@ -106,11 +105,11 @@ fn from_own_workload<'a>(
         }
         compare_template(workload, &template)?;
         let mut labels = group_labels(lws, level, leader);
-        labels.extend(match scope {
-            PodGroupScope::Lws | PodGroupScope::Group => None,
-            PodGroupScope::Leader => Some((label::ROLE, role::LEADER.to_owned())),
-            PodGroupScope::Workers => Some((label::ROLE, role::WORKER.to_owned())),
-        });
+        match scope {
+            PodGroupScope::Lws | PodGroupScope::Group => {}
+            PodGroupScope::Leader => labels.push((label::ROLE, role::LEADER.to_owned())),
+            PodGroupScope::Workers => labels.push((label::ROLE, role::WORKER.to_owned())),
+        }
         desired.push(DesiredPodGroup {
             lws,
             name: match scope {

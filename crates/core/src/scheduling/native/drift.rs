@@ -1,7 +1,8 @@
 //! Compares existing and desired scheduling settings, of which only `minCount` is mutable.
 
+use super::templates::DesiredTemplate;
 use crate::model::{Disruption, PodGroupPolicy, PodGroupSettings, Workload};
-use crate::scheduling::{DesiredTemplate, SchedulingError, SchedulingReason};
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
 
 /// A difference that a patch can resolve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,7 @@ pub(super) fn compare(
         ));
     }
     let mode = |settings: &PodGroupSettings| settings.disruption.unwrap_or(Disruption::Single);
+    // Without a desired class, any stored one is accepted as a server-side default.
     let is_class_same =
         desired.priority_class.is_empty() || stored.priority_class == desired.priority_class;
     if stored.topology != desired.topology
@@ -54,8 +56,9 @@ pub(super) fn compare_template(
     desired: &DesiredTemplate,
 ) -> Result<Difference, SchedulingError> {
     let object = format!("Workload {}", workload.key().name);
-    let stored = workload.template(desired.name);
-    let stored = stored.ok_or_else(|| drift_error(&object))?;
+    let stored = workload
+        .template(desired.name)
+        .ok_or_else(|| drift_error(&object))?;
     compare(&stored.settings, &desired.settings, &object)
 }
 

@@ -1,5 +1,4 @@
-//! Resolves the Workload that PodGroups are created from: the LeaderWorkerSet's own, or a parent
-//! Workload that belongs to one of its ancestors.
+//! Resolves the Workload that PodGroups are created from: the LeaderWorkerSet's own, or a [`Parent`].
 //!
 //! Only cached objects are read, so the owner chain is followed only through LeaderWorkerSets and
 //! DisaggregatedSets.
@@ -8,15 +7,17 @@ use std::sync::Arc;
 
 use lws_api::names::{DS_GROUP, GROUP, annotation};
 
+use super::names::workload_name;
 use super::workload::{WorkloadLookup, find as find_own};
 use crate::cache::Cache;
 use crate::model::{ControllerRef, Lws, Meta, StoredTemplate, Workload};
-use crate::scheduling::{SchedulingError, SchedulingReason, workload_name};
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
 
 /// The limit on the length of the owner chain, which guards against cycles.
 const MAX_OWNER_DEPTH: usize = 16;
 
-/// The result of looking up a parent Workload.
+/// The result of looking up a *parent* Workload: one that belongs to an owner of the
+/// LeaderWorkerSet, and whose template the LeaderWorkerSet uses instead of having its own Workload.
 pub type Parent = Result<Arc<Workload>, SchedulingError>;
 
 /// The source of PodGroup templates.
@@ -24,7 +25,7 @@ pub type Parent = Result<Arc<Workload>, SchedulingError>;
 pub(crate) enum TemplateSource<'a> {
     /// The LeaderWorkerSet's own Workload.
     Own(&'a Workload),
-    /// A parent Workload.
+    /// The Workload of an owner; see [`Parent`].
     Parent {
         workload: &'a Workload,
         /// The template that the LeaderWorkerSet's annotation selects.
@@ -78,8 +79,14 @@ impl<'a> TemplateSource<'a> {
 /// Finds the Workload of the nearest ancestor that has one. Returns `None` if `lws` selects no
 /// parent template.
 pub(crate) fn find(lws: &Lws, cache: &Cache) -> Option<Parent> {
-    let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
-    (!name.is_empty()).then(|| search_ancestors(lws, cache))
+    if lws
+        .meta
+        .annotation(annotation::GROUP_TEMPLATE_NAME)
+        .is_empty()
+    {
+        return None;
+    }
+    Some(search_ancestors(lws, cache))
 }
 
 fn search_ancestors(lws: &Lws, cache: &Cache) -> Parent {

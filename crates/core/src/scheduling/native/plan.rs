@@ -11,6 +11,7 @@ use lws_api::scheduling::Scheduling;
 
 use super::desired::{group_pod_groups, lws_pod_group};
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
+use super::parent::TemplateSource;
 use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
@@ -18,8 +19,11 @@ use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::Purpose;
 use crate::plan::ownership::{adopt_by_lws, check_owner};
 use crate::resources::group_size;
-use crate::scheduling::plan::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
-use crate::scheduling::{GangSnapshot, SchedulingError, SchedulingReason, TemplateSource};
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
+use crate::scheduling::interface::{
+    GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput,
+};
+use crate::scheduling::snapshot::GangSnapshot;
 
 /// Plans the Workload, the PodGroup that spans all groups, and the cleanup of unused PodGroups.
 pub(crate) fn plan_lws(
@@ -55,6 +59,10 @@ pub(crate) fn plan_lws(
 
 /// Creates, adopts or updates the Workload. Returns `None` if the leader StatefulSet or Deployment
 /// must not be written yet.
+///
+/// The Workload's name ends up in the leaders' pod template, where a change would replace every
+/// group. So before a missing Workload gets a new name, an orphan is adopted or the name that the
+/// existing leaders use is taken over. Both happen after a restore from backup.
 fn use_own_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -80,7 +88,7 @@ fn use_own_workload(
                 .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
             out.checks_lws = true;
             let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
-            out.require(Some(step), Purpose::GangWorkload);
+            out.require(step, Purpose::GangWorkload);
             out.status.is_unfinished = true;
             return Ok(None);
         }
@@ -88,8 +96,9 @@ fn use_own_workload(
             *key = key.sibling(name);
         }
     }
-    let step = workload::ensure(lws, &found, &templates)?;
-    out.require(step, Purpose::GangWorkload);
+    if let Some(step) = workload::ensure(lws, &found, &templates)? {
+        out.require(step, Purpose::GangWorkload);
+    }
     match gangs.source(lws)? {
         Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
         None if level == Level::Set => {
@@ -121,6 +130,7 @@ fn use_parent_workload(
     Ok(Some(PodGroupRef { level, workload }))
 }
 
+/// Creates or updates the PodGroup that spans all groups, if the level has one.
 fn ensure_lws_pod_group(
     input: &LwsInput<'_>,
     source: TemplateSource<'_>,
@@ -130,8 +140,9 @@ fn ensure_lws_pod_group(
 ) -> Result<(), SchedulingError> {
     if let Some(desired) = lws_pod_group(input.lws, source, level, templates) {
         let stored = input.gangs.pod_groups.get(desired.name.as_str());
-        let step = pod_groups::ensure(&desired, stored)?;
-        out.require(step, Purpose::GangPodGroup);
+        if let Some(step) = pod_groups::ensure(&desired, stored)? {
+            out.require(step, Purpose::GangPodGroup);
+        }
     }
     Ok(())
 }
@@ -167,13 +178,19 @@ fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), Sch
             continue;
         }
         match group_pod_groups(lws, scheduling, source, leader, size(leader, &lws.spec)) {
-            Ok(desired) => errors.extend(desired.iter().filter_map(|group| {
-                pod_groups::check_existing(group, gangs.pod_groups.get(group.name.as_str())?).err()
-            })),
+            Ok(desired) => {
+                for group in &desired {
+                    if let Some(stored) = gangs.pod_groups.get(group.name.as_str())
+                        && let Err(error) = pod_groups::check_existing(group, stored)
+                    {
+                        errors.push(error);
+                    }
+                }
+            }
             Err(error) => errors.push(error),
         }
     }
-    SchedulingError::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::combine(errors)
 }
 
 /// Creates or updates the PodGroups of one group.
@@ -202,13 +219,12 @@ pub(crate) fn plan_group(
         let note = format!("Failed to write PodGroup {}", desired.name);
         let event = input.warning(SchedulingReason::PodGroupCreateFailed, note);
         match pod_groups::ensure(&desired, gangs.pod_groups.get(desired.name.as_str())) {
-            Ok(step) => out
-                .steps
-                .extend(step.map(|step| step.event_on_failure(event))),
+            Ok(Some(step)) => out.steps.push(step.event_on_failure(event)),
+            Ok(None) => {}
             Err(error) => errors.push(error),
         }
     }
-    SchedulingError::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::combine(errors)
 }
 
 /// Returns whether all PodGroups of the leader's group exist and are usable.
@@ -221,16 +237,17 @@ pub(crate) fn has_pod_groups(
     let Ok(Some(source)) = gangs.source(lws) else {
         return false;
     };
-    group_pod_groups(lws, scheduling, source, leader, size(leader, &lws.spec)).is_ok_and(
-        |desired| {
-            desired.iter().all(|group| {
-                let stored = gangs.pod_groups.get(group.name.as_str());
-                stored.is_some_and(|stored| pod_groups::check_existing(group, stored).is_ok())
-            })
-        },
-    )
+    let size = size(leader, &lws.spec);
+    let Ok(desired) = group_pod_groups(lws, scheduling, source, leader, size) else {
+        return false;
+    };
+    desired.iter().all(|group| {
+        let stored = gangs.pod_groups.get(group.name.as_str());
+        stored.is_some_and(|stored| pod_groups::check_existing(group, stored).is_ok())
+    })
 }
 
+/// Returns the PodGroup annotations for the workers, or `None` while there is no Workload.
 pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     let level = Level::from_spec(input.lws.spec.scheduling.as_ref()?)?;
     let name = input.gangs.source(input.lws).ok()??.name(input.lws);
@@ -238,8 +255,8 @@ pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     Some(PodGroupRef { level, workload })
 }
 
-/// Detects a worker StatefulSet that an older upstream release created without the random suffix of
-/// the leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
+/// Returns whether an older upstream release created `workers` without the random suffix of the
+/// leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = workers
         .template_annotations

@@ -5,41 +5,14 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::drift::{Difference, compare, drift_error};
-use crate::model::{Kind, Lws, Meta, PodGroup, PodGroupSettings, Target};
+use super::resources::{
+    DesiredPodGroup, merge_patch, pod_group, pod_group_policy_patch, workload_reference,
+};
+use crate::model::{Kind, PodGroup, Target};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::string_map;
-use crate::scheduling::native::resources::{
-    merge_patch, pod_group, pod_group_policy_patch, workload_reference,
-};
-use crate::scheduling::{SchedulingError, SchedulingReason};
-
-/// A desired PodGroup.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct DesiredPodGroup<'a> {
-    pub lws: &'a Lws,
-    pub name: String,
-    pub labels: Vec<(&'static str, String)>,
-    /// The Workload as an additional owner. `None` if the LeaderWorkerSet does not own it.
-    pub workload: Option<&'a Meta>,
-    /// The Workload name and template name in `spec.workloadRef`.
-    pub workload_ref: (String, String),
-    pub settings: PodGroupSettings,
-}
-
-impl DesiredPodGroup<'_> {
-    fn display_name(&self) -> String {
-        format!("PodGroup {}", self.name)
-    }
-
-    fn conflict_message(&self) -> String {
-        format!(
-            "{} exists and is not controlled by LeaderWorkerSet {}",
-            self.display_name(),
-            self.lws.key().name
-        )
-    }
-}
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
 
 /// Returns the step, if any, that creates or updates the PodGroup.
 pub(crate) fn ensure(
@@ -49,8 +22,10 @@ pub(crate) fn ensure(
     let Some(stored) = stored else {
         return Ok(Some(create(desired)));
     };
-    let count_differs = check_existing(desired, stored)?;
-    let spec = count_differs.then(|| pod_group_policy_patch(desired.settings.policy));
+    let spec = match check_existing(desired, stored)? {
+        Difference::None => None,
+        Difference::MinCount => Some(pod_group_policy_patch(desired.settings.policy)),
+    };
     let patch = merge_patch(changed_metadata(desired, stored), spec);
     Ok(patch.map(|body| {
         let intent = Intent::patch_unchanged(Kind::PodGroup, &stored.meta, body);
@@ -68,12 +43,12 @@ fn create(desired: &DesiredPodGroup<'_>) -> Step {
     Step::new(Reason::PodGroupMissing, intent)
 }
 
-/// Returns whether `minCount` needs an update. Fails if the PodGroup is terminating, has another
-/// owner, or differs in an immutable field.
-pub(crate) fn check_existing(
+/// Returns the difference that a patch has to resolve. Fails if the PodGroup is terminating, has
+/// another owner, or differs in an immutable field.
+pub(super) fn check_existing(
     desired: &DesiredPodGroup<'_>,
     stored: &PodGroup,
-) -> Result<bool, SchedulingError> {
+) -> Result<Difference, SchedulingError> {
     if stored.meta.is_terminating() {
         return Err(SchedulingError::new(
             SchedulingReason::CleanupBlocked,
@@ -95,20 +70,28 @@ pub(crate) fn check_existing(
         return Err(drift_error(&desired.display_name()));
     }
     compare(&stored.settings, &desired.settings, &desired.display_name())
-        .map(|difference| difference == Difference::MinCount)
 }
 
 /// Returns the labels that differ, and all owner references if that of the Workload is missing.
 fn changed_metadata(desired: &DesiredPodGroup<'_>, stored: &PodGroup) -> ObjectMeta {
-    let labels = desired.labels.iter().cloned();
-    let labels = string_map(labels.filter(|(key, value)| stored.meta.label(key) != value.as_str()));
-    let missing_owner = desired.workload.map(workload_reference).filter(|workload| {
-        let mut owners = stored.owners.iter();
-        owners.all(|owner| owner.uid != workload.uid)
-    });
-    ObjectMeta {
-        labels: Some(labels).filter(|labels| !labels.is_empty()),
-        owner_references: missing_owner.map(|owner| [stored.owners.clone(), vec![owner]].concat()),
-        ..Default::default()
+    let mut metadata = ObjectMeta::default();
+    let labels = string_map(
+        desired
+            .labels
+            .iter()
+            .filter(|(key, value)| stored.meta.label(key) != value.as_str())
+            .cloned(),
+    );
+    if !labels.is_empty() {
+        metadata.labels = Some(labels);
     }
+    if let Some(workload) = desired.workload.map(workload_reference)
+        && stored.owners.iter().all(|owner| owner.uid != workload.uid)
+    {
+        // A merge patch replaces the whole list.
+        let mut owners = stored.owners.clone();
+        owners.push(workload);
+        metadata.owner_references = Some(owners);
+    }
+    metadata
 }

@@ -6,13 +6,41 @@ use lws_api::names::GROUP;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use super::templates::DesiredTemplate;
 use crate::model::{
     Disruption, Kind, Lws, Meta, ObjectKey, PodGroupPolicy, PodGroupSettings, StoredTemplate,
     Workload,
 };
 use crate::plan::ownership::controller_reference;
 use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
-use crate::scheduling::{DesiredPodGroup, DesiredTemplate};
+
+/// A desired PodGroup.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct DesiredPodGroup<'a> {
+    pub lws: &'a Lws,
+    pub name: String,
+    pub labels: Vec<(&'static str, String)>,
+    /// The Workload as an additional owner. `None` if the LeaderWorkerSet does not own it.
+    pub workload: Option<&'a Meta>,
+    /// The Workload name and template name in `spec.workloadRef`.
+    pub workload_ref: (String, String),
+    pub settings: PodGroupSettings,
+}
+
+impl DesiredPodGroup<'_> {
+    /// Returns the kind and name, for messages.
+    pub(super) fn display_name(&self) -> String {
+        format!("PodGroup {}", self.name)
+    }
+
+    pub(super) fn conflict_message(&self) -> String {
+        format!(
+            "{} exists and is not controlled by LeaderWorkerSet {}",
+            self.display_name(),
+            self.lws.key().name
+        )
+    }
+}
 
 /// Builds the Workload of a LeaderWorkerSet.
 pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[DesiredTemplate]) -> Value {
@@ -59,12 +87,16 @@ pub(super) fn workload_policy_patch(
     }
 }
 
-/// Builds a PodGroup.
+/// Builds a PodGroup, which repeats the settings of the template that it refers to.
 pub(crate) fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
     let labels = string_map(input.labels.iter().cloned());
     let mut metadata = owned_metadata(&input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
-    let owners = metadata.owner_references.get_or_insert_default();
-    owners.extend(input.workload.map(workload_reference));
+    if let Some(workload) = input.workload {
+        metadata
+            .owner_references
+            .get_or_insert_default()
+            .push(workload_reference(workload));
+    }
     let (workload_name, template_name) = &input.workload_ref;
     let template = pod_group_template(template_name, &input.settings);
     to_json(api::PodGroup {
@@ -99,8 +131,13 @@ pub(super) fn merge_patch(metadata: ObjectMeta, spec: Option<impl Serialize>) ->
     if metadata != ObjectMeta::default() {
         patch.insert("metadata".to_owned(), to_json(metadata));
     }
-    patch.extend(spec.map(|spec| ("spec".to_owned(), to_json(spec))));
-    (!patch.is_empty()).then_some(Value::Object(patch))
+    if let Some(spec) = spec {
+        patch.insert("spec".to_owned(), to_json(spec));
+    }
+    if patch.is_empty() {
+        return None;
+    }
+    Some(Value::Object(patch))
 }
 
 /// Returns a non-controlling owner reference to a Workload.
@@ -112,33 +149,50 @@ pub fn workload_reference(workload: &Meta) -> OwnerReference {
     }
 }
 
+/// Builds a template. Empty settings are omitted.
 fn pod_group_template(name: &str, settings: &PodGroupSettings) -> api::PodGroupTemplate {
-    let topology = settings
-        .topology
-        .iter()
-        .map(|key| api::TopologyConstraint { key: key.clone() });
-    let constraints = api::PodGroupSchedulingConstraints {
-        topology: Some(topology.collect()),
-    };
-    let claims = settings
-        .claims
-        .iter()
-        .map(|claim| api::PodGroupResourceClaim {
-            name: claim.name.clone(),
-            resource_claim_name: claim.claim.clone(),
-            resource_claim_template_name: claim.template.clone(),
-        });
-    api::PodGroupTemplate {
+    let mut template = api::PodGroupTemplate {
         name: name.to_owned(),
         scheduling_policy: scheduling_policy(settings.policy),
-        scheduling_constraints: (!settings.topology.is_empty()).then_some(constraints),
-        disruption_mode: settings.disruption.map(|mode| api::DisruptionMode {
-            single: (mode == Disruption::Single).then(|| api::SingleDisruptionMode(json!({}))),
-            all: (mode == Disruption::All).then(|| api::AllDisruptionMode(json!({}))),
-        }),
-        resource_claims: (!settings.claims.is_empty()).then(|| claims.collect()),
-        priority_class_name: Some(settings.priority_class.clone()).filter(|name| !name.is_empty()),
+        disruption_mode: settings.disruption.map(disruption_mode),
         ..Default::default()
+    };
+    if !settings.topology.is_empty() {
+        let topology = settings
+            .topology
+            .iter()
+            .map(|key| api::TopologyConstraint { key: key.clone() });
+        template.scheduling_constraints = Some(api::PodGroupSchedulingConstraints {
+            topology: Some(topology.collect()),
+        });
+    }
+    if !settings.claims.is_empty() {
+        let claims = settings
+            .claims
+            .iter()
+            .map(|claim| api::PodGroupResourceClaim {
+                name: claim.name.clone(),
+                resource_claim_name: claim.claim.clone(),
+                resource_claim_template_name: claim.template.clone(),
+            });
+        template.resource_claims = Some(claims.collect());
+    }
+    if !settings.priority_class.is_empty() {
+        template.priority_class_name = Some(settings.priority_class.clone());
+    }
+    template
+}
+
+fn disruption_mode(mode: Disruption) -> api::DisruptionMode {
+    match mode {
+        Disruption::Single => api::DisruptionMode {
+            single: Some(api::SingleDisruptionMode(json!({}))),
+            all: None,
+        },
+        Disruption::All => api::DisruptionMode {
+            single: None,
+            all: Some(api::AllDisruptionMode(json!({}))),
+        },
     }
 }
 

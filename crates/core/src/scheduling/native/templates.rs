@@ -6,17 +6,16 @@ use lws_api::scheduling::{
     SharedResourceClaim,
 };
 
-use super::min_count::lws_min_count;
 use crate::model::{Claim, Disruption, Level, PodGroupPolicy, PodGroupSettings};
 use crate::resources::group_size;
-use crate::scheduling::SchedulingError;
+use crate::scheduling::error::SchedulingError;
 
 /// A desired PodGroup template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredTemplate {
     /// The name within the Workload: `lws`, `replica`, `leader` or `worker`.
     pub name: &'static str,
-    /// The scheduling settings.
+    /// The settings that each PodGroup of this template gets.
     pub settings: PodGroupSettings,
 }
 
@@ -94,16 +93,41 @@ pub(crate) fn templates(
 
 /// Computes the gang sizes from the spec and the sizes of the `existing` groups.
 ///
-/// `exhausted` groups exceeded `maxGroupRestarts` and are not recreated. If the gang waited for
-/// their pods, no other group could be scheduled again.
+/// The `exhausted` groups are not recreated, so they are left out. If the gang waited for their
+/// pods, no other group could be scheduled again.
 pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
-    let replicas = u32::try_from(spec.replicas()).unwrap_or_default();
-    let replicas = replicas.saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
+    let replicas = u32::try_from(spec.replicas())
+        .unwrap_or_default()
+        .saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
     let group = group_size(spec);
     Sizes {
         lws: lws_min_count(replicas, group, existing),
         group,
     }
+}
+
+/// Returns the `minCount` of a gang that spans a LeaderWorkerSet: the number of pods that is
+/// guaranteed to exist even while a rollout changes the group size. A higher count could block the
+/// gang indefinitely.
+///
+/// `existing` holds the sizes of the current groups and `size` is the desired size. An existing
+/// group may keep its size or be replaced with the desired one, and a missing group may be
+/// recreated with the smallest size in use. With 3 replicas of size 3 and existing groups of 3 and
+/// 2, the result is 3 + 2 + 2.
+pub(super) fn lws_min_count(replicas: u32, size: u32, existing: &[u32]) -> u32 {
+    let mut guaranteed: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
+    guaranteed.sort_unstable();
+    let desired = usize::try_from(replicas).unwrap_or(usize::MAX);
+    let missing = u32::try_from(desired.saturating_sub(guaranteed.len())).unwrap_or(u32::MAX);
+    let smallest = guaranteed.first().copied().unwrap_or(size);
+    let sum = guaranteed
+        .iter()
+        .take(desired)
+        .fold(missing.saturating_mul(smallest), |sum, group| {
+            sum.saturating_add(*group)
+        });
+    // `minCount` is a positive int32.
+    sum.clamp(1, i32::MAX.unsigned_abs())
 }
 
 fn gang(is_gang: bool, min_count: u32) -> PodGroupPolicy {
@@ -116,6 +140,8 @@ fn gang(is_gang: bool, min_count: u32) -> PodGroupPolicy {
     }
 }
 
+/// Returns the policy of a PodGroup that covers a whole set or group. The API calls this a
+/// [`CompositePolicy`], as opposed to the [`LeafPolicy`] of only the leader or the workers.
 fn set_or_group_policy(
     policy: Option<&CompositePolicy>,
     is_gang_by_default: bool,
@@ -132,10 +158,11 @@ fn role_policy(policy: Option<&LeafPolicy>, count: u32) -> PodGroupPolicy {
 }
 
 fn topology(constraints: Option<&SchedulingConstraints>) -> Vec<String> {
-    let listed = constraints.and_then(|config| config.topology.as_ref());
+    let Some(listed) = constraints.and_then(|config| config.topology.as_ref()) else {
+        return Vec::new();
+    };
     listed
-        .into_iter()
-        .flatten()
+        .iter()
         .map(|constraint| constraint.key.clone())
         .collect()
 }

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::desired::group_pod_groups;
 use super::drift::{Difference, compare};
-use super::min_count::lws_min_count;
-use super::templates::{Sizes, templates};
+use super::parent::TemplateSource;
+use super::templates::{Sizes, lws_min_count, templates};
 use super::{pod_groups, workload};
 use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupPolicy, PodGroupSettings, Workload};
 use crate::plan::Intent;

@@ -6,12 +6,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{GROUP, label};
 
 use super::drift::{Difference, compare_template, drift_error};
+use super::names::workload_name;
+use super::resources as build;
+use super::templates::DesiredTemplate;
 use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
 use crate::plan::ownership::controller;
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::string_map;
-use crate::scheduling::native::resources as build;
-use crate::scheduling::{DesiredTemplate, SchedulingError, SchedulingReason, workload_name};
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
 
 /// The result of looking up the Workload.
 #[derive(Clone, Debug, PartialEq)]
@@ -119,17 +121,18 @@ fn update(
         counts_differ |= compare_template(stored, template)? == Difference::MinCount;
     }
     let name = &*lws.key().name;
-    let is_mislabeled = stored.meta.label(label::NAME) != name;
-    let metadata = ObjectMeta {
-        labels: is_mislabeled.then(|| string_map([(label::NAME, name)])),
-        ..Default::default()
-    };
-    let spec = counts_differ.then(|| {
-        build::workload_policy_patch(stored, |template| {
+    let mut metadata = ObjectMeta::default();
+    if stored.meta.label(label::NAME) != name {
+        metadata.labels = Some(string_map([(label::NAME, name)]));
+    }
+    let spec = if counts_differ {
+        Some(build::workload_policy_patch(stored, |template| {
             let named = desired.iter().find(|item| *item.name == *template.name);
             named.map_or(template.settings.policy, |item| item.settings.policy)
-        })
-    });
+        }))
+    } else {
+        None
+    };
     Ok(build::merge_patch(metadata, spec).map(|body| {
         let intent = Intent::patch_unchanged(Kind::Workload, &stored.meta, body);
         Step::new(Reason::WorkloadDiffers, intent)

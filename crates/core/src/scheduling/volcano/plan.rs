@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
-use super::resources::volcano_group;
-use super::{DesiredVolcanoGroup, Owner, check, check_existing, create, is_member, name, name_for};
-use crate::model::{Kind, Lws, Pod};
+use super::names::{is_member, name, name_for};
+use super::pod_groups::{check_existing, create};
+use super::resources::{DesiredVolcanoGroup, Owner, volcano_group};
+use crate::model::{Kind, Level, Lws, Pod};
 use crate::plan::Purpose;
 use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::plan::events::Reference;
 use crate::resources::group_size;
-use crate::scheduling::plan::{
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
+use crate::scheduling::interface::{
     GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput, Ordinals,
 };
-use crate::scheduling::{GangSnapshot, SchedulingError, SchedulingReason};
+use crate::scheduling::snapshot::GangSnapshot;
 
 /// The number of missing leaders whose PodGroups are created in advance.
 ///
@@ -40,23 +42,26 @@ pub(crate) fn plan_lws(
     if !input.gangs.capabilities.served.pod_group {
         return Err(SchedulingError::volcano_not_served());
     }
-    check(scheduling)?;
+    check_supported(scheduling)?;
     if let Some(ordinals) = &input.ordinals {
         ensure_pod_groups(input, ordinals, out)?;
     }
     out.readiness = GangReadiness::Ready(None);
 
-    let errors = input.live_leaders().filter_map(|leader| {
+    let mut errors = Vec::new();
+    for leader in input.live_leaders() {
         if !is_member(leader) {
-            return Some(SchedulingError::not_a_member(&leader.key().name));
+            errors.push(SchedulingError::not_a_member(&leader.key().name));
+        } else if let Some(stored) = input.gangs.volcano_groups.get(leader.volcano_group())
+            && let Err(unusable) = check_existing(stored, owner(input.lws, leader))
+        {
+            errors.push(unusable.into_error());
         }
-        let stored = input.gangs.volcano_groups.get(leader.volcano_group())?;
-        let blocked = check_existing(stored, owner(input.lws, leader)).err()?;
-        Some(blocked.into_error())
-    });
-    SchedulingError::joined(errors.collect()).map_or(Ok(()), Err)
+    }
+    SchedulingError::combine(errors)
 }
 
+/// Creates one batch of the PodGroups that [`expected_groups`] lists, and deletes unused ones.
 fn ensure_pod_groups(
     input: &LwsInput<'_>,
     ordinals: &Ordinals<'_>,
@@ -93,7 +98,7 @@ fn ensure_pod_groups(
                     };
                     let body = volcano_group(&pod_group);
                     batch.record(&body);
-                    out.require(Some(create(&pod_group, body)), Purpose::GangPodGroup);
+                    out.require(create(&pod_group, body), Purpose::GangPodGroup);
                 }
                 Err(error) => errors.push(error),
             },
@@ -102,11 +107,13 @@ fn ensure_pod_groups(
     }
     let stored = input.gangs.volcano_groups.values().map(|group| &group.meta);
     out.clean_up(input, Kind::VolcanoPodGroup, stored, &desired);
-    SchedulingError::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::combine(errors)
 }
 
 /// Lists the group indexes below `replicas` that have a leader or a PodGroup, or are among the
 /// first [`LOOKAHEAD`] indexes without a leader.
+///
+/// For example, with 100 replicas and the leaders 0 to 9, these are the indexes 0 to 25.
 fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<ExpectedGroup<'a>> {
     let leaders: BTreeMap<u32, &Pod> = input
         .leaders
@@ -123,10 +130,14 @@ fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Exp
         .collect();
     let expected = |&index: &u32| {
         let leader = leaders.get(&index).copied();
-        let revision = match leader.map(|leader| leader.meta.label(label::REVISION)) {
-            _ if index >= ordinals.partition => ordinals.revision,
-            None | Some("") => ordinals.previous_revision,
-            Some(own) => own,
+        let current = leader.map_or("", |leader| leader.meta.label(label::REVISION));
+        let revision = if index >= ordinals.partition {
+            // The leader has the new revision, or is about to be replaced by one that has.
+            ordinals.revision
+        } else if current.is_empty() {
+            ordinals.previous_revision
+        } else {
+            current
         };
         ExpectedGroup {
             index,
@@ -154,7 +165,7 @@ pub(crate) fn plan_group(
         return Err(SchedulingError::volcano_not_served());
     }
     if let Some(scheduling) = &lws.spec.scheduling {
-        check(scheduling)?;
+        check_supported(scheduling)?;
         if !is_member(leader) {
             return Err(SchedulingError::not_a_member(&leader.key().name));
         }
@@ -167,6 +178,7 @@ pub(crate) fn plan_group(
             out.event = blocked.event(leader.into());
             out.blocked = Some(blocked.into_error());
         }
+        // The LeaderWorkerSet controller creates it.
         None if matches!(owner, Owner::Lws(_)) => {
             out.blocked = Some(SchedulingError::pod_group_missing(name))
         }
@@ -200,10 +212,40 @@ pub(crate) fn has_pod_group(gangs: &GangSnapshot, lws: &Lws, leader: &Pod) -> bo
     stored.is_some_and(|stored| check_existing(stored, Owner::Leader(leader)).is_ok())
 }
 
+/// Returns the controller of a group's PodGroup. The index of a Hash group is not known in advance,
+/// so its PodGroup cannot be created before its leader.
 fn owner<'a>(lws: &'a Lws, leader: &'a Pod) -> Owner<'a> {
     if lws.spec.scheduling.is_some() && !leader.is_hash() {
         Owner::Lws(lws)
     } else {
         Owner::Leader(leader)
     }
+}
+
+/// Rejects settings that Volcano cannot express. It supports only one gang per group, without
+/// constraints or a disruption mode.
+fn check_supported(scheduling: &Scheduling) -> Result<(), SchedulingError> {
+    let unsupported =
+        |message: &str| Err(SchedulingError::new(SchedulingReason::Unsupported, message));
+    match Level::from_spec(scheduling) {
+        None => return Err(SchedulingError::ambiguous_level()),
+        Some(Level::Set | Level::Role) => {
+            return unsupported("Volcano supports the replica level only");
+        }
+        Some(Level::Replica) => {}
+    }
+    let Some(replica) = &scheduling.replica else {
+        return Ok(());
+    };
+    let policy = replica.scheduling_policy.as_ref();
+    if policy.is_some_and(|policy| policy.basic.is_some()) {
+        return unsupported("Volcano supports the gang policy only");
+    }
+    if replica.scheduling_constraints.is_some() {
+        return unsupported("Volcano does not support schedulingConstraints");
+    }
+    if replica.disruption_mode.is_some() {
+        return unsupported("Volcano does not support disruptionMode");
+    }
+    Ok(())
 }

@@ -5,10 +5,51 @@ use lws_api::names::{annotation, label};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{DesiredVolcanoGroup, Owner, is_member};
-use crate::model::Kind;
+use super::names::is_member;
+use crate::model::{Kind, Lws, Pod};
+use crate::plan::events::Reference;
+use crate::plan::ownership::{ExpectedController, controller};
 use crate::resources::requests::Requests;
 use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
+
+/// A desired PodGroup.
+#[derive(Clone, Debug)]
+pub(super) struct DesiredVolcanoGroup<'a> {
+    pub lws: &'a Lws,
+    /// The spec at the group's revision.
+    pub spec: &'a LeaderWorkerSetSpec,
+    pub name: &'a str,
+    /// The group index label of the pods.
+    pub group: &'a str,
+    /// The revision label of the pods.
+    pub revision: &'a str,
+    pub owner: Owner<'a>,
+    /// The object that receives the event if a PodGroup of another owner holds the name.
+    pub regarding: Reference,
+}
+
+/// The controller of a PodGroup.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Owner<'a> {
+    /// The PodGroup is garbage collected with its leader.
+    Leader(&'a Pod),
+    /// The PodGroup is created before its leader.
+    Lws(&'a Lws),
+}
+
+impl Owner<'_> {
+    /// Returns the controller reference that the PodGroup must have.
+    pub fn expected(self) -> ExpectedController {
+        match self {
+            Self::Leader(leader) => ExpectedController {
+                kind: Kind::Pod.name(),
+                name: leader.key().name.to_string(),
+                uid: leader.meta.uid.clone(),
+            },
+            Self::Lws(lws) => controller(lws),
+        }
+    }
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -34,12 +75,26 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
         (label::REVISION, input.revision),
     ];
     let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), owner_kind, owner);
-    let annotations = lws.meta.annotations.iter();
-    let inherited = annotations.filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX));
-    metadata.annotations = Some(string_map(inherited)).filter(|map| !map.is_empty());
+    let inherited = string_map(
+        lws.meta
+            .annotations
+            .iter()
+            .filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX)),
+    );
+    if !inherited.is_empty() {
+        metadata.annotations = Some(inherited);
+    }
+    let (min_member, min_resources) = if is_gang {
+        (
+            min_member(input.spec),
+            Some(Requests::for_group(input.spec)),
+        )
+    } else {
+        (1, None)
+    };
     let spec = PodGroupSpec {
-        min_member: if is_gang { min_member(input.spec) } else { 1 },
-        min_resources: is_gang.then(|| Requests::for_group(input.spec)),
+        min_member,
+        min_resources,
         queue: lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME),
     };
     custom_resource(Kind::VolcanoPodGroup, metadata, spec)
@@ -64,7 +119,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::Lws;
     use crate::testing::{leader, lws};
 
     fn build_lws(size: i64, leader: Option<&str>, worker: &str) -> Lws {

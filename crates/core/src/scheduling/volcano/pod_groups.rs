@@ -1,0 +1,95 @@
+//! Creates a Volcano PodGroup, or checks that an existing one is usable.
+
+use serde_json::Value;
+
+use super::resources::{DesiredVolcanoGroup, Owner};
+use crate::model::{Kind, Target, VolcanoGroup};
+use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::{self, ExpectedController, Ownership};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
+use crate::scheduling::error::{SchedulingError, SchedulingReason};
+
+/// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
+pub(super) fn check_existing(
+    stored: &VolcanoGroup,
+    owner: Owner<'_>,
+) -> Result<(), UnusablePodGroup> {
+    let name = &stored.key().name;
+    let expected = owner.expected();
+    if stored.meta.is_terminating() {
+        return Err(UnusablePodGroup::Terminating(SchedulingError::new(
+            SchedulingReason::CleanupBlocked,
+            format!("PodGroup {name} is being deleted"),
+        )));
+    }
+    let error = |message| SchedulingError::new(SchedulingReason::PodGroupCreateFailed, message);
+    match ownership::classify(&stored.meta, &expected) {
+        Ownership::Owned => Ok(()),
+        Ownership::Leftover => Err(UnusablePodGroup::Terminating(error(format!(
+            "PodGroup {name} belongs to a previous {} {}",
+            expected.kind, expected.name
+        )))),
+        Ownership::Foreign => Err(UnusablePodGroup::Foreign(error(conflict_message(
+            name, &expected,
+        )))),
+    }
+}
+
+/// Builds the step that creates the PodGroup `body`. If it already exists, the executor applies the
+/// same checks as [`check_existing`].
+pub(super) fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
+    let controller = desired.owner.expected();
+    let message = conflict_message(desired.name, &controller);
+    let target = Target::new(
+        Kind::VolcanoPodGroup,
+        desired.lws.key().sibling(desired.name),
+    );
+    let on_already_exists = OnAlreadyExists::AcceptUnlessTerminating {
+        controller,
+        foreign: Box::new(unexpected_owner(desired.regarding.clone(), message)),
+    };
+    let intent = Intent::create(target, body, on_already_exists);
+    Step::new(Reason::PodGroupMissing, intent)
+}
+
+/// The reason why an existing PodGroup is unusable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum UnusablePodGroup {
+    /// It is terminating or awaits garbage collection.
+    Terminating(SchedulingError),
+    /// It has another controller, or none.
+    Foreign(SchedulingError),
+}
+
+impl UnusablePodGroup {
+    /// Returns a warning unless the conflict resolves by itself.
+    pub(super) fn event(&self, regarding: Reference) -> Option<Event> {
+        match self {
+            Self::Terminating(_) => None,
+            Self::Foreign(error) => Some(unexpected_owner(regarding, error.message.clone())),
+        }
+    }
+
+    pub(super) fn into_error(self) -> SchedulingError {
+        match self {
+            Self::Terminating(error) | Self::Foreign(error) => error,
+        }
+    }
+}
+
+fn conflict_message(name: &str, expected: &ExpectedController) -> String {
+    format!(
+        "PodGroup {name} exists and is not controlled by {} {}",
+        expected.kind, expected.name
+    )
+}
+
+/// Builds the event for a PodGroup that has the desired name but another owner.
+fn unexpected_owner(regarding: Reference, message: String) -> Event {
+    Event::warning(
+        regarding,
+        "UnexpectedPodGroupOwner",
+        Action::Create,
+        message,
+    )
+}
