@@ -4,32 +4,40 @@
 //! by deleting the leader, which the leader StatefulSet or ReplicaSet then replaces.
 //!
 //! A reconcile has three parts: [`observe`] takes a snapshot from the cache, `verdict` decides what
-//! the group needs, and [`plan`] turns that verdict into writes. See
-//! `docs/design/failure-handling.md`.
+//! the group needs, and [`plan`] turns that verdict into writes.
+//!
+//! To learn why and how a group is recreated, read these modules in order:
+//!
+//! 1. `verdict`, whose `assess_live` lists every reason.
+//! 2. `detect` finds the pod that restarted, was deleted or exceeded a deadline.
+//! 3. `node_loss` finds the pod whose node is lost.
+//! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`.
+//! 5. `recreate` deletes the leader.
+//!
+//! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
+//! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its
+//! `children` and its `readiness_gate`. `snapshot`, `context`, `failure` and `steps` hold what
+//! these modules share. See `docs/design/failure-handling.md`.
 
-mod backoff;
 mod children;
 mod context;
-mod deadlines;
 mod detect;
 mod exhausted;
+mod failure;
 mod node_loss;
 mod readiness_gate;
-mod recent_failure;
 mod reconcile;
-mod recorded_failure;
 mod recreate;
 mod respond;
 mod rules;
 mod snapshot;
 mod steps;
-mod timers;
+mod upkeep;
 mod verdict;
-mod worker_uids;
 
 #[cfg(test)]
 mod tests;
 
-pub use self::backoff::remaining_backoff;
 pub use self::reconcile::{GroupPlan, plan};
+pub use self::respond::remaining_backoff;
 pub use self::snapshot::{GroupSnapshot, observe};

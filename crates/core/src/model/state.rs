@@ -24,7 +24,7 @@
 //! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
 //! | Leader | `group-was-ready` | [`was_ready`] | group | group | The startup deadline applies |
-//! | Leader | `group-failure` | `group::recorded_failure` | group | group | The failure is detected again |
+//! | Leader | `group-failure` | `group::failure` | group | group | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | An exhausted group stays stopped |

@@ -1,56 +1,101 @@
 //! The objects that a group needs besides its leader: the Service, the PodGroups and the worker
 //! StatefulSet, in that order.
 
-mod name_conflicts;
 mod obstacle;
-mod placement;
-mod pod_groups;
 mod scheduling_gate;
 mod service;
 mod workers;
 
 use self::obstacle::Obstacle;
+use self::service::ServiceWrite;
 pub(super) use self::workers::Workers;
-use super::context::GroupContext;
-use super::timers::Timers;
-use crate::plan::Step;
+use super::context::{GroupContext, Timers};
 use crate::plan::events::Event;
+use crate::plan::scheduling_gate::remove_gate;
+use crate::plan::{Plan, Step};
 
 /// The pending changes to a group's Service, PodGroups, scheduling gate and worker StatefulSet.
-pub(super) struct Children {
-    /// The writes that must precede the workers, up to the first one that is blocked.
-    pub prerequisites: Vec<Step>,
+pub(super) struct GroupChildren<'a> {
+    /// The changes that must precede the workers, up to the first obstacle.
+    preparations: Vec<Preparation<'a>>,
     /// A warning of the gang scheduling provider.
-    pub gang_warning: Option<Event>,
+    gang_warning: Option<Event>,
     pub workers: Workers,
 }
 
+/// A change that must precede the creation of the workers.
+enum Preparation<'a> {
+    Service(ServiceWrite<'a>),
+    /// The gang scheduling provider creates or updates a PodGroup.
+    PodGroup(Box<Step>),
+    RemoveSchedulingGate,
+}
+
 /// Checks the prerequisites of the workers, and then the workers.
-pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Children {
-    let unprepared = |prerequisites, gang_warning, obstacle| Children {
-        prerequisites,
+pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> GroupChildren<'a> {
+    let mut preparations = Vec::new();
+    let unprepared = |preparations, gang_warning, obstacle| GroupChildren {
+        preparations,
         gang_warning,
         workers: Workers::Unprepared(obstacle),
     };
     if let Err(obstacle) = workers::check_not_a_worker(group) {
-        return unprepared(Vec::new(), None, obstacle);
+        return unprepared(preparations, None, obstacle);
     }
-    let mut prerequisites = match service::ensure(group, timers) {
-        Ok(step) => Vec::from_iter(step),
-        Err(obstacle) => return unprepared(Vec::new(), None, obstacle),
-    };
-    let gang = pod_groups::ensure(group);
-    prerequisites.extend(gang.steps);
+    match service::assess(group, timers) {
+        Ok(Some(write)) => preparations.push(Preparation::Service(write)),
+        Ok(None) => {}
+        Err(obstacle) => return unprepared(preparations, None, obstacle),
+    }
+    let gang = group
+        .snapshot
+        .gangs
+        .provider()
+        .plan_group(&group.gang_input());
+    for step in gang.steps {
+        preparations.push(Preparation::PodGroup(Box::new(step)));
+    }
     if let Some(error) = gang.blocked {
-        return unprepared(prerequisites, gang.event, Obstacle::Error(error.into()));
+        return unprepared(preparations, gang.event, Obstacle::Error(error.into()));
     }
-    match scheduling_gate::remove(group, timers) {
-        Ok(step) => prerequisites.extend(step),
-        Err(obstacle) => return unprepared(prerequisites, gang.event, obstacle),
+    if group.leader.is_gated() {
+        if let Err(obstacle) = scheduling_gate::check_removable(group, timers) {
+            return unprepared(preparations, gang.event, obstacle);
+        }
+        preparations.push(Preparation::RemoveSchedulingGate);
     }
-    Children {
-        prerequisites,
+    GroupChildren {
+        preparations,
         gang_warning: gang.event,
         workers: workers::assess(group, timers).unwrap_or_else(Workers::Blocked),
+    }
+}
+
+impl GroupChildren<'_> {
+    /// Returns whether the worker StatefulSet is created in this reconcile.
+    pub(super) fn creates_workers(&self) -> bool {
+        matches!(self.workers, Workers::Create(_))
+    }
+
+    /// Returns whether a child or the leader's scheduling gate changes in this reconcile.
+    pub(super) fn has_changes(&self) -> bool {
+        !self.preparations.is_empty() || self.creates_workers()
+    }
+
+    /// Adds the writes, and the events and errors that report an obstacle.
+    pub(super) fn emit(self, group: &GroupContext<'_>, plan: &mut Plan) {
+        plan.events.extend(self.gang_warning);
+        for preparation in self.preparations {
+            plan.steps.push(match preparation {
+                Preparation::Service(write) => write.step(group),
+                Preparation::PodGroup(step) => *step,
+                Preparation::RemoveSchedulingGate => remove_gate(group.lws, group.leader),
+            });
+        }
+        match self.workers {
+            Workers::Unprepared(obstacle) | Workers::Blocked(obstacle) => obstacle.report(plan),
+            Workers::Create(domain) => plan.steps.push(workers::create(group, domain.as_ref())),
+            Workers::Unchanged | Workers::InAnotherGang => {}
+        }
     }
 }

@@ -1,20 +1,29 @@
-//! The group that a reconcile is about, with its LeaderWorkerSet and the spec that applies to it.
+//! The context of every decision in a reconcile: the group, the spec that applies to it, and the
+//! time.
 
 use std::borrow::Cow;
 use std::error::Error as _;
 use std::sync::Arc;
+use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartPolicy};
 use lws_api::names::{annotation, label};
 
 use super::snapshot::GroupSnapshot;
 use crate::controllers::leaderworkerset::revision::{RestoreError, placement_of, restore};
+use crate::model::membership::worker_ordinal_of;
+use crate::model::state::RestartCounts;
 use crate::model::{Lws, Pod};
 use crate::plan::PlanError;
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
 use crate::resources::group_size;
+use crate::scheduling::GroupInput;
+
+/// The maximum requeue delay. Deadlines derive from stored timestamps, which can be arbitrary.
+const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
 pub(super) struct GroupContext<'a> {
@@ -94,8 +103,45 @@ impl<'a> GroupContext<'a> {
 
     /// Returns the leader and its workers.
     pub(super) fn members(&self) -> impl Iterator<Item = &'a Pod> {
-        let pods = self.snapshot.pods_with_index.iter().map(|pod| &**pod);
-        pods.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
+        self.snapshot
+            .pods_with_index
+            .iter()
+            .map(|pod| &**pod)
+            .filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
+    }
+
+    /// Returns whether all pods of the group exist.
+    pub(super) fn is_complete(&self) -> bool {
+        let size = self.annotated_size(self.leader);
+        u32::try_from(self.members().count()).is_ok_and(|members| members >= size)
+    }
+
+    /// Returns the pods that hold the names of the first `count` workers.
+    ///
+    /// Owners are ignored: a worker is not lost when it is orphaned, or when the StatefulSet watch
+    /// lags behind the pod watch.
+    pub(super) fn first_workers(&self, count: usize) -> Vec<&'a Pod> {
+        let is_among_first = |pod: &&Pod| {
+            worker_ordinal_of(self.leader, pod).is_some_and(|ordinal| {
+                usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count)
+            })
+        };
+        self.snapshot
+            .pods_with_index
+            .iter()
+            .map(|pod| &**pod)
+            .filter(is_among_first)
+            .collect()
+    }
+
+    /// Reads the restart counts of all groups of the LeaderWorkerSet. Fails if they are malformed.
+    pub(super) fn restart_counts(&self) -> Result<RestartCounts, PlanError> {
+        RestartCounts::read(&self.lws.meta).map_err(|cause| {
+            PlanError::new(format!(
+                "reading persisted group restart count for {}: {cause}",
+                self.leader.key().name
+            ))
+        })
     }
 
     /// Returns the group index label: an ordinal, or a generated key with `groupIdentity: Hash`.
@@ -112,6 +158,16 @@ impl<'a> GroupContext<'a> {
         }
     }
 
+    /// Describes the group to the gang scheduling provider.
+    pub(super) fn gang_input(&self) -> GroupInput<'_> {
+        GroupInput {
+            lws: self.lws,
+            gangs: &self.snapshot.gangs,
+            leader: self.leader,
+            spec: &self.spec,
+        }
+    }
+
     /// Builds a Normal event on the LeaderWorkerSet that refers to the leader.
     pub(super) fn event(&self, reason: &'static str, action: Action, note: String) -> Event {
         Event::normal(self.lws.as_ref(), reason, action, note).related(self.leader.as_ref())
@@ -122,6 +178,7 @@ impl<'a> GroupContext<'a> {
         Event::warning(self.lws.as_ref(), reason, action, note).related(self.leader.as_ref())
     }
 
+    /// Builds the event for a child that cannot be created.
     pub(super) fn failed_create(&self, note: impl Into<String>) -> Event {
         self.warning("FailedCreate", Action::Create, note.into())
     }
@@ -131,5 +188,56 @@ fn restore_error(error: &RestoreError) -> PlanError {
     match error.source() {
         Some(source) => PlanError::new(format!("{error}: {source}")),
         None => PlanError::new(error.to_string()),
+    }
+}
+
+/// The current time, and the earliest time at which a decision can change without a watch event.
+pub(super) struct Timers {
+    pub now: Timestamp,
+    requeue_after: Option<Duration>,
+}
+
+impl Timers {
+    pub(super) fn new(now: Timestamp) -> Self {
+        Self {
+            now,
+            requeue_after: None,
+        }
+    }
+
+    /// Requests another reconcile after at most `delay`.
+    pub(super) fn requeue(&mut self, delay: Duration) {
+        if self.requeue_after.is_none_or(|earlier| delay < earlier) {
+            self.requeue_after = Some(delay);
+        }
+    }
+
+    /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
+    pub(super) fn has_expired(&mut self, start: Timestamp, delay: SignedDuration) -> bool {
+        let remaining = start.duration_since(self.now).saturating_add(delay);
+        if remaining.is_positive() {
+            self.requeue(remaining.unsigned_abs().min(MAX_REQUEUE_DELAY));
+            return false;
+        }
+        true
+    }
+
+    /// Returns the shortest delay that was requested.
+    pub(super) fn requeue_after(&self) -> Option<Duration> {
+        self.requeue_after
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earliest_timer_sets_the_requeue_delay() {
+        let mut timers = Timers::new(Timestamp::UNIX_EPOCH);
+        for seconds in [20, 10, 30] {
+            timers.requeue(Duration::from_secs(seconds));
+        }
+        assert_eq!(timers.requeue_after(), Some(Duration::from_secs(10)));
     }
 }

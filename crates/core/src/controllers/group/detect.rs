@@ -1,113 +1,51 @@
-//! Detects the failure, if any, that requires a group to be recreated.
+//! Detects the pod failure, if any, that requires a group to be recreated.
 //!
-//! The restart policy is that of the group's revision.
+//! [`detect`] finds restarts and deletions, under the restart policy of the group's revision.
+//! [`exceeded_deadline`] finds pods that stay unready.
 
 use std::cmp::Reverse;
 
-use jiff::Timestamp;
-use lws_api::failure::FailureAction;
+use jiff::{SignedDuration, Timestamp};
+use lws_api::failure::FailurePolicy;
+use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
-use super::context::GroupContext;
+use super::context::{GroupContext, Timers};
+use super::failure::{FailureKind, PodFailure};
+use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
-use super::{rules, worker_uids};
 use crate::cache::{Tombstone, leader_name};
-use crate::model::state::WorkerRecord;
-use crate::model::{Lws, Phase, Pod, Restart, Uid};
-use crate::plan::events::{Action, Event};
-use crate::plan::{CauseEvent, PlanError, PodFailureCause};
-
-/// A failed pod.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct PodFailure<'a> {
-    /// The pod, or its last observed state if it was deleted.
-    pub pod: &'a Pod,
-    pub kind: FailureKind,
-    /// The restart that caused the failure or preceded the deletion.
-    pub restart: Option<&'a Restart>,
-    pub action: FailureAction,
-}
-
-impl<'a> PodFailure<'a> {
-    /// Creates a failure with the default action, to which `failurePolicy.rules` do not apply.
-    pub(super) fn new(pod: &'a Pod, kind: FailureKind) -> Self {
-        Self {
-            pod,
-            kind,
-            restart: None,
-            action: FailureAction::default(),
-        }
-    }
-
-    fn deleted(group: &GroupContext<'_>, pod: &'a Pod) -> Self {
-        Self {
-            pod,
-            kind: FailureKind::Deleted,
-            restart: rules::worst_restart(group, pod).map(|(_, restart)| restart),
-            action: rules::action(group, pod, None),
-        }
-    }
-
-    fn restarted(group: &GroupContext<'_>, pod: &'a Pod) -> Option<Self> {
-        if !pod.has_restarted() {
-            return None;
-        }
-        let (action, restart) = rules::worst_restart(group, pod)?;
-        Some(Self {
-            pod,
-            kind: FailureKind::Restarted,
-            restart: Some(restart),
-            action,
-        })
-    }
-
-    fn is_disruption(&self) -> bool {
-        self.kind == FailureKind::Deleted && self.pod.conditions.is_disrupted()
-    }
-
-    /// Returns the time of a restart or a disruption.
-    fn time(&self) -> Option<Timestamp> {
-        match self.kind {
-            FailureKind::Restarted => self.restart?.finished,
-            _ => self.pod.conditions.disrupted_at(),
-        }
-    }
-}
-
-/// The ways in which a pod can fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FailureKind {
-    /// A container or init container restarted.
-    Restarted,
-    /// The pod exceeded `startupDeadlineSeconds`.
-    StartupDeadline,
-    /// The pod exceeded `unreadyDeadlineSeconds`.
-    UnreadyDeadline,
-    /// The pod is terminating or deleted.
-    Deleted,
-    /// A leader with `groupIdentity: Hash` reached the phase Failed or Succeeded.
-    Terminal,
-    /// An earlier failure annotated the leader for recreation once the restart backoff has passed.
-    RecreatePending,
-    /// A worker whose UID is recorded on the leader no longer exists; see [`worker_uids`].
-    WorkerLost,
-}
+use crate::model::state::{self, WorkerRecord};
+use crate::model::{Lws, Phase, Pod, Uid};
+use crate::plan::PlanError;
 
 /// The result of checking a group for failures.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Detection<'a> {
     /// The failure that determines what happens to the group.
     pub failed: Option<PodFailure<'a>>,
-    /// A failure must be checked again, because the group is still starting.
-    pub needs_recheck: bool,
-    /// A recreation was skipped because the group has not started.
+    /// Whether a failure does not count because the group has not started.
     pub postponed: bool,
+    /// Whether such a failure will count once the group has started.
+    pub needs_recheck: bool,
     /// The pod UIDs of tombstones that require no action and can be dropped.
     pub handled_tombstones: Vec<Uid>,
 }
 
-/// Checks the leader, the workers by ordinal, the tombstones and the recorded worker UIDs, and
-/// selects one failure. Recreating the group resolves the other failures too.
+impl Detection<'_> {
+    /// Notes a failure that counts once the group has started.
+    fn postpone(&mut self) {
+        self.postponed = true;
+        self.needs_recheck = true;
+    }
+}
+
+/// Collects the restarts and deletions of the group's pods, and [selects](select) one. Recreating
+/// the group resolves the others too.
+///
+/// A StatefulSet replaces a deleted worker within moments, so there are three sources of evidence:
+/// the existing pods, the [`Tombstone`]s of deletions that this manager has watched, and the
+/// [`WorkerRecord`] for those that it has not.
 pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
     if !group.recreates_on_failure() {
@@ -120,51 +58,211 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
     let record = WorkerRecord::read(&group.leader.meta);
     let has_started = record.is_some_and(|record| record.started);
-    let has_lost_worker = record.is_some_and(|record| !worker_uids::is_intact(group, record));
+    let has_lost_worker =
+        record.is_some_and(|record| !record.matches(&group.first_workers(record.count)));
     let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
-    let (postponed, mut failures): (Vec<_>, Vec<_>) = existing_pod_failures(group)
-        .into_iter()
-        .partition(|failed| is_starting(failed.pod));
-    detection.needs_recheck = !postponed.is_empty();
-    // A newly elected manager can still hold tombstones from before the group started.
+
+    let mut failures = Vec::new();
+    for failure in existing_pod_failures(group) {
+        if is_starting(failure.pod) {
+            detection.postpone();
+        } else {
+            failures.push(failure);
+        }
+    }
+
+    // A newly elected manager can still hold tombstones from before the group started. All are that
+    // old if the workers that were recorded at the start still exist.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
-        if belongs_to_group(group, tombstone) && !deleted_before_start {
-            if !is_starting(pod) {
-                failures.push(PodFailure::deleted(group, pod));
-                failures.extend(PodFailure::restarted(group, pod));
-                continue;
-            }
+        if deleted_before_start || !belongs_to_group(group, tombstone) {
+            detection.handled_tombstones.push(pod.meta.uid.clone());
+        } else if is_starting(pod) {
+            // The replacement starts with the rest of the group, so this deletion never counts.
             detection.postponed = true;
+            detection.handled_tombstones.push(pod.meta.uid.clone());
+        } else {
+            failures.push(deletion(group, pod));
+            failures.extend(restart(group, pod));
         }
-        detection.handled_tombstones.push(pod.meta.uid.clone());
     }
-    if has_lost_worker && is_starting(group.leader) {
-        detection.needs_recheck = true;
-    } else if has_lost_worker && failures.is_empty() {
-        failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
+
+    if has_lost_worker {
+        if is_starting(group.leader) {
+            detection.postpone();
+        } else if failures.is_empty() {
+            // The record tells neither which worker was lost nor why, so other evidence is better.
+            failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
+        }
     }
     detection.failed = select(group, failures);
-    detection.postponed |= detection.needs_recheck;
     detection
 }
 
-/// Returns a warning if an unschedulable member keeps a failed group from being recreated.
-pub(super) fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
-    let pod = group.members().find(|pod| pod.is_unschedulable())?;
-    let note = format!(
-        "Group {} is not recreated until all its pods have started, and pod {} is unschedulable",
-        group.index(),
-        pod.key().name
-    );
-    let event = Event::warning(
-        group.lws.as_ref(),
-        "GroupUnschedulable",
-        Action::Update,
-        note,
-    );
-    Some(event.related(pod))
+/// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
+/// termination would recreate every replacement group.
+fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
+    let workers = group
+        .snapshot
+        .workers
+        .iter()
+        .filter(|pod| group.has_worker(pod));
+    let mut failures = Vec::new();
+    for pod in std::iter::once(group.leader).chain(workers) {
+        if pod.meta.is_terminating() {
+            failures.push(deletion(group, pod));
+        }
+        failures.extend(restart(group, pod));
+    }
+    failures
+}
+
+/// Returns the deletion of `pod` as a failure.
+fn deletion<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> PodFailure<'a> {
+    PodFailure {
+        pod,
+        kind: FailureKind::Deleted,
+        restart: rules::worst_restart(group, pod).map(|(_, restart)| restart),
+        action: rules::action(group, pod, None),
+    }
+}
+
+/// Returns the most severe container restart of `pod` as a failure, unless all are ignored.
+fn restart<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<PodFailure<'a>> {
+    if !pod.has_restarted() {
+        return None;
+    }
+    let (action, restart) = rules::worst_restart(group, pod)?;
+    Some(PodFailure {
+        pod,
+        kind: FailureKind::Restarted,
+        restart: Some(restart),
+        action,
+    })
+}
+
+/// Selects the failure to act on: the one with the most severe action, and of those the earliest.
+///
+/// For example, a node drain evicts worker 1 at 10:00:00, and the leader crashes at 10:00:05
+/// because it lost its peer. The eviction is selected even if a rule maps the leader's exit code to
+/// `FailGroup`. Had the leader crashed at 09:59:55, that rule would apply.
+fn select<'a>(
+    group: &GroupContext<'a>,
+    mut failures: Vec<PodFailure<'a>>,
+) -> Option<PodFailure<'a>> {
+    if failures.is_empty() {
+        return None;
+    }
+    // The kubelet does not delete a pod that it evicts, so others can crash before the deletion.
+    let evicted = group
+        .members()
+        .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
+    failures.extend(evicted.map(|pod| deletion(group, pod)));
+
+    // Crashes after a disruption are its consequence, and must not override its action.
+    let first_disruption = failures
+        .iter()
+        .filter(|failed| failed.is_disruption())
+        .map(PodFailure::time)
+        .min();
+    if let Some(disrupted_at) = first_disruption {
+        failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
+            (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
+            // Without both times, the crash is assumed to be the later one.
+            (FailureKind::Restarted, _, _) => false,
+            _ => true,
+        });
+    }
+    failures
+        .into_iter()
+        .min_by_key(|failed| (Reverse(failed.action), failed.time()))
+}
+
+/// Returns whether a deleted pod was a worker of the current leader.
+fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
+    tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
+        && group.snapshot.has_worker_name(&tombstone.pod)
+        && was_worker_of(&group.leader.meta, tombstone)
+}
+
+/// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
+/// unless a pod of the same name has replaced it.
+fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
+    let size = group.annotated_size(failed);
+    let mut members: Vec<_> = group.members().collect();
+    if members.iter().all(|pod| pod.key() != failed.key()) {
+        members.push(failed);
+    }
+    u32::try_from(members.len()) != Ok(size)
+        || members.iter().any(|pod| pod.phase == Phase::Pending)
+}
+
+/// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
+/// deadline expires. The startup deadline applies until the group has been ready once, and the
+/// unready deadline from then on.
+///
+/// Both use the pod condition `ContainersReady`. `Ready` also depends on readiness gates and the
+/// node's heartbeat, so with it a control plane outage could cause every group to be recreated.
+pub(super) fn exceeded_deadline<'a>(
+    group: &GroupContext<'a>,
+    timers: &mut Timers,
+) -> Option<PodFailure<'a>> {
+    let policy = group.policy()?;
+    if awaits_node(group, policy) {
+        return None;
+    }
+    let unready = group.members().filter(|pod| !pod.containers_ready);
+    let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
+    let unready_since = pod.conditions.containers_unready_since();
+    let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
+        let seconds = policy.unready_deadline_seconds?;
+        (FailureKind::UnreadyDeadline, seconds, unready_since?)
+    } else {
+        // The group may have been ready before it had a deadline, or while no manager ran. It then
+        // gets the whole period from when it became unready.
+        let bound_at = bound_at(group)?;
+        let start = unready_since.map_or(bound_at, |since| since.max(bound_at));
+        let seconds = policy.startup_deadline_seconds?;
+        (FailureKind::StartupDeadline, seconds, start)
+    };
+    if !timers.has_expired(start, SignedDuration::from_secs(seconds.into())) {
+        return None;
+    }
+    Some(PodFailure::new(pod, kind))
+}
+
+/// Returns whether the group has a lost node and either `nodeLost` handles it or most of the
+/// cluster's nodes are lost. The deadlines do not apply in either case.
+fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
+    let nodes = &group.snapshot.lost_nodes;
+    let is_handled = policy
+        .node_lost
+        .as_ref()
+        .is_some_and(|lost| lost.after_seconds.is_some());
+    (is_handled || nodes.cluster_stable_since.is_none())
+        && group.members().any(|pod| nodes.get(pod).is_some())
+}
+
+/// Returns when the last pod was bound to a node, or `None` while a pod is missing or unscheduled.
+fn bound_at(group: &GroupContext<'_>) -> Option<Timestamp> {
+    // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
+    // deadline runs without waiting for them.
+    let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
+        && group.snapshot.worker_sts.is_none();
+    if !starts_alone && !group.is_complete() {
+        return None;
+    }
+    if group.members().any(|pod| pod.node.is_empty()) {
+        return None;
+    }
+    // A pod that is created with a node name bypasses the scheduler.
+    let bound_at = |pod: &Pod| {
+        pod.conditions
+            .scheduled_at()
+            .or(pod.meta.creation_timestamp)
+    };
+    group.members().filter_map(bound_at).max()
 }
 
 /// Returns an error for each failed worker whose leader cannot be determined. Such pods were
@@ -181,98 +279,6 @@ pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<
         .collect()
 }
 
-/// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
-/// termination would recreate every replacement group.
-fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
-    let workers = group
-        .snapshot
-        .workers
-        .iter()
-        .filter(|pod| group.has_worker(pod));
-    let mut failures = Vec::new();
-    for pod in std::iter::once(group.leader).chain(workers) {
-        if pod.meta.is_terminating() {
-            failures.push(PodFailure::deleted(group, pod));
-        }
-        failures.extend(PodFailure::restarted(group, pod));
-    }
-    failures
-}
-
-/// Selects the failure to act on: the one with the most severe action, and of those the earliest.
-fn select<'a>(
-    group: &GroupContext<'a>,
-    mut failures: Vec<PodFailure<'a>>,
-) -> Option<PodFailure<'a>> {
-    if failures.is_empty() {
-        return None;
-    }
-    // The kubelet does not delete a pod that it evicts, so others can crash before the deletion.
-    let evicted = group
-        .members()
-        .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
-    failures.extend(evicted.map(|pod| PodFailure::deleted(group, pod)));
-
-    // Crashes after a disruption are its consequence, and must not override its action.
-    let disruptions = failures.iter().filter(|failed| failed.is_disruption());
-    if let Some(disrupted_at) = disruptions.map(PodFailure::time).min() {
-        failures.retain(|failed| {
-            let is_earlier = failed.time().is_some() && failed.time() < disrupted_at;
-            failed.kind != FailureKind::Restarted || is_earlier
-        });
-    }
-    failures
-        .into_iter()
-        .min_by_key(|failed| (Reverse(failed.action), failed.time()))
-}
-
-fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
-    tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
-        && group.snapshot.has_worker_name(&tombstone.pod)
-        && was_worker_of(&group.leader.meta, tombstone)
-}
-
 fn has_failed(pod: &Pod) -> bool {
     pod.meta.is_terminating() || pod.has_restarted()
-}
-
-/// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
-/// unless a pod of the same name has replaced it.
-fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
-    let size = group.annotated_size(failed);
-    let mut members: Vec<_> = group.members().collect();
-    if members.iter().all(|pod| pod.key() != failed.key()) {
-        members.push(failed);
-    }
-    u32::try_from(members.len()) != Ok(size)
-        || members.iter().any(|pod| pod.phase == Phase::Pending)
-}
-
-impl PodFailureCause {
-    /// Describes a failure for events and logs.
-    pub(super) fn from_failure(failed: &PodFailure<'_>) -> Self {
-        let pod = failed.pod;
-        let event = match failed.kind {
-            FailureKind::Restarted => CauseEvent::Restarted,
-            FailureKind::StartupDeadline => CauseEvent::StartupDeadline,
-            FailureKind::UnreadyDeadline => CauseEvent::UnreadyDeadline,
-            FailureKind::Deleted if pod.reason.is_empty() => CauseEvent::Deleted,
-            FailureKind::Terminal if pod.reason.is_empty() => CauseEvent::Terminated,
-            FailureKind::Deleted | FailureKind::Terminal => {
-                CauseEvent::Disrupted(pod.reason.clone())
-            }
-            FailureKind::RecreatePending => CauseEvent::BackoffEnded,
-            FailureKind::WorkerLost => CauseEvent::WorkerLost,
-        };
-        let container = match event {
-            CauseEvent::Disrupted(_) => None,
-            _ => failed.restart.cloned(),
-        };
-        Self {
-            pod: pod.key().name.clone(),
-            node: pod.node.clone(),
-            event,
-            container,
-        }
-    }
 }

@@ -6,7 +6,7 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::recorded_failure::RecordedFailure;
+use super::failure::RecordedFailure;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
@@ -48,12 +48,12 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
             GroupIdentity::Ordinal => release(None),
             // Clear the restart count, which a later leader would inherit. Malformed counts must
             // not block the release.
-            GroupIdentity::Hash => release(cleared_counts(lws, leader).unwrap_or_default()),
+            GroupIdentity::Hash => release(cleared_counts(group).unwrap_or_default()),
         });
     }
     let is_terminating = leader.meta.is_terminating();
     if is_terminating && state::is_recovery_requested(&leader.meta) {
-        return Ok(release(cleared_counts(lws, leader)?));
+        return Ok(release(cleared_counts(group)?));
     }
     if !is_terminating && snapshot.is_leader_owned(lws) {
         return Ok(Some(Exhausted::FinishStopping));
@@ -62,35 +62,25 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
 }
 
 /// Returns the restart counts without that of the leader's group, or `None` if it has none.
-fn cleared_counts(lws: &Lws, leader: &Pod) -> Result<Option<RestartCounts>, PlanError> {
-    let mut counts = counts(lws, leader)?;
-    let revision = leader.meta.label(label::REVISION);
-    if !counts.clear(revision, leader.meta.label(label::GROUP_INDEX)) {
+fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, PlanError> {
+    let mut counts = group.restart_counts()?;
+    if !counts.clear(group.leader.meta.label(label::REVISION), group.index()) {
         return Ok(None);
     }
     Ok(Some(counts))
-}
-
-/// Parses the restart counts. `leader` is only used in the error message.
-pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
-    let context = "reading persisted group restart count";
-    RestartCounts::read(&lws.meta)
-        .map_err(|cause| PlanError::new(format!("{context} for {}: {cause}", leader.key().name)))
 }
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed.
 pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
-    let mut steps: Vec<_> = mark_exhausted(leader).into_iter().collect();
-    steps.extend(
-        members(group.snapshot, leader)
-            .filter(|pod| is_retainable(group, pod))
-            .map(|pod| {
-                let body = json!({"metadata": {"finalizers": with_budget_finalizer(pod)}});
-                steps::patch_pod(pod, body, Reason::BudgetExhausted)
-            }),
-    );
+    let mut steps = Vec::from_iter(mark_exhausted(leader));
+    for pod in members(group.snapshot, leader) {
+        if is_retainable(group, pod) {
+            let body = json!({"metadata": {"finalizers": with_budget_finalizer(pod)}});
+            steps.push(steps::patch_pod(pod, body, Reason::BudgetExhausted));
+        }
+    }
     let summary = match RecordedFailure::read(leader).map(|recorded| recorded.action) {
         Some(FailureAction::FailGroup) => "A FailGroup rule matched",
         _ => "Restart budget exhausted",
@@ -184,8 +174,10 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
         snapshot.owned_deployment(lws).map(|owned| &owned.meta),
         snapshot.replica_set.as_ref().map(|workload| &workload.meta),
     ];
-    let mut workloads = workloads.into_iter().flatten();
-    workloads.any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
+    workloads
+        .into_iter()
+        .flatten()
+        .any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
 }
 
 /// Removes the finalizer and the annotations of an exhausted group from each pod.
@@ -228,6 +220,8 @@ fn is_hash_group_obsolete(
         || is_surplus(&snapshot.leaders, leader, replicas)
 }
 
+/// Returns whether the group is beyond the replicas, or outdated and at or above the partition.
+/// Fails if its index is malformed.
 fn is_ordinal_group_obsolete(
     lws: &Lws,
     leader_sts: &StatefulSet,

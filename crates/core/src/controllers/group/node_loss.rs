@@ -9,10 +9,9 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::NodeLostPolicy;
 
-use super::context::GroupContext;
+use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
-use super::timers::Timers;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
@@ -36,6 +35,7 @@ impl<'a> LostPod<'a> {
         Some(Self { pod, node })
     }
 
+    /// Describes the loss for events, logs and the status.
     pub(super) fn cause(self) -> PodFailureCause {
         PodFailureCause {
             pod: self.pod.key().name.clone(),
@@ -96,31 +96,40 @@ pub(super) fn lost_member<'a>(
     if !is_cluster_stable {
         return None;
     }
-    let deleted = snapshot
-        .tombstones
-        .iter()
-        .filter(|tombstone| has_failed && was_worker_of(&group.leader.meta, tombstone))
-        .map(|tombstone| &*tombstone.pod);
-    let lost = group
-        .members()
-        .chain(deleted)
-        .filter_map(|pod| LostPod::find(snapshot, pod))
-        .find(|lost| {
-            (has_failed && lost.pod.phase != Phase::Pending)
-                || has_waited(snapshot, *lost, after, timers)
-        })?;
-    // The check of the node can fail because it is Ready again. That Node update enqueues only
-    // groups that still have a pod on it, so other groups need a requeue.
-    if snapshot.pods().all(|other| other.node != lost.pod.node) {
-        timers.requeue(Duration::from_secs(1));
+    let mut pods: Vec<&Pod> = group.members().collect();
+    if has_failed {
+        // The failure may be the deletion of the very pod whose node is lost.
+        for tombstone in &snapshot.tombstones {
+            if was_worker_of(&group.leader.meta, tombstone) {
+                pods.push(&tombstone.pod);
+            }
+        }
     }
-    Some(lost)
+    for pod in pods {
+        let Some(lost) = LostPod::find(snapshot, pod) else {
+            continue;
+        };
+        // A pod that never ran cannot have caused the failure.
+        let explains_failure = has_failed && pod.phase != Phase::Pending;
+        if !explains_failure && !has_waited(snapshot, lost, after, timers) {
+            continue;
+        }
+        // The check of the node can fail because it is Ready again. That Node update enqueues only
+        // groups that still have a pod on it, so other groups need a requeue.
+        if snapshot.pods().all(|other| other.node != pod.node) {
+            timers.requeue(Duration::from_secs(1));
+        }
+        return Some(lost);
+    }
+    None
 }
 
 /// Returns whether a pod has waited for its node as long as `afterSeconds` requires.
 ///
 /// A pod that tolerates the node's taints can be scheduled there again. It then waits as long as
 /// the node had been lost when the pod was created, which doubles the delay with each attempt.
+/// For example, with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at
+/// about 60 s, 120 s and 240 s.
 fn has_waited(
     snapshot: &GroupSnapshot,
     lost: LostPod<'_>,
@@ -156,6 +165,7 @@ pub(super) fn stuck_pods<'a>(
     stuck
 }
 
+/// Returns the leader if it is on a lost node and its grace period has ended.
 fn blocking_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<StuckPod<'a>> {
     let sts = snapshot.worker_sts_awaiting_collection()?;
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
@@ -168,6 +178,7 @@ fn blocking_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Opti
     Some(StuckPod::BlocksWorkers(leader, sts))
 }
 
+/// Returns `pod` if it is due for a force deletion.
 fn unreachable_pod<'a>(
     snapshot: &'a GroupSnapshot,
     pod: &'a Pod,
@@ -177,13 +188,20 @@ fn unreachable_pod<'a>(
     let lws = snapshot.owning_lws()?;
     let delay = seconds(policy(lws)?.force_delete_after_seconds?);
     let lost = LostPod::find(snapshot, pod)?;
-    let is_due = matches!(lost.node, NodeState::Unreachable(_))
-        && !pod.awaits_only_finalizers
-        && !pod.meta.orphans_dependents()
-        && (is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
-        && !snapshot.has_foreign_controller(lws, pod)
-        && lost.is_overdue(snapshot, deadline, delay, timers);
-    if !is_due {
+    // A kubelet that still reports can finish the deletion, and Kubernetes removes the pods of a
+    // deleted node.
+    if !matches!(lost.node, NodeState::Unreachable(_)) {
+        return None;
+    }
+    // Another deletion would either change nothing or override the request to orphan.
+    if pod.awaits_only_finalizers || pod.meta.orphans_dependents() {
+        return None;
+    }
+    let is_member = is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta);
+    if !is_member || snapshot.has_foreign_controller(lws, pod) {
+        return None;
+    }
+    if !lost.is_overdue(snapshot, deadline, delay, timers) {
         return None;
     }
     Some(StuckPod::Unreachable(lost, lws))

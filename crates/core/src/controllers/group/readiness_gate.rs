@@ -2,8 +2,6 @@
 //!
 //! The gate keeps an incomplete group out of the endpoints of Services. Leaders with
 //! `groupIdentity: Hash` always have it, so that their Deployment paces a rollout by whole groups.
-//!
-//! A gate is *open* while its condition is True, and *closed* otherwise.
 
 use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
@@ -12,31 +10,75 @@ use serde_json::json;
 use super::context::GroupContext;
 use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
+use super::steps;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Precondition, Reason, Step, Subresource};
+use crate::plan::{Intent, Precondition, Reason, Step};
 
-/// Updates the conditions that differ from the readiness of the group. `creates_workers` says
-/// whether the same reconcile creates the worker StatefulSet.
-pub(super) fn sync(group: &GroupContext<'_>, creates_workers: bool, now: Timestamp) -> Vec<Step> {
-    let (snapshot, leader) = (group.snapshot, group.leader);
-    let sts = snapshot.owned_worker_sts();
-    if !can_serve(snapshot) {
-        let mut steps = close_if_broken(snapshot, now);
-        // An absent condition also closes the gate, so only the leader gets an initial value. With
-        // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove
-        // the scheduling gate and so change the resourceVersion.
-        let has_workers = sts.is_some() || (leader.is_hash() && creates_workers);
-        if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
-            steps.push(set_condition(leader, false, now));
-        }
-        return steps;
+/// A change to the readiness gates of at least one pod, in the order of the writes.
+///
+/// A gate is *open* while its condition is True, and *closed* otherwise.
+pub(super) enum GateUpdate<'a> {
+    Open(Vec<&'a Pod>),
+    Close {
+        pods: Vec<&'a Pod>,
+        /// The cached object to confirm first, if there is one.
+        evidence: Option<Unreadiness<'a>>,
+    },
+}
+
+/// The cached object that makes a group unready. A manager that has just started may see it as it
+/// was before it became ready, and must not take a serving group out of its Services for that.
+pub(super) enum Unreadiness<'a> {
+    Pod(&'a Pod),
+    Node(LostPod<'a>),
+}
+
+/// Decides which gates differ from the readiness of the group. `creates_workers` says whether the
+/// same reconcile creates the worker StatefulSet.
+pub(super) fn assess<'a>(
+    group: &GroupContext<'a>,
+    creates_workers: bool,
+) -> Option<GateUpdate<'a>> {
+    let snapshot = group.snapshot;
+    let leader: &Pod = group.leader;
+    if can_serve(snapshot) {
+        return open(snapshot, leader);
     }
+    let mut pods = open_gates(snapshot);
+    let evidence = evidence(snapshot, &pods);
+    // An absent condition also closes the gate, so only the leader gets an initial value. With
+    // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove the
+    // scheduling gate and so change the resourceVersion.
+    let has_workers =
+        snapshot.owned_worker_sts().is_some() || (leader.is_hash() && creates_workers);
+    if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
+        pods.push(leader);
+    }
+    if pods.is_empty() {
+        return None;
+    }
+    Some(GateUpdate::Close { pods, evidence })
+}
+
+/// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
+pub(super) fn close_if_broken(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>> {
+    let pods = open_gates(snapshot);
+    if pods.is_empty() || can_serve(snapshot) {
+        return None;
+    }
+    let evidence = evidence(snapshot, &pods);
+    Some(GateUpdate::Close { pods, evidence })
+}
+
+/// Opens the closed gates of a group that can serve.
+fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'a>> {
     // The workers of a previous leader have the same names, so only owned ones can open a gate. An
     // open gate does not depend on owners, which may be uncached or awaiting adoption.
+    let sts = snapshot.owned_worker_sts();
     let is_owned = |pod: &Pod| sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
     if !named_workers(snapshot).all(is_owned) {
-        return Vec::new();
+        return None;
     }
     // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
     // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
@@ -45,30 +87,25 @@ pub(super) fn sync(group: &GroupContext<'_>, creates_workers: bool, now: Timesta
     if sts.is_none_or(StatefulSet::has_one_revision) {
         pods.push(leader);
     }
-    pods.into_iter()
-        .filter(|pod| pod.has_group_gate && pod.group_ready != Some(true))
-        .map(|pod| set_condition(pod, true, now))
-        .collect()
+    pods.retain(|pod| pod.has_group_gate && pod.group_ready != Some(true));
+    if pods.is_empty() {
+        return None;
+    }
+    Some(GateUpdate::Open(pods))
 }
 
-/// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
-pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp) -> Vec<Step> {
+/// Returns the pods of the LeaderWorkerSet whose gate is open. A terminating pod is left out,
+/// because it has already left the endpoints.
+fn open_gates(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(lws) = snapshot.owning_lws() else {
         return Vec::new();
     };
-    // A terminating pod has already left the endpoints.
-    let open: Vec<_> = snapshot
+    snapshot
         .pods()
         .filter(|pod| pod.has_group_gate && pod.group_ready == Some(true))
         .filter(|pod| !pod.meta.is_terminating())
         .filter(|pod| is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
-        .collect();
-    if open.is_empty() || can_serve(snapshot) {
-        return Vec::new();
-    }
-    let mut steps = Vec::from_iter(verify_unready(snapshot, &open));
-    steps.extend(open.iter().map(|pod| set_condition(pod, false, now)));
-    steps
+        .collect()
 }
 
 /// Returns whether the group has a leader and [can serve](crate::model::GroupView::can_serve).
@@ -82,14 +119,16 @@ fn can_serve(snapshot: &GroupSnapshot) -> bool {
 
 /// Returns the pods that have the name of one of the leader's workers, whatever their owner.
 fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
-    let workers = snapshot.workers.iter().map(|pod| &**pod);
-    workers.filter(|pod| snapshot.has_worker_name(pod))
+    snapshot
+        .workers
+        .iter()
+        .map(|pod| &**pod)
+        .filter(|pod| snapshot.has_worker_name(pod))
 }
 
-/// Builds the step that aborts the reconcile if the cached pod or node that makes the group unready
-/// is stale. A manager that has just started may see a pod or node as it was before it became
-/// ready.
-fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
+/// Returns the object to confirm before the `open` gates are closed.
+fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
+    let first_written = open.first()?;
     let leader = snapshot.leader.as_deref()?;
     let members = || std::iter::once(leader).chain(named_workers(snapshot));
     // A terminating pod needs no check, because a deletion cannot be undone.
@@ -98,14 +137,35 @@ fn verify_unready(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
     }
     let Some(unready) = members().find(|pod| !pod.is_running_and_ready_without_group()) else {
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
-        return Some(lost.verify_node());
+        return Some(Unreadiness::Node(lost));
     };
     // The first write already has a precondition on its own pod.
-    if open.first()?.key() == unready.key() {
+    if first_written.key() == unready.key() {
         return None;
     }
-    let intent = Intent::assert_unchanged(Kind::Pod, &unready.meta, Subresource::None);
-    Some(Step::new(Reason::WorkersUnready, intent))
+    Some(Unreadiness::Pod(unready))
+}
+
+impl GateUpdate<'_> {
+    /// Builds the writes. If the evidence is stale, its check aborts the reconcile.
+    pub(super) fn steps(self, now: Timestamp) -> Vec<Step> {
+        match self {
+            Self::Open(pods) => pods
+                .iter()
+                .map(|pod| set_condition(pod, true, now))
+                .collect(),
+            Self::Close { pods, evidence } => {
+                let mut steps = Vec::new();
+                match evidence {
+                    Some(Unreadiness::Pod(pod)) => steps.push(steps::verify_unready(pod)),
+                    Some(Unreadiness::Node(lost)) => steps.push(lost.verify_node()),
+                    None => {}
+                }
+                steps.extend(pods.iter().map(|pod| set_condition(pod, false, now)));
+                steps
+            }
+        }
+    }
 }
 
 fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {

@@ -4,17 +4,14 @@ use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::names::label;
 
-use super::children::{Children, Workers};
-use super::context::GroupContext;
+use super::context::{GroupContext, Timers};
 use super::exhausted::Exhausted;
+use super::failure::{FailureKind, PodFailure, RecordedFailure, status_entry};
+use super::readiness_gate::GateUpdate;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
-use super::timers::Timers;
-use super::verdict::{Assessment, Verdict, assess};
-use super::{
-    deadlines, detect, exhausted, node_loss, readiness_gate, recent_failure, recorded_failure,
-    recreate, respond, rules, steps, worker_uids,
-};
+use super::verdict::{Assessment, GroupVerdict, assess};
+use super::{exhausted, node_loss, readiness_gate, recreate, respond, steps};
 use crate::cache::Cache;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
@@ -54,7 +51,9 @@ impl GroupPlan {
     }
 }
 
-/// Plans the writes for one group.
+/// Plans the writes for one group, as `docs/design/failure-handling.md` describes.
+///
+/// This does not fail: malformed objects are reported in the plan's errors.
 pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let mut timers = Timers::new(now);
     let Assessment {
@@ -62,11 +61,11 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         handled_tombstones,
     } = assess(snapshot, &mut timers);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
-    let failure = recent_failure::entry(snapshot, &verdict, now);
+    let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
-        Verdict::Keep {
-            group, children, ..
-        } if children.workers.is_created_now() => Some(group.leader.meta.uid.clone()),
+        GroupVerdict::Keep(group, upkeep) if upkeep.children.creates_workers() => {
+            Some(group.leader.meta.uid.clone())
+        }
         _ => None,
     };
 
@@ -90,27 +89,24 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
 /// A verdict without writes of its own updates the readiness gates, so that a group that cannot
 /// serve stops receiving traffic. Other verdicts leave that to the reconcile that their writes
 /// trigger, because those invalidate the resourceVersion that closing a gate requires.
-fn emit(snapshot: &GroupSnapshot, verdict: Verdict<'_>, now: Timestamp, plan: &mut Plan) {
+fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, plan: &mut Plan) {
     match verdict {
-        Verdict::Wait => plan
-            .steps
-            .extend(readiness_gate::close_if_broken(snapshot, now)),
-        Verdict::Invalid(errors) => {
+        GroupVerdict::Wait => emit_gates(readiness_gate::close_if_broken(snapshot), now, plan),
+        GroupVerdict::Invalid(errors) => {
             plan.errors.extend(errors);
-            plan.steps
-                .extend(readiness_gate::close_if_broken(snapshot, now));
+            emit_gates(readiness_gate::close_if_broken(snapshot), now, plan);
         }
-        Verdict::TearDown { workers, retained } => {
+        GroupVerdict::TearDown { workers, retained } => {
             if let Some(sts) = workers {
                 plan.steps
                     .push(steps::delete_stateful_set(sts, Reason::ParallelTermination));
             }
             plan.steps.extend(exhausted::release(&retained));
         }
-        Verdict::Exhausted(group, Exhausted::FinishStopping) => {
+        GroupVerdict::Exhausted(group, Exhausted::FinishStopping) => {
             plan.steps.extend(exhausted::stop(&group, None));
         }
-        Verdict::Exhausted(group, Exhausted::Release { counts, retained }) => {
+        GroupVerdict::Exhausted(group, Exhausted::Release { counts, retained }) => {
             // The count is cleared first, so that the new group starts at 0.
             if let Some(counts) = counts {
                 let clear = steps::patch_lws(group.lws, counts.patch(), Reason::GroupReleased);
@@ -118,25 +114,17 @@ fn emit(snapshot: &GroupSnapshot, verdict: Verdict<'_>, now: Timestamp, plan: &m
             }
             plan.steps.extend(exhausted::release(&retained));
         }
-        Verdict::Record(group, failure) => {
+        GroupVerdict::Record(group, failure) => {
             plan.steps
-                .extend(recorded_failure::store(&group, &failure, now));
+                .extend(respond::record_failure(&group, &failure, now));
         }
-        Verdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        Verdict::Recreate(group, recreation) => plan.steps.extend(recreation.steps(&group)),
-        Verdict::Keep {
-            group,
-            children,
-            has_postponed_failure,
-        } => {
-            if has_postponed_failure {
-                plan.events.extend(detect::unschedulable_member(&group));
-            }
-            emit_upkeep(&group, children, now, plan);
-        }
+        GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
+        GroupVerdict::Recreate(group, recreation) => plan.steps.extend(recreation.steps(&group)),
+        GroupVerdict::Keep(group, upkeep) => upkeep.emit(&group, now, plan),
     }
 }
 
+/// Adds the writes that respond to a pod failure.
 fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, plan: &mut Plan) {
     match response {
         Response::Recreate { cause, counts } => {
@@ -157,7 +145,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
         } => plan
             .steps
             .push(respond::start_backoff(group, cause, restarts, wait, now)),
-        Response::ContinueBackoff => plan.steps.extend(readiness_gate::sync(group, false, now)),
+        Response::ContinueBackoff => emit_gates(readiness_gate::assess(group, false), now, plan),
         Response::StopByRule(cause) => plan.steps.extend(exhausted::stop(group, Some(cause))),
         Response::StopByBudget(cause) => {
             // Only a user can restart a stopped group, so the budget and the count must be current.
@@ -167,46 +155,54 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
         }
         Response::InvalidCounts(error) => {
             plan.errors.push(error);
-            plan.steps.extend(readiness_gate::sync(group, false, now));
+            emit_gates(readiness_gate::assess(group, false), now, plan);
         }
     }
 }
 
-/// Adds the writes for a group that keeps its pods: its children, its readiness gates, and then
-/// the annotations that later failure detection relies on.
-fn emit_upkeep(group: &GroupContext<'_>, children: Children, now: Timestamp, plan: &mut Plan) {
-    plan.events.extend(children.gang_warning);
-    let mut repairs = children.prerequisites;
-    match children.workers {
-        Workers::Unprepared(obstacle) => {
-            obstacle.report(plan);
-            // The gates must not wait for the obstacle. A write triggers the next reconcile anyway.
-            if repairs.is_empty() {
-                repairs = readiness_gate::sync(group, false, now);
-            }
-        }
-        Workers::Blocked(obstacle) => {
-            obstacle.report(plan);
-            repairs.extend(readiness_gate::sync(group, false, now));
-        }
-        Workers::Create(step) => {
-            repairs.push(*step);
-            repairs.extend(readiness_gate::sync(group, true, now));
-        }
-        Workers::Unchanged | Workers::InAnotherGang => {
-            repairs.extend(readiness_gate::sync(group, false, now));
-        }
+fn emit_gates(update: Option<GateUpdate<'_>>, now: Timestamp, plan: &mut Plan) {
+    if let Some(update) = update {
+        plan.steps.extend(update.steps(now));
     }
-    // The two kinds of record have a resourceVersion precondition that an earlier write could
-    // invalidate, so each waits for the reconcile which that write triggers.
-    if !repairs.is_empty() {
-        plan.steps.extend(repairs);
-    } else if let Some(record) = worker_uids::record(group) {
-        plan.steps.push(record);
-    } else {
-        plan.steps.extend(rules::record_ignored(group));
+}
+
+/// Returns the status entry for the failure that causes the group to be recreated or stopped, if
+/// there is one. A failure that several reconciles report has the same time in each.
+fn recent_failure(
+    snapshot: &GroupSnapshot,
+    verdict: &GroupVerdict<'_>,
+    now: Timestamp,
+) -> Option<RecentFailure> {
+    let (lws, leader) = (snapshot.lws.as_ref()?, snapshot.leader.as_ref()?);
+    if !snapshot.is_leader_owned(lws) {
+        return None;
     }
-    plan.steps.extend(deadlines::record_ready(group));
+    if let Some(recorded) = RecordedFailure::read(leader) {
+        return Some(status_entry(leader, &recorded.cause, recorded.time.0));
+    }
+    // Kubernetes replaces a disrupted leader without any write by this controller.
+    if (leader.meta.is_terminating() || leader.is_terminal())
+        && let Some(time) = leader.conditions.disrupted_at()
+    {
+        let cause = PodFailure::new(leader, FailureKind::Deleted).cause();
+        return Some(status_entry(leader, &cause, time));
+    }
+    // The reconcile that started the backoff has reported the failure.
+    if leader.is_recreate_pending() {
+        return None;
+    }
+    let cause = match verdict {
+        GroupVerdict::Recreate(group, recreation) => recreation.cause(group)?,
+        GroupVerdict::Respond(
+            _,
+            Response::Recreate { cause, .. }
+            | Response::StartBackoff { cause, .. }
+            | Response::StopByRule(cause)
+            | Response::StopByBudget(cause),
+        ) => cause.clone(),
+        _ => return None,
+    };
+    Some(status_entry(leader, &cause, now))
 }
 
 /// Returns an error for each pod that lacks a required label. The rest of the group is still

@@ -4,9 +4,8 @@
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::detect::{FailureKind, PodFailure};
+use super::failure::{FailureKind, PodFailure, RecordedFailure};
 use super::node_loss::LostPod;
-use super::recorded_failure::RecordedFailure;
 use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::events::{Action, Event};
@@ -36,6 +35,7 @@ impl Recreation<'_> {
         }
     }
 
+    /// Builds the deletion, preceded by the checks that its reason still holds.
     pub(super) fn steps(&self, group: &GroupContext<'_>) -> Vec<Step> {
         match self {
             Self::LeaderTerminated => after_failure(
@@ -68,7 +68,7 @@ impl Recreation<'_> {
 }
 
 fn terminal_cause(group: &GroupContext<'_>) -> PodFailureCause {
-    PodFailureCause::from_failure(&PodFailure::new(group.leader, FailureKind::Terminal))
+    PodFailure::new(group.leader, FailureKind::Terminal).cause()
 }
 
 /// Recreates a group in which a pod failed.
@@ -89,7 +89,8 @@ pub(super) fn after_failure(
     delete_group(group, intervention, event, Some(cause))
 }
 
-/// Deletes the leader and records `event`. Every deletion of a live leader is built here.
+/// Deletes the leader and emits `event`. This controller starts the deletion of a leader nowhere
+/// else.
 ///
 /// After a crash, `failurePolicy.terminationGracePeriodSeconds` shortens the grace period of the
 /// pods. A second deletion does not shorten a termination that the kubelet has started, so the

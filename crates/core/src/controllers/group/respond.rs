@@ -7,16 +7,20 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
+use lws_api::leaderworkerset::RestartBackoff;
 use lws_api::names::label;
 
-use super::context::GroupContext;
-use super::timers::Timers;
-use super::{backoff, exhausted, steps};
+use super::context::{GroupContext, Timers};
+use super::failure::{FailureKind, PodFailure, RecordedFailure};
+use super::steps;
 use crate::model::state::RestartCounts;
 use crate::model::{Kind, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
+
+const DEFAULT_BASE_SECONDS: u64 = 10;
+const DEFAULT_CAP_SECONDS: u64 = 300;
 
 /// The response to a pod failure.
 pub(super) enum Response {
@@ -44,6 +48,10 @@ pub(super) enum Response {
 }
 
 /// Applies the action of the failure policy, the restart budget and the backoff, in that order.
+///
+/// For example, with `maxGroupRestarts: 2` and a backoff of 10 s, a group that has been recreated
+/// once must live for 20 s. If it fails after 5 s, the response is `StartBackoff` with a wait of
+/// 15 s, and after that `Recreate` with a count of 2. The next failure gets `StopByBudget`.
 pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
@@ -61,13 +69,14 @@ pub(super) fn choose(
     if template.max_group_restarts.is_none() && template.restart_backoff.is_none() {
         return uncounted(cause);
     }
-    let mut counts = match exhausted::counts(group.lws, group.leader) {
+    let mut counts = match group.restart_counts() {
         Ok(counts) => counts,
         Err(error) => return Response::InvalidCounts(error),
     };
     let leader = &group.leader.meta;
     let (revision, index) = (leader.label(label::REVISION), group.index());
-    // This leader's restart is already counted, but its deletion failed or was interrupted.
+    // This leader's restart is already charged to the budget, but its deletion failed or was
+    // interrupted.
     if counts.is_charged(revision, index, &leader.uid) {
         return uncounted(cause);
     }
@@ -81,7 +90,7 @@ pub(super) fn choose(
     }
     if let Some(settings) = &template.restart_backoff
         && let Some(wait) =
-            backoff::remaining_backoff(settings, restarts, leader.creation_timestamp, timers.now)
+            remaining_backoff(settings, restarts, leader.creation_timestamp, timers.now)
     {
         timers.requeue(wait);
         if group.leader.is_recreate_pending() {
@@ -103,7 +112,70 @@ pub(super) fn choose(
     }
 }
 
-/// Stores the restart counts.
+/// Returns the remaining backoff of a group that was recreated `count` times and whose leader was
+/// created at `created`, or `None` if it may be recreated now.
+///
+/// The delay runs from the leader's creation, so it needs no stored timer, and a group that fails
+/// after running for a long time is recreated immediately. See `docs/design/failure-handling.md`.
+///
+/// A creation time in the future counts as `now`, so the result never exceeds the full delay.
+pub fn remaining_backoff(
+    backoff: &RestartBackoff,
+    count: i32,
+    created: Option<Timestamp>,
+    now: Timestamp,
+) -> Option<Duration> {
+    let elapsed = Duration::try_from(now.duration_since(created?)).unwrap_or_default();
+    delay(backoff, count)
+        .checked_sub(elapsed)
+        .filter(|remaining| !remaining.is_zero())
+}
+
+/// Returns `min(cap, base * 2^count)` seconds for a group that was recreated `count` times.
+fn delay(backoff: &RestartBackoff, count: i32) -> Duration {
+    let base = positive(backoff.base_seconds(), DEFAULT_BASE_SECONDS);
+    let cap = positive(backoff.cap_seconds(), DEFAULT_CAP_SECONDS);
+    let doubled = u32::try_from(count)
+        .ok()
+        .filter(|count| *count < 30)
+        .and_then(|count| base.checked_mul(1 << count));
+    Duration::from_secs(doubled.map_or(cap, |doubled| doubled.min(cap)))
+}
+
+fn positive(seconds: i32, default: u64) -> u64 {
+    u64::try_from(seconds)
+        .ok()
+        .filter(|seconds| *seconds > 0)
+        .unwrap_or(default)
+}
+
+/// Stores a failure on the leader as a [`RecordedFailure`].
+pub(super) fn record_failure(
+    group: &GroupContext<'_>,
+    failed: &PodFailure<'_>,
+    now: Timestamp,
+) -> Vec<Step> {
+    let mut steps = vec![steps::verify_failure_policy(group.lws)];
+    // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
+    // The patch of the leader has its own precondition.
+    if matches!(
+        failed.kind,
+        FailureKind::StartupDeadline | FailureKind::UnreadyDeadline
+    ) && !failed.pod.is_leader()
+    {
+        steps.push(steps::verify_unready(failed.pod));
+    }
+    let record = RecordedFailure::encode(group.leader, failed, now);
+    let body = MetadataPatch::annotations([record]).body();
+    steps.push(steps::patch_pod(
+        group.leader,
+        body,
+        Reason::FailureRecorded,
+    ));
+    steps
+}
+
+/// Stores the restart counts, unless another reconcile has changed them since they were read.
 pub(super) fn store_counts(group: &GroupContext<'_>, counts: &RestartCounts) -> Step {
     let leader = &group.leader.key().name;
     steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed)
@@ -123,7 +195,7 @@ pub(super) fn start_backoff(
         "Pod {} failed; recreation of group {} waits {}s (restart backoff, {restarts} recreations so far): {cause}",
         cause.pod,
         group.index(),
-        backoff::ceil_seconds(wait)
+        ceil_seconds(wait)
     );
     let event = group.event("GroupRestartBackoff", Action::Update, note);
     let body = MetadataPatch::annotations([state::encode_recreate_pending(now)]).body();
@@ -136,4 +208,93 @@ pub(super) fn start_backoff(
     Step::intervene(Intervention::Backoff, intent)
         .event_on_success(event)
         .caused_by(cause)
+}
+
+/// Rounds up to whole seconds.
+fn ceil_seconds(wait: Duration) -> u64 {
+    wait.as_secs() + u64::from(wait.subsec_nanos() > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::at;
+
+    fn backoff(base: i32, cap: i32) -> RestartBackoff {
+        RestartBackoff {
+            base_seconds: Some(base),
+            cap_seconds: Some(cap),
+        }
+    }
+
+    #[test]
+    fn delay_doubles_up_to_the_cap() {
+        // The restart count, and the delay in seconds for each `(base, cap)` below.
+        let rows = [
+            (0, [10, 5, 20, 1]),
+            (1, [20, 10, 20, 2]),
+            (2, [40, 20, 20, 4]),
+            (3, [80, 40, 20, 8]),
+            (4, [160, 60, 20, 16]),
+            (5, [300, 60, 20, 32]),
+            (29, [300, 60, 20, 536_870_912]),
+            (30, [300, 60, 20, 2_147_483_647]),
+            (i32::MAX, [300, 60, 20, 2_147_483_647]),
+        ];
+        for (count, delays) in rows {
+            for ((base, cap), seconds) in [(10, 300), (5, 60), (20, 20), (1, i32::MAX)]
+                .into_iter()
+                .zip(delays)
+            {
+                assert_eq!(
+                    delay(&backoff(base, cap), count),
+                    Duration::from_secs(seconds),
+                    "{base} {cap} {count}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn missing_or_invalid_settings_use_the_defaults() {
+        for (base_seconds, cap_seconds, first, last) in [
+            (None, None, 10, 300),
+            (Some(0), Some(-1), 10, 300),
+            (None, Some(60), 10, 60),
+            (Some(20), None, 20, 300),
+            (Some(10), Some(5), 5, 5),
+            (Some(i32::MAX), Some(i32::MAX), 2_147_483_647, 2_147_483_647),
+        ] {
+            let given = RestartBackoff {
+                base_seconds,
+                cap_seconds,
+            };
+            assert_eq!(delay(&given, 0), Duration::from_secs(first), "{given:?}");
+            assert_eq!(delay(&given, 29), Duration::from_secs(last), "{given:?}");
+        }
+    }
+
+    #[test]
+    fn delay_runs_from_the_creation_of_the_leader() {
+        let remaining = |created, now| {
+            remaining_backoff(&backoff(10, 300), 0, created, now)
+                .map(|remaining| remaining.as_secs())
+        };
+        assert_eq!(remaining(Some(at(100)), at(102)), Some(8));
+        assert_eq!(remaining(Some(at(100)), at(110)), None);
+        assert_eq!(remaining(Some(at(100)), at(5000)), None);
+        assert_eq!(
+            remaining(Some(at(100)), at(40)),
+            Some(10),
+            "created in the future"
+        );
+        assert_eq!(remaining(None, at(40)), None, "no creation timestamp");
+    }
+
+    #[test]
+    fn seconds_are_rounded_up() {
+        for (millis, seconds) in [(1, 1), (1000, 1), (1001, 2), (7999, 8)] {
+            assert_eq!(ceil_seconds(Duration::from_millis(millis)), seconds);
+        }
+    }
 }

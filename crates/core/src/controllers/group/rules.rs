@@ -3,12 +3,8 @@
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 
 use super::context::GroupContext;
-use super::steps;
 use crate::model::state::IgnoredRestarts;
 use crate::model::{Pod, Restart};
-use crate::plan::events::{Action, Event};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Reason, Step};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
 /// is `None`.
@@ -17,27 +13,45 @@ pub(super) fn action(
     pod: &Pod,
     restart: Option<&Restart>,
 ) -> FailureAction {
-    let rules = group.policy().into_iter().flat_map(|policy| &policy.rules);
-    rules
-        .filter(|rule| matches(rule, pod, restart))
-        .map(|rule| rule.action.unwrap_or_default())
+    let Some(policy) = group.policy() else {
+        return FailureAction::default();
+    };
+    for rule in &policy.rules {
+        let action = rule.action.unwrap_or_default();
         // A replacement pod cannot rejoin a running group, so a deletion is never ignored.
-        .find(|action| restart.is_some() || *action != FailureAction::Ignore)
-        .unwrap_or_default()
+        if restart.is_none() && action == FailureAction::Ignore {
+            continue;
+        }
+        if matches(rule, pod, restart) {
+            return action;
+        }
+    }
+    FailureAction::default()
 }
 
+/// Returns whether every criterion that the rule sets is met. A deletion has neither a container
+/// nor an exit code, so only a rule without those criteria can match it.
 fn matches(rule: &FailureRule, pod: &Pod, restart: Option<&Restart>) -> bool {
-    let (names, patterns) = (&rule.container_names, &rule.on_pod_conditions);
-    let has_name = restart.is_some_and(|r| names.iter().any(|name| **name == *r.container));
+    let names = &rule.container_names;
+    if !names.is_empty()
+        && !restart.is_some_and(|restart| names.iter().any(|name| **name == *restart.container))
+    {
+        return false;
+    }
+    let patterns = &rule.on_pod_conditions;
     let has_condition = patterns.iter().any(|pattern| {
         pod.conditions
             .has(&pattern.type_, pattern.status.as_deref().unwrap_or("True"))
     });
-    let code = restart.and_then(|restart| restart.exit_code);
-    let has_code = |codes| code.is_some_and(|code| matches_code(codes, code));
-    (names.is_empty() || has_name)
-        && (patterns.is_empty() || has_condition)
-        && rule.on_exit_codes.as_ref().is_none_or(has_code)
+    if !patterns.is_empty() && !has_condition {
+        return false;
+    }
+    let Some(codes) = &rule.on_exit_codes else {
+        return true;
+    };
+    restart
+        .and_then(|restart| restart.exit_code)
+        .is_some_and(|code| matches_code(codes, code))
 }
 
 fn matches_code(codes: &ExitCodes, code: i32) -> bool {
@@ -62,27 +76,13 @@ pub(super) fn worst_restart<'a>(
         .max_by_key(|(action, restart)| (*action, restart.finished))
 }
 
-/// Returns the patches that record [`IgnoredRestarts`] on their pods. A restart count never resets,
-/// so without this record the removal of a rule would recreate every group that it ever applied to.
-pub(super) fn record_ignored(group: &GroupContext<'_>) -> Vec<Step> {
-    let record = |pod: &Pod| {
-        let restart = new_restarts(pod).next()?;
-        if worst_restart(group, pod).is_some() {
-            return None;
-        }
-        let body = MetadataPatch::annotations([IgnoredRestarts::encode(pod)]).body();
-        let note = format!(
-            "Ignored a restart of container {} in pod {}",
-            restart.container,
-            pod.key().name
-        );
-        let event = Event::normal(group.lws.as_ref(), "RestartIgnored", Action::Update, note);
-        Some(
-            steps::patch_pod(pod, body, Reason::RestartIgnored)
-                .event_on_success(event.related(pod)),
-        )
-    };
-    group.members().filter_map(record).collect()
+/// Returns a restart that is not yet in the pod's [`IgnoredRestarts`], if the rules ignore all such
+/// restarts.
+pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<&'a Restart> {
+    if worst_restart(group, pod).is_some() {
+        return None;
+    }
+    new_restarts(pod).next()
 }
 
 /// Returns the restarts that are not recorded as ignored.

@@ -18,9 +18,9 @@ use crate::resources::worker_sts::worker_sts_name;
 use crate::scheduling::GangSnapshot;
 
 /// The pods of one group and their related objects.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct GroupSnapshot {
-    /// The leader pod.
+    /// The leader pod, or `None` if it is gone or not cached yet.
     pub leader: Option<Arc<Pod>>,
     /// The other pods of the group, by ordinal.
     pub workers: Vec<Arc<Pod>>,
@@ -37,7 +37,7 @@ pub struct GroupSnapshot {
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
     /// All leaders of the LeaderWorkerSet. Empty unless this group has `groupIdentity: Hash` and
-    /// exceeded `maxGroupRestarts`.
+    /// is [exhausted](Pod::is_exhausted).
     pub leaders: Vec<Arc<Pod>>,
     /// The ControllerRevision in the leader's revision label.
     pub revision: Option<Arc<Revision>>,
@@ -72,55 +72,63 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
-    let resolved = group.tombstones().filter(|t| cache.can_classify(t));
-    let tombstones: Vec<_> = resolved.cloned().collect();
+    let tombstones: Vec<_> = group
+        .tombstones()
+        .filter(|tombstone| cache.can_classify(tombstone))
+        .cloned()
+        .collect();
     let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
     let pods = leader.into_iter().chain(&workers).chain(deleted);
     let lws_key = match leader {
         Some(leader) => leader.meta.lws_key(),
         None => pods.clone().find_map(|pod| pod.meta.lws_key()),
     };
-    let lws_key = lws_key.as_ref();
-    let lws = lws_key.and_then(|key| cache.lws(key));
-    let worker_sts = leader.and_then(|leader| worker_sts(leader, cache));
-    let pods_with_worker_names = leader
-        .filter(|_| worker_sts.is_none())
-        .map_or_else(Vec::new, |leader| pods_with_worker_names(leader, cache));
     let mut snapshot = GroupSnapshot {
-        revision: leader
-            .zip(lws)
-            .and_then(|(leader, lws)| revision(lws, leader, cache)),
-        lws: lws.cloned(),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
-        leader_sts: lws_key.and_then(|key| cache.stateful_set(key)).cloned(),
-        deployment: lws_key.and_then(|key| cache.deployment(key)).cloned(),
-        replica_set: leader
-            .and_then(|leader| replica_set(leader, cache))
-            .cloned(),
-        leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
-        pods_with_index: leader.map_or_else(Vec::new, |leader| pods_with_index(leader, cache)),
-        worker_sts: worker_sts.map(|sts| cache.with_ready_workers(sts)),
-        endangers_claims: worker_sts.is_some_and(|sts| cache.endangers_claims(sts)),
-        deleted_worker_sts: leader
-            .and_then(|leader| cache.worker_sts_deletions(&leader.meta.uid))
-            .copied(),
-        pods_with_worker_names,
-        controllers: Vec::new(),
-        service: leader
-            .and_then(|leader| cache.service(&key.sibling(&leader.subdomain)))
-            .cloned(),
-        node: leader.and_then(|leader| cache.node(&leader.node)).cloned(),
         lost_nodes: cache.lost_nodes(pods),
-        gangs: lws
-            .zip(leader)
-            .map(|(lws, leader)| GangSnapshot::observe_group(lws, leader, cache))
-            .unwrap_or_default(),
-        leader: leader.cloned(),
         workers,
         tombstones,
+        ..GroupSnapshot::default()
     };
+    if let Some(lws_key) = &lws_key {
+        snapshot.lws = cache.lws(lws_key).cloned();
+        snapshot.leader_sts = cache.stateful_set(lws_key).cloned();
+        snapshot.deployment = cache.deployment(lws_key).cloned();
+    }
+    if let Some(leader) = leader {
+        observe_leader(leader, cache, &mut snapshot);
+    }
     snapshot.controllers = controllers(&snapshot, cache);
     Some(snapshot)
+}
+
+/// Adds the leader and the objects that are found through it.
+fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot) {
+    snapshot.leader = Some(leader.clone());
+    snapshot.replica_set = replica_set(leader, cache).cloned();
+    snapshot.service = cache
+        .service(&leader.key().sibling(&leader.subdomain))
+        .cloned();
+    snapshot.node = cache.node(&leader.node).cloned();
+    snapshot.deleted_worker_sts = cache.worker_sts_deletions(&leader.meta.uid).copied();
+    if let Some(sts) = worker_sts(leader, cache) {
+        snapshot.worker_sts = Some(cache.with_ready_workers(sts));
+        snapshot.endangers_claims = cache.endangers_claims(sts);
+    } else {
+        snapshot.pods_with_worker_names = pods_with_worker_names(leader, cache);
+    }
+    if let Some(lws_key) = leader.meta.lws_key() {
+        let index = leader.meta.label(label::GROUP_INDEX);
+        snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
+        // Only the release of such a group depends on the other groups.
+        if leader.is_exhausted() && leader.is_hash() {
+            snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
+        }
+    }
+    if let Some(lws) = &snapshot.lws {
+        snapshot.revision = revision(lws, leader, cache);
+        snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
+    }
 }
 
 /// Finds the leader's worker StatefulSet, or else the one that has the name it needs.
@@ -135,14 +143,6 @@ fn replica_set<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<ReplicaSet>
     cache
         .replica_set(&leader.key().sibling(&owner.name))
         .filter(|rs| rs.meta.uid == owner.uid)
-}
-
-fn leaders(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
-    let lws_key = leader.meta.lws_key();
-    let needed = lws_key.filter(|_| leader.is_exhausted() && leader.is_hash());
-    needed.map_or_else(Vec::new, |lws_key| {
-        cache.leaders_of(&lws_key).cloned().collect()
-    })
 }
 
 fn worker_index(pod: &Pod) -> u32 {
@@ -160,16 +160,6 @@ fn revision(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Arc<Revision>> {
         leader.meta.label(label::REVISION),
     )
     .cloned()
-}
-
-fn pods_with_index(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
-    let Some(lws_key) = leader.meta.lws_key() else {
-        return Vec::new();
-    };
-    cache
-        .pods_with_index(&lws_key, leader.meta.label(label::GROUP_INDEX))
-        .cloned()
-        .collect()
 }
 
 fn pods_with_worker_names(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {
@@ -197,8 +187,8 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 }
 
 impl GroupSnapshot {
-    /// Returns the view of the group, or `None` if it has no leader.
-    pub(super) fn view(&self) -> Option<GroupView<'_>> {
+    /// Returns the view that defines the group's states, or `None` if it has no leader.
+    pub fn view(&self) -> Option<GroupView<'_>> {
         let leader = self.leader.as_deref()?;
         Some(GroupView::new(leader, self.worker_sts.as_deref()))
     }
@@ -215,8 +205,9 @@ impl GroupSnapshot {
 
     /// Returns the StatefulSet that `owner` refers to, if it exists.
     pub(super) fn controller_sts(&self, owner: &ControllerRef) -> Option<&Arc<StatefulSet>> {
-        let mut controllers = self.controllers.iter();
-        controllers.find(|sts| sts.meta.uid == owner.uid)
+        self.controllers
+            .iter()
+            .find(|sts| sts.meta.uid == owner.uid)
     }
 
     /// Returns the worker StatefulSet if the leader controls it.
@@ -255,12 +246,16 @@ impl GroupSnapshot {
     pub(super) fn owning_lws(&self) -> Option<&Arc<Lws>> {
         let lws = self.lws.as_ref()?;
         let pod = self.leader.as_ref().or_else(|| self.workers.first())?;
-        let is_older = pod
-            .meta
-            .creation_timestamp
-            .zip(lws.meta.creation_timestamp)
-            .is_some_and(|(pod, lws)| pod < lws);
-        (!is_older || self.is_leader_owned(lws)).then_some(lws)
+        // A pod that predates the LeaderWorkerSet belonged to an earlier one, unless it was
+        // adopted.
+        if let Some(pod_created) = pod.meta.creation_timestamp
+            && let Some(lws_created) = lws.meta.creation_timestamp
+            && pod_created < lws_created
+            && !self.is_leader_owned(lws)
+        {
+            return None;
+        }
+        Some(lws)
     }
 
     /// Returns whether the leader is controlled by the leader StatefulSet or by a ReplicaSet of the
@@ -283,27 +278,35 @@ impl GroupSnapshot {
     /// Returns whether the LeaderWorkerSet controller has yet to stop the worker StatefulSet from
     /// deleting PersistentVolumeClaims, or to adopt or delete the group's ownerless objects.
     pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
-        let workers = self.worker_sts.as_ref().is_some_and(|sts| {
-            let is_unsafe = self.endangers_claims
-                && sts.meta.is_controlled_by(&leader.meta.uid)
-                && !sts.meta.is_terminating();
-            (is_unsafe || sts.meta.is_adoptable()) && is_worker_sts(sts, lws.key())
-        });
-        let service = self.service.as_ref();
-        workers
-            || service.is_some_and(|service| orphaned_service_group(service, lws.key()).is_some())
+        if let Some(sts) = &self.worker_sts
+            && is_worker_sts(sts, lws.key())
+        {
+            let is_live = sts.meta.is_controlled_by(&leader.meta.uid) && !sts.meta.is_terminating();
+            // Recreating the group now would delete its claims with the StatefulSet.
+            if is_live && self.endangers_claims {
+                return true;
+            }
+            if sts.meta.is_adoptable() {
+                return true;
+            }
+        }
+        self.service
+            .as_ref()
+            .is_some_and(|service| orphaned_service_group(service, lws.key()).is_some())
     }
 
     /// Returns the leader StatefulSet if `lws` controls it or will adopt it.
     pub(super) fn owned_leader_sts(&self, lws: &Lws) -> Option<&Arc<StatefulSet>> {
-        let sts = self.leader_sts.as_ref();
-        sts.filter(|sts| is_owned(&sts.meta, sts.selector.as_ref(), lws))
+        self.leader_sts
+            .as_ref()
+            .filter(|sts| is_owned(&sts.meta, sts.selector.as_ref(), lws))
     }
 
     /// Returns the leader Deployment if `lws` controls it or will adopt it.
     pub(super) fn owned_deployment(&self, lws: &Lws) -> Option<&Arc<Deployment>> {
-        let deployment = self.deployment.as_ref();
-        deployment.filter(|found| is_owned(&found.meta, found.selector.as_ref(), lws))
+        self.deployment
+            .as_ref()
+            .filter(|found| is_owned(&found.meta, found.selector.as_ref(), lws))
     }
 
     /// Returns whether `pod` has the name of one of the leader's workers.

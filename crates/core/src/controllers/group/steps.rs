@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Precondition, Propagation, Reason, Requirement, Step};
+use crate::plan::{Intent, Precondition, Propagation, Reason, Requirement, Step, Subresource};
 
 /// Deletes a StatefulSet with foreground propagation, unless it has changed. It may have been
 /// orphaned, or be orphaning its pods, which a second deletion would override.
@@ -38,6 +38,12 @@ pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
     };
     let intent = Intent::verify(Target::of(Kind::LeaderWorkerSet, &lws.meta), requirement);
     Step::new(Reason::OwnerCheck, intent)
+}
+
+/// Checks that a pod that is cached as unready has not changed since.
+pub(super) fn verify_unready(pod: &Pod) -> Step {
+    let intent = Intent::assert_unchanged(Kind::Pod, &pod.meta, Subresource::None);
+    Step::new(Reason::WorkersUnready, intent)
 }
 
 /// Patches an object regardless of its resourceVersion.

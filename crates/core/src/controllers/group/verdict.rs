@@ -4,19 +4,18 @@ use std::time::Duration;
 
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 
-use super::children::{self, Children, Workers};
-use super::context::GroupContext;
-use super::detect::{self, FailureKind, PodFailure};
+use super::children::{self, Workers};
+use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
-use super::recorded_failure::RecordedFailure;
+use super::failure::{FailureKind, PodFailure, RecordedFailure};
 use super::recreate::Recreation;
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
-use super::timers::Timers;
-use super::{deadlines, node_loss};
+use super::upkeep::{self, Upkeep};
+use super::{detect, node_loss};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::{PlanError, PodFailureCause};
+use crate::plan::PlanError;
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,7 +23,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The action to take on a group in this reconcile.
-pub(super) enum Verdict<'a> {
+pub(super) enum GroupVerdict<'a> {
     /// Another controller or the user has to act first.
     Wait,
     /// Stored objects are malformed, and the group is left as it is.
@@ -45,22 +44,17 @@ pub(super) enum Verdict<'a> {
     /// The group is recreated regardless of the restart budget and the backoff.
     Recreate(GroupContext<'a>, Recreation<'a>),
     /// The group keeps its pods, and gets the objects that it lacks.
-    Keep {
-        group: GroupContext<'a>,
-        children: Children,
-        /// A pod has failed, but the group has not started, so the failure does not count yet.
-        has_postponed_failure: bool,
-    },
+    Keep(GroupContext<'a>, Box<Upkeep<'a>>),
 }
 
 /// A verdict, and the tombstones that need no further attention once it is carried out.
 pub(super) struct Assessment<'a> {
-    pub verdict: Verdict<'a>,
-    /// Pod UIDs.
+    pub verdict: GroupVerdict<'a>,
+    /// The UIDs of the deleted pods.
     pub handled_tombstones: Vec<Uid>,
 }
 
-impl<'a> Verdict<'a> {
+impl<'a> GroupVerdict<'a> {
     fn handling(self, handled_tombstones: Vec<Uid>) -> Assessment<'a> {
         Assessment {
             verdict: self,
@@ -72,6 +66,7 @@ impl<'a> Verdict<'a> {
         self.handling(Vec::new())
     }
 
+    /// Returns `Wait` if nothing is left for this controller to remove.
     fn tear_down(workers: Option<&'a StatefulSet>, retained: Vec<&'a Pod>) -> Self {
         if workers.is_none() && retained.is_empty() {
             return Self::Wait;
@@ -91,45 +86,45 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     };
     let abandoned = exhausted::abandoned_pods(snapshot);
     if !abandoned.is_empty() {
-        return Verdict::tear_down(None, abandoned).keeping_tombstones();
+        return GroupVerdict::tear_down(None, abandoned).keeping_tombstones();
     }
     // Workers without a leader are about to be garbage collected, or the leader is not cached yet.
     let Some(leader) = &snapshot.leader else {
         let errors = detect::missing_leader_errors(snapshot, lws);
         if errors.is_empty() {
-            return Verdict::Wait.handling(all_tombstones());
+            return GroupVerdict::Wait.handling(all_tombstones());
         }
-        return Verdict::Invalid(errors).handling(all_tombstones());
+        return GroupVerdict::Invalid(errors).handling(all_tombstones());
     };
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
-        return Verdict::Wait.keeping_tombstones();
+        return GroupVerdict::Wait.keeping_tombstones();
     }
     let group = GroupContext::new(snapshot, lws, leader);
     if leader.is_exhausted() {
         let verdict = match exhausted::assess(&group) {
-            Ok(Some(next)) => Verdict::Exhausted(group, next),
-            Ok(None) => Verdict::Wait,
-            Err(error) => Verdict::Invalid(vec![error]),
+            Ok(Some(next)) => GroupVerdict::Exhausted(group, next),
+            Ok(None) => GroupVerdict::Wait,
+            Err(error) => GroupVerdict::Invalid(vec![error]),
         };
         return verdict.handling(all_tombstones());
     }
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         if !is_parallel(lws) {
-            return Verdict::Wait.handling(all_tombstones());
+            return GroupVerdict::Wait.handling(all_tombstones());
         }
         let workers = snapshot.worker_sts_awaiting_collection();
-        return Verdict::tear_down(workers, Vec::new()).handling(all_tombstones());
+        return GroupVerdict::tear_down(workers, Vec::new()).handling(all_tombstones());
     }
     if !snapshot.is_leader_owned(lws) {
-        return Verdict::Wait.keeping_tombstones();
+        return GroupVerdict::Wait.keeping_tombstones();
     }
     // Wait for the LeaderWorkerSet controller to fix the ownership of the group's objects. Also
     // wait if the leader's ordinal is beyond the replicas: either the StatefulSet controller is
     // about to delete it, or the cached StatefulSet is stale.
     if snapshot.awaits_ownership(lws, leader) || snapshot.is_out_of_range(lws, leader) {
         timers.requeue(OWNERSHIP_INTERVAL);
-        return Verdict::Wait.keeping_tombstones();
+        return GroupVerdict::Wait.keeping_tombstones();
     }
     assess_live(group, timers)
 }
@@ -137,16 +132,32 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// Decides about a group whose leader belongs to its LeaderWorkerSet and is not terminating.
 ///
 /// The numbered cases are all the reasons for which this controller recreates a group, in order of
-/// precedence. Rollouts and evictions replace groups too, but they are not failures.
+/// precedence. Cases 2, 4 and 5 go through [`respond::choose`], which may delay the recreation or
+/// stop the group instead. The others are a [`Recreation`], which neither waits nor counts as a
+/// restart. Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, the
+/// garbage collector deletes the workers, and the leader's StatefulSet or ReplicaSet replaces it.
+///
+/// A group is also replaced if someone else deletes its leader, which is not counted as a failure:
+///
+/// - In a rollout, the StatefulSet or ReplicaSet controller of Kubernetes does. With
+///   `groupIdentity: Ordinal`, `leaderworkerset::ordinal` deletes the outdated leaders that the
+///   StatefulSet controller would not.
+/// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
+/// - A user or another controller can delete or evict it, as any pod.
+///
+/// An [`Exhausted`] group has its leader deleted too, but is replaced only once it is released. The
+/// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
+/// lost node, and the LeaderWorkerSet controller deletes ownerless workers that no leader can
+/// adopt.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
         let tombstones = group.snapshot.tombstone_uids().collect();
-        return Verdict::Recreate(group, Recreation::LeaderTerminated).handling(tombstones);
+        return GroupVerdict::Recreate(group, Recreation::LeaderTerminated).handling(tombstones);
     }
     let group = match group.at_revision() {
         Ok(group) => group,
-        Err(error) => return Verdict::Invalid(vec![error]).keeping_tombstones(),
+        Err(error) => return GroupVerdict::Invalid(vec![error]).keeping_tombstones(),
     };
 
     // 2. An earlier reconcile recorded a failure, whose evidence may be gone by now.
@@ -154,7 +165,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         && let Some(recorded) = RecordedFailure::read(group.leader)
     {
         let response = respond::choose(&group, recorded.cause, recorded.action, timers);
-        return Verdict::Respond(group, response).keeping_tombstones();
+        return GroupVerdict::Respond(group, response).keeping_tombstones();
     }
 
     // 3. A pod is on a lost node. This precedes 4, because the crashes that a lost node causes in
@@ -162,7 +173,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     let detection = detect::detect(&group);
     let handled = detection.handled_tombstones;
     if let Some(lost) = node_loss::lost_member(&group, detection.failed.is_some(), timers) {
-        return Verdict::Recreate(group, Recreation::NodeLost(lost)).handling(handled);
+        return GroupVerdict::Recreate(group, Recreation::NodeLost(lost)).handling(handled);
     }
 
     // 4. A container restarted or a pod was deleted, now or before a backoff.
@@ -171,25 +182,21 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 5. A pod has not become ready, or has stayed unready, within a deadline of `failurePolicy`.
-    if let Some(failure) = deadlines::exceeded(&group, timers) {
+    if let Some(failure) = detect::exceeded_deadline(&group, timers) {
         return assess_failure(group, failure, handled, timers);
     }
 
     // 6. The workers wait in another gang than their leader, so neither can become complete.
     let children = children::assess(&group, timers);
     if matches!(children.workers, Workers::InAnotherGang) {
-        return Verdict::Recreate(group, Recreation::SplitGang).handling(handled);
+        return GroupVerdict::Recreate(group, Recreation::SplitGang).handling(handled);
     }
 
     if detection.needs_recheck {
         timers.requeue(RECHECK_INTERVAL);
     }
-    let verdict = Verdict::Keep {
-        group,
-        children,
-        has_postponed_failure: detection.postponed,
-    };
-    verdict.handling(handled)
+    let upkeep = upkeep::assess(&group, children, detection.postponed);
+    GroupVerdict::Keep(group, Box::new(upkeep)).handling(handled)
 }
 
 /// Decides about a failure that no earlier reconcile has recorded.
@@ -199,32 +206,33 @@ fn assess_failure<'a>(
     mut handled_tombstones: Vec<Uid>,
     timers: &mut Timers,
 ) -> Assessment<'a> {
+    // Under a failure policy, the response can take many writes that destroy the evidence, so the
+    // failure is stored first. A pending recreation is already stored.
     if group.policy().is_some() && failure.kind != FailureKind::RecreatePending {
-        return Verdict::Record(group, failure).handling(handled_tombstones);
+        return GroupVerdict::Record(group, failure).handling(handled_tombstones);
     }
-    let cause = PodFailureCause::from_failure(&failure);
-    let response = respond::choose(&group, cause, failure.action, timers);
+    let response = respond::choose(&group, failure.cause(), failure.action, timers);
     // After an error, the tombstone is the only evidence that the next attempt has.
     if !matches!(response, Response::InvalidCounts(_)) {
         let tombstones = group.snapshot.tombstone_uids();
         handled_tombstones.extend(tombstones.filter(|uid| *uid == failure.pod.meta.uid));
     }
-    Verdict::Respond(group, response).handling(handled_tombstones)
+    GroupVerdict::Respond(group, response).handling(handled_tombstones)
 }
 
 /// Decides about a group whose LeaderWorkerSet or namespace is being deleted or is gone.
-fn assess_deleted(snapshot: &GroupSnapshot) -> Verdict<'_> {
+fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
     let retained = exhausted::retained_pods(snapshot);
     let Some(leader) = &snapshot.leader else {
-        return Verdict::tear_down(None, retained);
+        return GroupVerdict::tear_down(None, retained);
     };
     let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
     let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
     if (by_spec || by_annotation) && !leader.is_exhausted() {
-        return Verdict::tear_down(snapshot.worker_sts_awaiting_collection(), retained);
+        return GroupVerdict::tear_down(snapshot.worker_sts_awaiting_collection(), retained);
     }
-    Verdict::tear_down(None, retained)
+    GroupVerdict::tear_down(None, retained)
 }
 
 fn is_parallel(lws: &Lws) -> bool {

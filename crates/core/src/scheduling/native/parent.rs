@@ -1,4 +1,5 @@
-//! Resolves the Workload that PodGroups are created from: the LeaderWorkerSet's own, or a [`Parent`].
+//! Resolves the Workload that PodGroups are created from: the LeaderWorkerSet's own, or a
+//! [`Parent`].
 //!
 //! Only cached objects are read, so the owner chain is followed only through LeaderWorkerSets and
 //! DisaggregatedSets.

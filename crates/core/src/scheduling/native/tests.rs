@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::desired::group_pod_groups;
 use super::drift::{Difference, compare};
+use super::names::worker_annotation;
 use super::parent::TemplateSource;
 use super::templates::{Sizes, lws_min_count, templates};
 use super::{pod_groups, workload};

@@ -3,22 +3,29 @@
 use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
+use serde_json::Value;
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::GroupContext;
-use crate::controllers::group::timers::Timers;
+use crate::controllers::group::context::{GroupContext, Timers};
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::service::{repair, replica_selector, replica_service};
 
-/// Creates or repairs the Service. Fails if it is unusable, because the workers could not resolve
+/// A write that the group's Service needs.
+pub(super) enum ServiceWrite<'a> {
+    Create,
+    /// A merge patch that restores only the fields that DNS resolution between the pods depends on.
+    Repair(&'a Service, Value),
+}
+
+/// Decides what the Service needs. Fails if it is unusable, because the workers could not resolve
 /// their leader.
-pub(super) fn ensure(
-    group: &GroupContext<'_>,
+pub(super) fn assess<'a>(
+    group: &GroupContext<'a>,
     timers: &mut Timers,
-) -> Result<Option<Step>, Obstacle> {
+) -> Result<Option<ServiceWrite<'a>>, Obstacle> {
     match group.spec.subdomain_policy() {
         SubdomainPolicy::Shared => return Ok(None),
         SubdomainPolicy::UniquePerReplica => {}
@@ -28,10 +35,13 @@ pub(super) fn ensure(
     }
     let Some(service) = &group.snapshot.service else {
         check_child_name(group, "subdomain", &group.leader.subdomain)?;
-        return Ok(Some(create(group)));
+        return Ok(Some(ServiceWrite::Create));
     };
     match classify(&service.meta, &group.controller()) {
-        Ownership::Owned if !service.meta.is_terminating() => Ok(repair_step(group, service)),
+        Ownership::Owned if !service.meta.is_terminating() => {
+            let patch = repair(service, &replica_selector(group.lws, group.leader));
+            Ok(patch.map(|patch| ServiceWrite::Repair(service, patch)))
+        }
         Ownership::Owned | Ownership::Leftover => {
             timers.requeue(Duration::from_secs(1));
             Err(Obstacle::Pending)
@@ -40,6 +50,18 @@ pub(super) fn ensure(
             failure: Box::new(failure(group)),
             message: conflict_message(group),
         }),
+    }
+}
+
+impl ServiceWrite<'_> {
+    pub(super) fn step(self, group: &GroupContext<'_>) -> Step {
+        match self {
+            Self::Create => create(group),
+            Self::Repair(service, patch) => {
+                let intent = Intent::patch_unchanged(Kind::Service, &service.meta, patch);
+                Step::new(Reason::ServiceDiffers, intent)
+            }
+        }
     }
 }
 
@@ -52,13 +74,6 @@ fn create(group: &GroupContext<'_>) -> Step {
     };
     let intent = Intent::create(Target::new(Kind::Service, key), body, on_already_exists);
     Step::new(Reason::ServiceMissing, intent).event_on_failure(failure(group))
-}
-
-/// Restores only the fields that DNS resolution between the pods depends on.
-fn repair_step(group: &GroupContext<'_>, service: &Service) -> Option<Step> {
-    let body = repair(service, &replica_selector(group.lws, group.leader))?;
-    let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
-    Some(Step::new(Reason::ServiceDiffers, intent))
 }
 
 fn failure(group: &GroupContext<'_>) -> Event {

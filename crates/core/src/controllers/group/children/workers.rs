@@ -6,28 +6,26 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
-use super::name_conflicts::{NameAvailability, check_worker_names};
 use super::obstacle::{Obstacle, check_child_name};
-use super::{placement, pod_groups};
-use crate::controllers::group::context::GroupContext;
-use crate::controllers::group::timers::Timers;
-use crate::model::{Kind, ObjectKey, StatefulSet, Target, state};
+use crate::controllers::group::context::{GroupContext, Timers};
+use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Target, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
+use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
 use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
-/// The state of a group's worker StatefulSet, or the write that creates it.
+/// The state of a group's worker StatefulSet.
 pub(in crate::controllers::group) enum Workers {
     /// The Service, a PodGroup or the leader's scheduling gate is in the way.
     Unprepared(Obstacle),
     /// The prerequisites are met, but the StatefulSet cannot be created yet.
     Blocked(Obstacle),
-    Create(Box<Step>),
+    /// The StatefulSet is created now, with its pods restricted to this domain, if any.
+    Create(Option<TopologyDomain>),
     /// The StatefulSet exists, or the group needs none. An existing one is never updated, because a
     /// rollout replaces the whole group.
     Unchanged,
@@ -35,10 +33,10 @@ pub(in crate::controllers::group) enum Workers {
     InAnotherGang,
 }
 
-impl Workers {
-    pub(in crate::controllers::group) fn is_created_now(&self) -> bool {
-        matches!(self, Self::Create(_))
-    }
+/// The nodes that have the same value of a topology label as the leader's node, such as its rack.
+pub(in crate::controllers::group) struct TopologyDomain {
+    key: String,
+    value: String,
 }
 
 /// Fails if the leader is really a worker. If the cluster ignores `spec.ordinals.start` of
@@ -76,21 +74,73 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
         return Err(Obstacle::missing_address(group.leader));
     }
     check_child_name(group, "hostname", &group.leader.hostname)?;
-    let topology = placement::topology(group)?;
-    match check_worker_names(group) {
-        NameAvailability::Free => {}
-        NameAvailability::AwaitingDeletion => return Err(Obstacle::Pending),
-        NameAvailability::Foreign(pod) => {
-            let sts = worker_sts_name(group.leader);
-            let message = format!("pod {} is not controlled by statefulset {sts}", pod.key());
-            return Err(name_conflict(group, message));
-        }
-    }
+    let domain = topology_domain(group)?;
+    check_pod_names(group)?;
     if let Some(remaining) = recreate_delay(group, timers.now) {
         timers.requeue(remaining);
         return Err(Obstacle::Pending);
     }
-    Ok(Workers::Create(Box::new(create(group, topology))))
+    Ok(Workers::Create(domain))
+}
+
+/// Returns the domain of the leader's node, or `None` without a placement policy.
+///
+/// Fails until the leader is bound to a node with that label. An empty value counts as missing,
+/// because it identifies no domain.
+fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, Obstacle> {
+    let Some(key) = group.spec.group_topology() else {
+        return Ok(None);
+    };
+    if group.leader.node.is_empty() {
+        return Err(Obstacle::Pending);
+    }
+    let Some(node) = &group.snapshot.node else {
+        let message = format!("getting node {:?}: not found", group.leader.node);
+        return Err(Obstacle::Error(PlanError::new(message)));
+    };
+    let value = node.meta.label(key);
+    if value.is_empty() {
+        let message = format!("node does not have topology label: {key}");
+        return Err(Obstacle::Error(PlanError::new(message)));
+    }
+    Ok(Some(TopologyDomain {
+        key: key.to_owned(),
+        value: value.to_owned(),
+    }))
+}
+
+/// Fails unless the names `<StatefulSet>-1` to `<StatefulSet>-<size - 1>` are free.
+///
+/// A new leader usually exists long before the old workers have terminated. If its StatefulSet were
+/// created immediately, the StatefulSet controller would hit name conflicts and back off, which
+/// stalls large rollouts.
+fn check_pod_names(group: &GroupContext<'_>) -> Result<(), Obstacle> {
+    let mut awaits_deletion = false;
+    for (ordinal, pod) in &group.snapshot.pods_with_worker_names {
+        // The StatefulSet controller adopts or reports an ownerless pod.
+        if !(1..group.size()).contains(ordinal) || pod.meta.controller_ref.is_none() {
+            continue;
+        }
+        if !will_be_removed(group, pod) {
+            let sts = worker_sts_name(group.leader);
+            let message = format!("pod {} is not controlled by statefulset {sts}", pod.key());
+            return Err(name_conflict(group, message));
+        }
+        awaits_deletion = true;
+    }
+    if awaits_deletion {
+        // The deletion triggers a reconcile.
+        return Err(Obstacle::Pending);
+    }
+    Ok(())
+}
+
+/// Returns whether the pod is terminating or its StatefulSet no longer exists.
+fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
+    let is_sts_deleted = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
+        owner.kind == "StatefulSet" && group.snapshot.controller_sts(owner).is_none()
+    });
+    pod.meta.is_terminating() || is_sts_deleted
 }
 
 /// Returns the remaining delay before a deleted worker StatefulSet is recreated.
@@ -123,9 +173,7 @@ fn assess_existing(
     timers: &mut Timers,
 ) -> Result<Workers, Obstacle> {
     match classify(&sts.meta, &group.controller()) {
-        Ownership::Owned if pod_groups::waits_in_another_gang(group, sts) => {
-            Ok(Workers::InAnotherGang)
-        }
+        Ownership::Owned if waits_in_another_gang(group, sts) => Ok(Workers::InAnotherGang),
         Ownership::Owned => Ok(Workers::Unchanged),
         Ownership::Leftover => {
             timers.requeue(RETRY_DELAY);
@@ -135,6 +183,19 @@ fn assess_existing(
     }
 }
 
+/// Returns whether the workers of `sts` wait in another gang than their leader. Workers that were
+/// scheduled all the same do not wait.
+fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
+    let snapshot = group.snapshot;
+    let has_scheduled_worker = snapshot
+        .workers
+        .iter()
+        .any(|pod| snapshot.has_worker_name(pod) && !pod.node.is_empty());
+    snapshot.gangs.provider().is_split(&group.gang_input(), sts)
+        && !sts.meta.is_terminating()
+        && !has_scheduled_worker
+}
+
 fn name_conflict(group: &GroupContext<'_>, message: String) -> Obstacle {
     Obstacle::NameConflict {
         failure: Box::new(failure(group)),
@@ -142,13 +203,18 @@ fn name_conflict(group: &GroupContext<'_>, message: String) -> Obstacle {
     }
 }
 
-fn create(group: &GroupContext<'_>, topology: Option<(&str, &str)>) -> Step {
-    let pod_group = pod_groups::worker_pod_group(group);
+/// Builds the creation of the worker StatefulSet, from the spec at the leader's revision.
+pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) -> Step {
+    let pod_group = group
+        .snapshot
+        .gangs
+        .provider()
+        .worker_pod_group(&group.gang_input());
     let template = WorkerSts {
         lws: group.lws,
         spec: &group.spec,
         leader: group.leader,
-        topology,
+        topology: domain.map(|domain| (domain.key.as_str(), domain.value.as_str())),
         pod_group: pod_group.as_ref(),
     };
     let target = Target::new(Kind::StatefulSet, key(group));

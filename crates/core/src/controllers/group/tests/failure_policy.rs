@@ -13,7 +13,7 @@ use super::fixture::{
     unknown_restart_policy,
 };
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::controllers::group::recorded_failure::RecordedFailure;
+use crate::controllers::group::failure::RecordedFailure;
 use crate::model::Kind;
 use crate::plan::Intent;
 use crate::testing::owner;

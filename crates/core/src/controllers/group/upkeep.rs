@@ -1,0 +1,169 @@
+//! Maintains a group that keeps its pods: its children, its readiness gates, and the annotations
+//! that later failure detection relies on.
+
+use jiff::Timestamp;
+
+use super::children::{GroupChildren, Workers};
+use super::context::GroupContext;
+use super::readiness_gate::{self, GateUpdate};
+use super::{rules, steps};
+use crate::model::state::{self, IgnoredRestarts, WorkerRecord};
+use crate::model::{Kind, Phase, Pod, Restart};
+use crate::plan::events::{Action, Event};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::{Plan, Reason, Step};
+
+/// The changes to a group that keeps its pods, in the order of the writes.
+pub(super) struct Upkeep<'a> {
+    pub children: GroupChildren<'a>,
+    gates: Option<GateUpdate<'a>>,
+    record: Option<DueRecord<'a>>,
+    /// Whether all pods are ready for the first time, which ends the startup deadline.
+    completes_startup: bool,
+    /// Whether a pod has failed that does not count yet, because the group has not started.
+    has_postponed_failure: bool,
+}
+
+/// An annotation that later failure detection relies on, and that is not stored yet.
+enum DueRecord<'a> {
+    /// The leader's [`WorkerRecord`], which reveals a worker that is replaced while no manager is
+    /// watching.
+    Workers { pods: Vec<&'a Pod>, started: bool },
+    /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
+    /// removal of a rule would recreate every group that it ever applied to.
+    IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
+}
+
+/// Decides which changes are made in this reconcile. Every write triggers another reconcile, so
+/// whatever is left out follows there.
+pub(super) fn assess<'a>(
+    group: &GroupContext<'a>,
+    children: GroupChildren<'a>,
+    has_postponed_failure: bool,
+) -> Upkeep<'a> {
+    let gates = match children.workers {
+        // The gates may wait for the next reconcile, but not for the end of an obstacle.
+        Workers::Unprepared(_) if children.has_changes() => None,
+        _ => readiness_gate::assess(group, children.creates_workers()),
+    };
+    // A record has a resourceVersion precondition, which an earlier write could invalidate. For
+    // the same reason, only one kind of record is written at a time.
+    let record = if children.has_changes() || gates.is_some() {
+        None
+    } else {
+        unrecorded_workers(group).or_else(|| unrecorded_restarts(group))
+    };
+    Upkeep {
+        children,
+        gates,
+        record,
+        completes_startup: completes_startup(group),
+        has_postponed_failure,
+    }
+}
+
+/// Returns the workers of a complete group that has no [`WorkerRecord`] yet.
+fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
+    if !group.recreates_on_failure() || WorkerRecord::read(&group.leader.meta).is_some() {
+        return None;
+    }
+    let size = group.annotated_size(group.leader);
+    let count = usize::try_from(size).ok()?.saturating_sub(1);
+    let pods = group.first_workers(count);
+    let is_live = |pod: &&Pod| group.has_worker(pod) && !pod.meta.is_terminating();
+    if count == 0 || pods.len() != count || !pods.iter().all(is_live) {
+        return None;
+    }
+    // If failures count only after the start, a worker may still be replaced until then.
+    let started = group.members().all(|pod| pod.phase != Phase::Pending);
+    if !started && group.waits_for_start() {
+        return None;
+    }
+    Some(DueRecord::Workers { pods, started })
+}
+
+/// Returns the restarts that the rules ignore and that their pods do not list yet.
+fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
+    let restarts: Vec<_> = group
+        .members()
+        .filter_map(|pod| Some((pod, rules::newly_ignored(group, pod)?)))
+        .collect();
+    if restarts.is_empty() {
+        return None;
+    }
+    Some(DueRecord::IgnoredRestarts(restarts))
+}
+
+/// Returns whether a group with a deadline is ready and not yet marked as having been ready.
+fn completes_startup(group: &GroupContext<'_>) -> bool {
+    group.policy().is_some_and(|policy| policy.has_deadline())
+        && !state::was_ready(&group.leader.meta)
+        && group.is_complete()
+        && group.members().all(|pod| pod.containers_ready)
+}
+
+impl Upkeep<'_> {
+    /// Adds the writes, events and errors.
+    pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
+        let leader = group.leader;
+        if self.has_postponed_failure {
+            plan.events.extend(unschedulable_member(group));
+        }
+        self.children.emit(group, plan);
+        if let Some(gates) = self.gates {
+            plan.steps.extend(gates.steps(now));
+        }
+        match self.record {
+            Some(DueRecord::Workers { pods, started }) => {
+                let record = WorkerRecord::encode(&leader.meta, &pods, started);
+                let body = MetadataPatch::annotations(record).body();
+                plan.steps
+                    .push(steps::patch_pod(leader, body, Reason::WorkersRecorded));
+            }
+            Some(DueRecord::IgnoredRestarts(restarts)) => {
+                for (pod, restart) in restarts {
+                    plan.steps.push(record_ignored(group, pod, restart));
+                }
+            }
+            None => {}
+        }
+        if self.completes_startup {
+            let body = MetadataPatch::annotations([state::encode_was_ready(&leader.meta)]).body();
+            plan.steps.push(steps::patch(
+                Kind::Pod,
+                &leader.meta,
+                body,
+                Reason::StartupCompleted,
+            ));
+        }
+    }
+}
+
+/// Records all restarts of `pod` as ignored. The event names `restart`.
+fn record_ignored(group: &GroupContext<'_>, pod: &Pod, restart: &Restart) -> Step {
+    let body = MetadataPatch::annotations([IgnoredRestarts::encode(pod)]).body();
+    let note = format!(
+        "Ignored a restart of container {} in pod {}",
+        restart.container,
+        pod.key().name
+    );
+    let event = Event::normal(group.lws.as_ref(), "RestartIgnored", Action::Update, note);
+    steps::patch_pod(pod, body, Reason::RestartIgnored).event_on_success(event.related(pod))
+}
+
+/// Returns a warning if an unschedulable member keeps a failed group from being recreated.
+fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
+    let pod = group.members().find(|pod| pod.is_unschedulable())?;
+    let note = format!(
+        "Group {} is not recreated until all its pods have started, and pod {} is unschedulable",
+        group.index(),
+        pod.key().name
+    );
+    let event = Event::warning(
+        group.lws.as_ref(),
+        "GroupUnschedulable",
+        Action::Update,
+        note,
+    );
+    Some(event.related(pod))
+}
