@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{ObjectKey, Uid};
+use lws_core::model::{GroupView, ObjectKey, Uid};
 use lws_core::plan::outcome::Outcome;
 use lws_core::plan::{CauseEvent, Intent, Intervention, Plan, PodFailureCause};
 use lws_core::runtime::{Controller, Planned, Reconcile};
@@ -198,7 +198,7 @@ impl Progress {
         let Some(leader) = &group.leader else {
             return;
         };
-        let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|sts| sts.is_ready());
+        let is_ready = group.view().is_some_and(GroupView::is_ready);
         let mut state = self.state.lock();
         // `None` if this leader is observed for the first time.
         let was_ready = match state.groups.get(key) {

@@ -138,18 +138,32 @@ fn rollouts_are_timed_from_their_condition() {
     assert_exports(&metrics, sum);
 }
 
-/// Returns a leader-only group that was created at second 100.
-fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
+/// Returns a group of `size` pods of which only the leader exists. It was created at second 100.
+fn group(uid: &str, size: &str, is_ready: bool) -> GroupSnapshot {
     let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
+    let annotations = json!({"leaderworkerset.sigs.k8s.io/size": size});
     let ready = if is_ready { "True" } else { "False" };
     let pod = json!({
-        "metadata": {"namespace": "ns", "name": "demo-0", "uid": uid, "labels": labels, "creationTimestamp": "1970-01-01T00:01:40Z"},
+        "metadata": {"namespace": "ns", "name": "demo-0", "uid": uid, "labels": labels, "annotations": annotations, "creationTimestamp": "1970-01-01T00:01:40Z"},
         "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
     });
     let pod: wire::WirePod = serde_json::from_value(pod).unwrap();
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(pod.into()));
     lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).unwrap()
+}
+
+#[test]
+fn ready_leader_without_its_workers_does_not_end_the_startup() {
+    let metrics = metrics();
+    let key = ObjectKey::new("ns", "demo-0");
+    let now = jiff::Timestamp::from_second(130).unwrap();
+    for is_leader_ready in [false, true] {
+        metrics
+            .progress
+            .observe_group(&key, &group("a", "2", is_leader_ready), now);
+    }
+    assert_exports(&metrics, "lws_group_ready_duration_seconds_count 0");
 }
 
 #[test]
@@ -160,7 +174,7 @@ fn group_startup_is_timed_once() {
         let now = jiff::Timestamp::from_second(seconds).unwrap();
         metrics
             .progress
-            .observe_group(&key, &group(uid, is_ready), now);
+            .observe_group(&key, &group(uid, "1", is_ready), now);
     };
     // A group that is already ready when it is first observed is not timed.
     observe("a", true, 130);
