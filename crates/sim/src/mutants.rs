@@ -135,7 +135,7 @@ impl Mutation {
         }
     }
 
-    pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::Snapshot) {
+    pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::LwsSnapshot) {
         self.mutate_spec(&mut snapshot.lws);
         match self.0 {
             Some(IgnoresTermination) => {

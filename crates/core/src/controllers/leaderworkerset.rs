@@ -1,41 +1,47 @@
 //! The LeaderWorkerSet (LWS) controller.
 //!
+//! It manages the ControllerRevisions, the shared Service and the StatefulSet or Deployment that
+//! runs the leader pods. The group controller creates the workers of each leader. See
+//! `docs/design/rollouts.md`.
+//!
 //! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
 //! returns the writes, and [`plan_status`] derives the status and cleanup from their outcome.
 //!
-//! The controller manages revisions, the shared Service and the *leader workload*, which runs the
-//! leader pods: a StatefulSet for `groupIdentity: Ordinal` (modules `ordinal` and `rollout`), or a
-//! Deployment for `groupIdentity: Hash` (module `hash`). The group controller creates the workers
-//! of each leader. See `docs/design/rollouts.md`.
+//! # Reading order
+//!
+//! 1. `reconcile` lists every step of a reconcile, in order.
+//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the current
+//!    revision, which [`revisions`] selects.
+//! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
+//! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
+//!    identities share. They append to the plan in `builder`.
+//! 5. `status` reports the result.
+//!
+//! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
-mod adoption;
-mod availability;
+mod builder;
+mod children;
 pub(crate) mod claims;
+pub(crate) mod context;
 mod events;
-pub(crate) mod groups;
 pub(crate) mod hash;
-mod health;
 pub mod history;
 pub(crate) mod leader_workload;
-mod node_loss;
-pub(crate) mod ordinal;
-mod plan;
-pub(crate) mod plan_builder;
-mod progress;
-mod results;
-pub mod revision;
-mod rollback;
-pub mod rollout;
+pub mod ordinal;
+mod ownership;
+mod reconcile;
+pub mod revisions;
 mod scheduling;
 mod snapshot;
 mod status;
-mod status_builder;
 mod template_check;
 
-pub use health::{CreateFailure, incomplete_owners};
 pub use leader_workload::Applied;
-pub use plan::{LwsPlan, plan};
-pub use snapshot::{Snapshot, observe};
+pub use reconcile::plan;
+pub(crate) use snapshot::retention::RetentionPolicy;
+pub use snapshot::{CreateFailure, LwsSnapshot, observe};
+pub use status::health::incomplete_owners;
+pub use status::input::LwsPlan;
 pub use status::{StatusPlan, plan_status};
 
 #[cfg(test)]

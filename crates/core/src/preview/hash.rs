@@ -6,22 +6,22 @@
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
-use super::ordinal::{PreviewError, is_new_template, limits_and_workload};
-use crate::controllers::leaderworkerset::Snapshot;
+use super::ordinal::{LwsPreviewError, is_new_template, limits_and_workload};
+use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::context::current_revision;
 use crate::controllers::leaderworkerset::hash::baseline::baseline;
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
-use crate::controllers::leaderworkerset::plan_builder::current_revision;
-use crate::controllers::leaderworkerset::rollout::RolloutLimits;
-use crate::model::{Kind, Pod};
+use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::model::{GroupView, Kind, Pod};
 
 /// The numbers of groups that a change affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashPreview {
     /// The template differs from the Deployment's.
     pub template_changed: bool,
-    /// Groups that are recreated.
+    /// Groups that are recreated from the new template.
     pub replaced: u32,
-    /// Groups that are added.
+    /// Groups that a higher `replicas` adds, or that are missing.
     pub created: u32,
     /// Groups that are removed, unready ones first.
     pub removed: u32,
@@ -60,7 +60,7 @@ impl HashPreview {
     /// # Errors
     /// Fails if the Deployment has another owner or is being deleted, or if the rollout limits are
     /// invalid.
-    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
+    pub fn from_snapshot(snapshot: &LwsSnapshot) -> Result<Self, LwsPreviewError> {
         let lws = &*snapshot.lws;
         let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
         let (limits, workload) = limits_and_workload(lws, deployment)?;
@@ -122,7 +122,7 @@ impl HashGroupCounts {
         let mut groups = Self::default();
         for leader in leaders.filter(|leader| !leader.meta.is_terminating()) {
             groups.all += 1;
-            groups.ready += u32::from(leader.is_running_and_ready());
+            groups.ready += u32::from(GroupView::of_leader(leader).is_ready_in_deployment());
             groups.updated += u32::from(leader.meta.label(label::REVISION) == revision);
         }
         groups
@@ -135,51 +135,136 @@ mod tests {
 
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::{key_of, without_children};
-    use crate::model::Lws;
+    use crate::model::{Lws, Phase};
     use crate::testing::{Builder, demo, pod};
 
     fn hash_lws() -> Builder<Lws> {
         demo().hash_identity().size(2)
     }
 
-    /// Returns `[replaced, created, removed, min_ready, max_groups]`.
-    fn counts(preview: HashPreview) -> [u32; 5] {
-        [
-            preview.replaced,
-            preview.created,
-            preview.removed,
-            preview.min_ready,
-            preview.max_groups,
-        ]
+    /// Previews a change of `replicas`, and optionally of the template, while all groups are ready.
+    fn preview(lws: Builder<Lws>, from: i32, to: i32, template: Template) -> HashPreview {
+        let size = match template {
+            Template::Same => 2,
+            Template::New => 3,
+        };
+        let old = lws.clone().replicas(from).build();
+        let new = lws.replicas(to).size(size).build();
+        let limits = RolloutLimits::from_spec(&new.spec).unwrap();
+        HashPreview::from_steady_state(limits, &old.spec, &new.spec)
+    }
+
+    enum Template {
+        Same,
+        New,
+    }
+
+    /// The rollout of 4 ready groups, one at a time and without surge.
+    const ROLLOUT_OF_FOUR: HashPreview = HashPreview {
+        template_changed: true,
+        replaced: 4,
+        created: 0,
+        removed: 0,
+        ready: 4,
+        min_ready: 3,
+        max_groups: 4,
+    };
+
+    /// The preview of 4 ready groups that nothing affects.
+    const FOUR_UNCHANGED: HashPreview = HashPreview {
+        template_changed: false,
+        replaced: 0,
+        min_ready: 4,
+        ..ROLLOUT_OF_FOUR
+    };
+
+    #[test]
+    fn rollout_stays_within_max_surge_and_max_unavailable() {
+        let rollout = |lws| preview(lws, 4, 4, Template::New);
+        assert_eq!(
+            rollout(hash_lws().max_surge(0).max_unavailable(1)),
+            ROLLOUT_OF_FOUR
+        );
+        assert_eq!(
+            rollout(hash_lws().max_surge(1).max_unavailable(0)),
+            HashPreview {
+                min_ready: 4,
+                max_groups: 5,
+                ..ROLLOUT_OF_FOUR
+            }
+        );
+        assert_eq!(
+            rollout(hash_lws().max_surge("50%").max_unavailable("50%")),
+            HashPreview {
+                min_ready: 2,
+                max_groups: 6,
+                ..ROLLOUT_OF_FOUR
+            }
+        );
+        assert_eq!(
+            rollout(hash_lws().max_surge(0).max_unavailable(0)),
+            ROLLOUT_OF_FOUR
+        );
     }
 
     #[test]
-    fn previews_changes_from_steady_state() {
-        // `expected` is the result of `counts`.
-        for (before, after, template_changed, surge, unavailable, expected) in [
-            (4, 4, true, json!(0), json!(1), [4, 0, 0, 3, 4]),
-            (4, 4, true, json!(1), json!(0), [4, 0, 0, 4, 5]),
-            (4, 4, true, json!("50%"), json!("50%"), [4, 0, 0, 2, 6]),
-            (4, 4, true, json!(0), json!(0), [4, 0, 0, 3, 4]),
-            (4, 6, true, json!(0), json!(3), [4, 2, 0, 1, 6]),
-            (4, 6, true, json!(0), json!(1), [4, 2, 0, 3, 6]),
-            (6, 4, true, json!(0), json!(1), [4, 0, 2, 3, 6]),
-            (4, 4, false, json!(0), json!(1), [0, 0, 0, 4, 4]),
-            (4, 6, false, json!(0), json!(1), [0, 2, 0, 4, 6]),
-            (6, 4, false, json!(0), json!(1), [0, 0, 2, 4, 6]),
-        ] {
-            let case = format!("{before} to {after}, surge {surge}, unavailable {unavailable}");
-            let lws = hash_lws().max_surge(surge).max_unavailable(unavailable);
-            let old = lws.clone().replicas(before).build();
-            let new = lws
-                .replicas(after)
-                .size(if template_changed { 3 } else { 2 })
-                .build();
-            let limits = RolloutLimits::from_spec(&new.spec).unwrap();
-            let preview = HashPreview::from_steady_state(limits, &old.spec, &new.spec);
-            assert_eq!(preview.template_changed, template_changed);
-            assert_eq!(counts(preview), expected, "{case}");
-        }
+    fn rollout_with_scaling_takes_its_floor_from_the_smaller_size() {
+        let lws = |unavailable: i32| hash_lws().max_surge(0).max_unavailable(unavailable);
+        let scaled_up = HashPreview {
+            created: 2,
+            max_groups: 6,
+            ..ROLLOUT_OF_FOUR
+        };
+        assert_eq!(preview(lws(1), 4, 6, Template::New), scaled_up);
+        assert_eq!(
+            preview(lws(3), 4, 6, Template::New),
+            HashPreview {
+                min_ready: 1,
+                ..scaled_up
+            }
+        );
+        assert_eq!(
+            preview(lws(1), 6, 4, Template::New),
+            HashPreview {
+                removed: 2,
+                ready: 6,
+                max_groups: 6,
+                ..ROLLOUT_OF_FOUR
+            }
+        );
+    }
+
+    #[test]
+    fn scaling_alone_replaces_no_group() {
+        let lws = || hash_lws().max_surge(0).max_unavailable(1);
+        assert_eq!(preview(lws(), 4, 4, Template::Same), FOUR_UNCHANGED);
+        assert_eq!(
+            preview(lws(), 4, 6, Template::Same),
+            HashPreview {
+                created: 2,
+                max_groups: 6,
+                ..FOUR_UNCHANGED
+            }
+        );
+        assert_eq!(
+            preview(lws(), 6, 4, Template::Same),
+            HashPreview {
+                removed: 2,
+                ready: 6,
+                max_groups: 6,
+                ..FOUR_UNCHANGED
+            }
+        );
+    }
+
+    #[test]
+    fn leader_is_ready_whenever_the_deployment_counts_it() {
+        let mut leader = pod("a").ready().build();
+        leader.phase = Phase::Pending;
+        assert_eq!(
+            HashGroupCounts::from_leaders([&leader].into_iter(), "").ready,
+            1
+        );
     }
 
     #[test]
@@ -190,7 +275,12 @@ mod tests {
             .max_unavailable(0)
             .build();
         let preview = HashPreview::from_snapshot(&without_children(lws)).unwrap();
-        assert_eq!(counts(preview), [0, 3, 0, 0, 3]);
+        let expected = HashPreview {
+            created: 3,
+            max_groups: 3,
+            ..HashPreview::default()
+        };
+        assert_eq!(preview, expected);
     }
 
     #[test]
@@ -218,6 +308,15 @@ mod tests {
             groups,
             None,
         );
-        assert_eq!(counts(preview), [1, 1, 0, 1, 3]);
+        let expected = HashPreview {
+            template_changed: false,
+            replaced: 1,
+            created: 1,
+            removed: 0,
+            ready: 1,
+            min_ready: 1,
+            max_groups: 3,
+        };
+        assert_eq!(preview, expected);
     }
 }

@@ -3,20 +3,19 @@
 //!
 //! The simulation assumes that the spec does not change again, and that groups become ready one at
 //! a time, highest index first, with all controllers converging in between. In a cluster several
-//! groups can become ready together. That skips steps but does not lower availability. The
-//! *baseline* is the number of groups before the rollout.
+//! groups can become ready together. That skips steps but does not lower availability.
 
 use std::collections::BTreeSet;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
+use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::context::current_revision;
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use crate::controllers::leaderworkerset::ordinal::sts_state;
-use crate::controllers::leaderworkerset::plan_builder::current_revision;
-use crate::controllers::leaderworkerset::rollout::{
-    GroupState, GroupStates, InvalidLimit, RolloutLimits, RolloutStep, StsState,
+use crate::controllers::leaderworkerset::ordinal::groups::{self, sts_state};
+use crate::controllers::leaderworkerset::ordinal::rollout::{
+    self, GroupState, GroupStates, InvalidLimit, RolloutLimits, RolloutStep, StsState,
 };
-use crate::controllers::leaderworkerset::{Snapshot, groups, rollout};
 use crate::model::{Kind, Lws};
 use crate::resources::revision::revision_data;
 use crate::revision::normalize;
@@ -31,13 +30,13 @@ pub struct InitialState {
     pub current: Option<StsState>,
     /// The template differs from the leader StatefulSet's.
     pub template_changed: bool,
-    /// The groups that exist.
+    /// The state of each existing group, by index.
     pub groups: GroupStates,
 }
 
 /// A reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PreviewError {
+pub enum LwsPreviewError {
     /// `maxUnavailable` or `maxSurge` is invalid.
     #[error(transparent)]
     InvalidLimit(#[from] InvalidLimit),
@@ -65,7 +64,7 @@ impl InitialState {
     pub fn from_steady_state(
         old: &LeaderWorkerSetSpec,
         new: &LeaderWorkerSetSpec,
-    ) -> Result<Self, PreviewError> {
+    ) -> Result<Self, LwsPreviewError> {
         Self::healthy(old, is_new_template(old, new))
     }
 
@@ -73,11 +72,14 @@ impl InitialState {
     ///
     /// # Errors
     /// Fails if the LWS is too large to simulate.
-    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, PreviewError> {
+    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, LwsPreviewError> {
         Self::healthy(spec, true)
     }
 
-    fn healthy(spec: &LeaderWorkerSetSpec, template_changed: bool) -> Result<Self, PreviewError> {
+    fn healthy(
+        spec: &LeaderWorkerSetSpec,
+        template_changed: bool,
+    ) -> Result<Self, LwsPreviewError> {
         let number = |number: i32| u32::try_from(number).unwrap_or_default();
         let replicas = number(spec.replicas());
         check_size(replicas)?;
@@ -102,7 +104,7 @@ impl InitialState {
     /// # Errors
     /// Fails if the StatefulSet has another owner or is being deleted, or if the rollout limits are
     /// invalid.
-    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
+    pub fn from_snapshot(snapshot: &LwsSnapshot) -> Result<Self, LwsPreviewError> {
         let lws = &*snapshot.lws;
         let object = snapshot.leader_sts.as_deref();
         let (limits, workload) = limits_and_workload(lws, object.map(LeaderWorkload::from))?;
@@ -130,12 +132,12 @@ pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSp
 pub(super) fn limits_and_workload<'a>(
     lws: &Lws,
     workload: Option<LeaderWorkload<'a>>,
-) -> Result<(RolloutLimits, Option<LeaderWorkload<'a>>), PreviewError> {
-    let found = WorkloadOwnership::classify(lws, workload).ok_or(PreviewError::Leftover)?;
+) -> Result<(RolloutLimits, Option<LeaderWorkload<'a>>), LwsPreviewError> {
+    let found = WorkloadOwnership::classify(lws, workload).ok_or(LwsPreviewError::Leftover)?;
     let limits = RolloutLimits::from_spec(&lws.spec)?;
     match found {
         WorkloadOwnership::Missing => Ok((limits, None)),
-        WorkloadOwnership::Foreign => Err(PreviewError::Foreign),
+        WorkloadOwnership::Foreign => Err(LwsPreviewError::Foreign),
         WorkloadOwnership::Owned(workload) => Ok((limits, Some(workload))),
     }
 }
@@ -143,7 +145,7 @@ pub(super) fn limits_and_workload<'a>(
 /// All steps of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrdinalPreview {
-    /// The steps, in order.
+    /// The steps, in order. Empty if the change affects no group.
     pub steps: Vec<PreviewStep>,
     /// Groups that are ready at the start.
     pub ready: u32,
@@ -154,8 +156,10 @@ pub struct OrdinalPreview {
 impl OrdinalPreview {
     /// Returns the indexes of the groups that are recreated.
     pub fn replaced_groups(&self) -> BTreeSet<u32> {
-        let steps = self.steps.iter();
-        steps.flat_map(|step| step.replaced.clone()).collect()
+        self.steps
+            .iter()
+            .flat_map(|step| step.replaced.clone())
+            .collect()
     }
 }
 
@@ -164,9 +168,9 @@ impl OrdinalPreview {
 pub struct PreviewStep {
     /// The settings that are written.
     pub parameters: RolloutStep,
-    /// Groups that are created.
+    /// The indexes of the groups that are added or were missing.
     pub created: Vec<u32>,
-    /// Groups that are removed.
+    /// The indexes of the groups that a lower replica count removes.
     pub removed: Vec<u32>,
     /// Groups that are replaced by one of the new revision.
     pub replaced: Vec<u32>,
@@ -183,7 +187,7 @@ pub struct PreviewStep {
 pub fn simulate(
     limits: RolloutLimits,
     start: InitialState,
-) -> Result<OrdinalPreview, PreviewError> {
+) -> Result<OrdinalPreview, LwsPreviewError> {
     check_size(limits.desired_replicas)?;
     let ready = ready(&start.groups);
     let mut simulation = Simulation {
@@ -202,9 +206,9 @@ pub fn simulate(
     })
 }
 
-fn check_size(groups: u32) -> Result<(), PreviewError> {
+fn check_size(groups: u32) -> Result<(), LwsPreviewError> {
     if groups > MAX_GROUPS {
-        return Err(PreviewError::TooLarge);
+        return Err(LwsPreviewError::TooLarge);
     }
     Ok(())
 }
@@ -277,17 +281,24 @@ impl Simulation {
     }
 
     fn record_waiting(&mut self) {
-        let waiting = self.groups.iter().filter(|(_, group)| !group.is_ready);
-        let waiting = waiting.map(|(index, _)| *index).collect();
+        let waiting = self
+            .groups
+            .iter()
+            .filter(|(_, group)| !group.is_ready)
+            .map(|(index, _)| *index)
+            .collect();
         if let Some(step) = self.steps.last_mut() {
             step.waiting = waiting;
         }
     }
 
+    /// Marks the unready group with the highest index ready. Returns `false` if there is none.
     fn mark_one_ready(&mut self) -> bool {
-        let unready = self.groups.values_mut().rev().find(|group| !group.is_ready);
-        let found = unready.map(|group| group.is_ready = true);
-        found.is_some()
+        let Some(group) = self.groups.values_mut().rev().find(|group| !group.is_ready) else {
+            return false;
+        };
+        group.is_ready = true;
+        true
     }
 
     /// Removes, creates and replaces groups as the controllers would after the step `current`.

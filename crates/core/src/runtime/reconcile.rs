@@ -19,7 +19,7 @@ use crate::plan::outcome::{Outcome, Written};
 #[derive(Clone, Debug)]
 pub enum Snapshot {
     /// A LeaderWorkerSet and its children.
-    LeaderWorkerSet(Arc<leaderworkerset::Snapshot>),
+    LeaderWorkerSet(Arc<leaderworkerset::LwsSnapshot>),
     /// A leader pod and its workers.
     Group(Arc<group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
@@ -45,7 +45,7 @@ impl Observed {
 pub enum Planned {
     /// A plan for a LeaderWorkerSet.
     LeaderWorkerSet(
-        Arc<leaderworkerset::Snapshot>,
+        Arc<leaderworkerset::LwsSnapshot>,
         Box<leaderworkerset::LwsPlan>,
     ),
     /// A plan for a group.

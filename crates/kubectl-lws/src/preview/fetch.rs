@@ -15,7 +15,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change};
 use lws_core::controllers::disaggregatedset::children::Children;
 use lws_core::controllers::disaggregatedset::targets::LeafKey;
-use lws_core::controllers::leaderworkerset::{Snapshot, observe};
+use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, RoleScaler, Uid, wire};
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ pub enum Running {
     /// The object is new, the change was rejected, or there is no cluster.
     Nothing,
     /// The observed groups of a LeaderWorkerSet, combined with its new spec.
-    Groups(Box<Snapshot>),
+    Groups(Box<LwsSnapshot>),
     /// The LeaderWorkerSets in all slices of a DisaggregatedSet.
     Slices {
         children: Children,

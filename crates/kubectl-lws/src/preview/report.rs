@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
+use lws_core::controllers::leaderworkerset::LwsSnapshot;
+use lws_core::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
 use lws_core::model::{Ds, Lws};
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::hash::HashPreview;
-use lws_core::preview::ordinal::{InitialState, PreviewError};
+use lws_core::preview::ordinal::{InitialState, LwsPreviewError};
 use lws_core::preview::slice::SliceStep;
 use lws_core::preview::{disaggregatedset, ordinal};
 use serde::Serialize;
@@ -293,7 +293,7 @@ impl Report {
         &mut self,
         object: &Lws,
         before: &Before<'_>,
-    ) -> Result<(), PreviewError> {
+    ) -> Result<(), LwsPreviewError> {
         let spec = &object.spec;
         let (replaces_groups, ready, lowest_ready) = match spec.group_identity() {
             GroupIdentity::Ordinal => {
@@ -366,11 +366,11 @@ enum Before<'a> {
     /// This object, with all groups ready.
     Steady(&'a Lws),
     /// The observed state in the cluster.
-    Running(&'a Snapshot),
+    Running(&'a LwsSnapshot),
 }
 
 impl HashGroups {
-    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, PreviewError> {
+    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, LwsPreviewError> {
         let limits = RolloutLimits::from_spec(&object.spec)?;
         let preview = match before {
             Before::Nothing => HashPreview::for_new_lws(limits),
@@ -391,7 +391,7 @@ impl HashGroups {
 }
 
 impl Groups {
-    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, PreviewError> {
+    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, LwsPreviewError> {
         let start = match before {
             Before::Nothing => InitialState::for_new_lws(),
             Before::Steady(old) => InitialState::from_steady_state(&old.spec, &object.spec)?,

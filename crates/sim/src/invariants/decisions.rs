@@ -9,8 +9,8 @@ mod hash;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
+use lws_core::controllers::leaderworkerset::LwsSnapshot;
+use lws_core::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
 use lws_core::model::{Phase, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 use serde_json::Value;
@@ -158,7 +158,7 @@ impl GroupState {
     }
 }
 
-fn group_state(snapshot: &Snapshot, index: i64, revision: &str) -> Option<GroupState> {
+fn group_state(snapshot: &LwsSnapshot, index: i64, revision: &str) -> Option<GroupState> {
     let has_index =
         |pod: &&std::sync::Arc<Pod>| pod.meta.label(label::GROUP_INDEX) == index.to_string();
     let leader = snapshot.leaders.iter().find(has_index)?;
@@ -176,7 +176,7 @@ fn group_state(snapshot: &Snapshot, index: i64, revision: &str) -> Option<GroupS
 }
 
 /// Checks that replicas stay within `maxSurge` and that surge groups are not removed early.
-fn check_surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
+fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let Ok(limits) = RolloutLimits::from_spec(&snapshot.lws.spec) else {
         return Ok(());
     };
@@ -211,7 +211,7 @@ fn check_surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
 
 /// Checks that the new partition and replicas leave the ready groups that `maxUnavailable`
 /// requires, or at least as many as before.
-fn check_max_unavailable(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
+fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let (Ok(limits), Some(current)) = (
         RolloutLimits::from_spec(&snapshot.lws.spec),
         &snapshot.leader_sts,
@@ -253,7 +253,7 @@ fn is_available(step: &Step) -> bool {
 }
 
 /// Checks that all groups are ready in the snapshot.
-fn check_available(snapshot: &Snapshot) -> Result<(), Violation> {
+fn check_available(snapshot: &LwsSnapshot) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
     let ready = (0..desired)
         .filter(|i| group_state(snapshot, *i, "").is_some_and(|s| s.ready))

@@ -119,9 +119,9 @@ impl RunningReconcile {
 /// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
     /// A plan for a LeaderWorkerSet.
-    Lws(&'a leaderworkerset::Snapshot, &'a [Step], Timestamp),
+    Lws(&'a leaderworkerset::LwsSnapshot, &'a [Step], Timestamp),
     /// The status writes of a LeaderWorkerSet.
-    LwsStatus(&'a leaderworkerset::Snapshot, &'a [Step]),
+    LwsStatus(&'a leaderworkerset::LwsSnapshot, &'a [Step]),
     /// A plan for a group.
     Group(&'a group::GroupSnapshot, &'a [Step]),
     /// A plan or the status writes of a DisaggregatedSet, with the events of the plan.

@@ -12,7 +12,8 @@ use lws_api::names::{annotation, ds_label};
 
 use super::children::{Child, Children};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
+use crate::controllers::leaderworkerset::RetentionPolicy;
+use crate::controllers::leaderworkerset::claims::is_deleted_with;
 use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::check_owner;
@@ -75,7 +76,7 @@ impl Claims {
 /// annotation that the policy no longer requires.
 fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     let meta = &claim.meta;
-    let policy = Policy::for_role(ds, meta.label(ds_label::ROLE))?;
+    let policy = RetentionPolicy::for_role(ds, meta.label(ds_label::ROLE))?;
     let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
     let is_owned = meta.is_controlled_by(&ds.meta.uid);
     if meta.controller_ref.is_some() && !is_owned {

@@ -11,78 +11,31 @@
 //! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::ds_label;
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
-use super::snapshot::Snapshot;
-use crate::cache::Cache;
-use crate::model::{Ds, Kind, Lws, StatefulSet, Uid, VolumeClaim, state};
+use super::snapshot::LwsSnapshot;
+use super::snapshot::retention::Retention;
+use crate::model::{Kind, Lws, StatefulSet, Uid, VolumeClaim, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::normalized;
 
-/// The settings of a retention policy that are `Delete`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Policy {
-    pub when_deleted: bool,
-    pub when_scaled: bool,
-}
-
-impl Policy {
-    fn new(spec: &LeaderWorkerSetSpec) -> Self {
-        let policy = &spec
-            .leader_worker_template
-            .persistent_volume_claim_retention_policy;
-        policy.as_ref().map_or_else(Self::default, |policy| Self {
-            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
-            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
-        })
-    }
-
-    /// Returns the current policy of a role, or `None` if the role was removed.
-    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
-        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
-        role.spec.as_ref().map(Self::new)
-    }
-}
-
-/// The retention policy in effect for a LeaderWorkerSet.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Retention {
-    policy: Policy,
-    /// The DisaggregatedSet that the policy refers to, if the LWS is a child.
-    parent: Option<Arc<Ds>>,
-}
-
-impl Retention {
-    /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
-    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
-        let policy = Policy::new(&lws.spec);
-        let owner = lws.meta.controller_ref.as_ref();
-        let Some(owner) = owner.filter(|owner| owner.kind == Kind::DisaggregatedSet.name()) else {
-            return Some(Self {
-                policy,
-                parent: None,
-            });
-        };
-        let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
-        if ds.meta.uid != owner.uid || ds.meta.is_terminating() {
-            return None;
-        }
-        Some(Self {
-            policy: Policy::for_role(ds, lws.meta.label(ds_label::ROLE)).unwrap_or(policy),
-            parent: Some(ds.clone()),
-        })
-    }
+/// The change that makes one claim match the retention policy.
+#[derive(Clone, Copy, Debug)]
+enum ClaimChange {
+    /// Delete the claim, whose group was scaled down.
+    Delete,
+    /// Set the owner reference for `whenDeleted`, and set or remove the annotation for
+    /// `whenScaled`.
+    Update { should_annotate: bool },
 }
 
 /// Returns the writes that make the claims of an LWS match its retention policy.
-pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
+pub(super) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
     let Some(retention) = &snapshot.retention else {
         return Vec::new();
     };
@@ -91,43 +44,46 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
         .iter()
         .filter_map(|pod| pod.meta.group_index())
         .collect();
-    let writes: Vec<Step> = snapshot
+    let changes: Vec<_> = snapshot
         .claims
         .iter()
-        .filter_map(|claim| reconcile(snapshot, retention, &running, claim))
+        .filter_map(|claim| Some((claim, assess(snapshot, retention, &running, claim)?)))
         .collect();
+    if changes.is_empty() {
+        return Vec::new();
+    }
+
     let mut steps = Vec::new();
-    if let Some(ds) = &retention.parent
-        && !writes.is_empty()
-    {
+    // The policy of a child comes from its DisaggregatedSet, whose cached copy may be stale.
+    if let Some(ds) = &retention.parent {
         steps.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
     }
-    steps.extend(writes);
+    for (claim, change) in changes {
+        steps.push(match change {
+            ClaimChange::Delete => delete(claim),
+            ClaimChange::Update { should_annotate } => {
+                update(&snapshot.lws, retention, claim, should_annotate)
+            }
+        });
+    }
     steps
 }
 
-/// Returns the write that one claim needs. `running` holds the indexes of the groups with a leader.
-fn reconcile(
-    snapshot: &Snapshot,
+/// Returns the change that a claim needs, if any. `running` holds the indexes of the groups with a
+/// leader.
+fn assess(
+    snapshot: &LwsSnapshot,
     retention: &Retention,
     running: &BTreeSet<u32>,
     claim: &VolumeClaim,
-) -> Option<Step> {
-    let (lws, meta) = (&*snapshot.lws, &claim.meta);
-    let (policy_owner_kind, policy_owner) = match &retention.parent {
-        Some(ds) => (Kind::DisaggregatedSet, &ds.meta),
-        None => (Kind::LeaderWorkerSet, &lws.meta),
-    };
+) -> Option<ClaimChange> {
+    let (lws, meta, policy) = (&*snapshot.lws, &claim.meta, retention.policy);
+    let (_, policy_owner) = retention.policy_owner(lws);
     let group = group_of(lws, &policy_owner.uid, claim)?;
-    let Policy {
-        when_deleted,
-        when_scaled,
-    } = retention.policy;
 
     let is_annotated = state::is_deleted_when_scaled(meta, policy_owner);
-    if when_scaled && is_annotated && is_scaled_down(snapshot, running, group) {
-        let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
-        return Some(Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue));
+    if policy.when_scaled && is_annotated && is_scaled_down(snapshot, running, group) {
+        return Some(ClaimChange::Delete);
     }
 
     // The StatefulSet controller would restore its owner reference until the retention policy of
@@ -143,39 +99,57 @@ fn reconcile(
         .and_then(|sts| state::applied_replicas(&sts.meta))
         .and_then(|replicas| i32::try_from(replicas).ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
-    let should_annotate = when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
+    let should_annotate =
+        policy.when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
     let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
         return None;
     }
-    if controller == when_deleted.then_some(&policy_owner.uid) && is_annotated == should_annotate {
+    let has_desired_owner = match controller {
+        Some(uid) => policy.when_deleted && *uid == policy_owner.uid,
+        None => !policy.when_deleted,
+    };
+    if has_desired_owner && is_annotated == should_annotate {
         return None;
     }
+    Some(ClaimChange::Update { should_annotate })
+}
 
+fn delete(claim: &VolumeClaim) -> Step {
+    let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
+    Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue)
+}
+
+fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate: bool) -> Step {
+    let (owner_kind, policy_owner) = retention.policy_owner(lws);
     let mut owners = claim.other_owners.clone();
-    owners.extend(when_deleted.then(|| controller_reference(policy_owner_kind, policy_owner)));
+    if retention.policy.when_deleted {
+        owners.push(controller_reference(owner_kind, policy_owner));
+    }
     let labels: BTreeMap<&str, &str> = ds_label::INJECTED
         .into_iter()
         .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
         .collect();
     let (key, value) = state::encode_deleted_when_scaled(policy_owner);
+    // In a merge patch, null removes the annotation.
+    let annotation = should_annotate.then_some(value);
     let body = json!({"metadata": {
         "ownerReferences": owners,
         "labels": labels,
-        "annotations": {key: should_annotate.then_some(value)},
+        "annotations": {key: annotation},
     }});
-    // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout must
-    // wait until this patch succeeds.
-    let on_error = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != policy_owner.uid)
-    {
-        OnError::SkipToStatus
-    } else {
-        OnError::Continue
+    let on_error = match &claim.meta.controller_ref {
+        // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout
+        // must wait until this patch succeeds.
+        Some(owner) if owner.uid != lws.meta.uid && owner.uid != policy_owner.uid => {
+            OnError::SkipToStatus
+        }
+        _ => OnError::Continue,
     };
-    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
-    Some(Step::new(Reason::ClaimDiffers, intent).on_error(on_error))
+    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, &claim.meta, body);
+    Step::new(Reason::ClaimDiffers, intent).on_error(on_error)
 }
 
 /// Returns whether the LWS or one of its StatefulSets controls the claim.
@@ -197,12 +171,15 @@ fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
             templates.iter().any(|known| known.name() == template)
         }
     };
-    (is_owned && !claim.meta.is_terminating()).then_some(group)
+    if !is_owned || claim.meta.is_terminating() {
+        return None;
+    }
+    Some(group)
 }
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
 /// the last terminating worker has stopped using it.
-fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> bool {
+fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
     // A rollout lowers the `replicas` of a child. Only scaling its role lowers the
     // `initial-replicas` annotation.
@@ -234,7 +211,11 @@ pub(super) fn keep_templates(
     {
         return None;
     }
-    let templates = Some(&stored.claim_templates).filter(|templates| !templates.is_empty());
+    // In a merge patch, null removes the field.
+    let templates = match &stored.claim_templates[..] {
+        [] => None,
+        templates => Some(templates),
+    };
     json_patch::merge(
         desired,
         &json!({"spec": {"volumeClaimTemplates": templates}}),
@@ -254,7 +235,7 @@ pub(super) fn keep_templates(
 
 /// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
 /// a mount of a template that was added after the leader StatefulSet was created.
-pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
+pub(super) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);
     if let Some(sts) = &snapshot.leader_sts
         && lws

@@ -1,10 +1,8 @@
 //! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
 //! exact wording.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
 
-use super::revision::RevisionReason;
-use super::rollout::{RolloutStep, StsState};
+use super::ordinal::rollout::{RolloutStep, StsState};
+use super::revisions::RevisionReason;
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event, Reference};
 
@@ -95,10 +93,10 @@ pub(super) fn updating(
     new: RolloutStep,
     revision: Reference,
 ) -> Option<Event> {
-    let last = current
-        .partition
-        .checked_sub(1)
-        .filter(|last| new.partition <= *last)?;
+    if new.partition >= current.partition {
+        return None;
+    }
+    let last = current.partition - 1;
     let message = if new.partition == last {
         format!("Updating replica {last}")
     } else {
@@ -117,10 +115,10 @@ pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Event {
 /// replicas in an ordinary scale-down.
 pub(super) fn scaling_down(lws: &Lws, current: StsState, new: RolloutStep) -> Option<Event> {
     let name = &lws.key().name;
-    let last = current
-        .replicas
-        .checked_sub(1)
-        .filter(|last| new.replicas <= *last)?;
+    if new.replicas >= current.replicas {
+        return None;
+    }
+    let last = current.replicas - 1;
     let message = if new.replicas == last {
         format!("deleting surge replica {name}-{last}")
     } else {

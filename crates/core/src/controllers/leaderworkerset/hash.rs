@@ -1,20 +1,22 @@
 //! Reconciles a LeaderWorkerSet with `groupIdentity: Hash`, whose leaders run in a Deployment.
 //!
 //! Groups have no order, and the Deployment scales and updates them. This module never deletes a
-//! leader. It decides which new leaders may be scheduled ([`replacement`]), which restart counts
-//! they inherit ([`restart_counts`]), and what the [`status`] reports.
+//! leader. Start at [`writes`], which combines four decisions:
+//!
+//! - [`baseline`]: how many groups the Deployment must keep available.
+//! - [`min_ready`]: when it may count a new group as available.
+//! - [`replacement`]: which new leaders may be scheduled.
+//! - [`restart_counts`]: which restart counts they inherit.
 
 pub(crate) mod baseline;
 mod leaders;
 mod min_ready;
-mod plan;
 mod replacement;
 mod restart_counts;
-mod status;
+pub(super) mod status;
+pub(super) mod writes;
 
 pub(crate) use leaders::{is_replaced, is_surplus};
-pub(super) use plan::{HashPlanner, HashStatusInput};
-pub(super) use status::summarize;
 
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::revision::{eligible, placement_of, restore};
+use super::revisions::{eligible, placement_of, restore};
 use crate::model::{Lws, Pod, Revision};
 use crate::resources::revision::revision_data;
 use crate::resources::to_json;
@@ -20,7 +20,7 @@ use crate::revision::normalize;
 
 /// A revision that a LeaderWorkerSet can roll back to.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct LwsHistoryEntry {
     /// The ControllerRevision, with its number and change cause.
     pub revision: Arc<Revision>,
     /// The live spec with the fields that this revision stores.
@@ -33,7 +33,11 @@ pub struct Entry {
 }
 
 /// Returns the decodable revisions of `lws`, oldest first. `leaders` are its leader pods.
-pub fn entries(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> Vec<Entry> {
+pub fn entries(
+    lws: &Lws,
+    revisions: &[Arc<Revision>],
+    leaders: &[Arc<Pod>],
+) -> Vec<LwsHistoryEntry> {
     let live = normalize(&revision_data(&lws.spec));
     let entry = |revision: &Arc<Revision>| {
         let own = leaders
@@ -45,7 +49,7 @@ pub fn entries(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> 
         if !spec.leader_worker_template.recreates_groups() {
             remove_restart_settings(&mut spec);
         }
-        Some(Entry {
+        Some(LwsHistoryEntry {
             revision: revision.clone(),
             is_current: normalize(&revision_data(&spec)) == live,
             groups: own.filter(|leader| !leader.meta.is_terminating()).count(),
@@ -75,7 +79,7 @@ fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
 
 /// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement
 /// and change cause of `entry`. It fails if the spec has changed since `lws` was read.
-pub fn undo_patch(lws: &Lws, entry: &Entry) -> Patch {
+pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     let (spec, stored) = (&entry.spec, &lws.meta.annotations);
     let test = |field: &str, value: Value| {
         let path = PointerBuf::from_tokens(["metadata", field]);
@@ -103,10 +107,14 @@ pub fn undo_patch(lws: &Lws, entry: &Entry) -> Patch {
         .disruption_policy
         .clone_from(&lws.spec.disruption_policy);
     if with_live_policy.adds_leader_gate() != spec.adds_leader_gate() {
-        let policy = spec.adds_leader_gate().then_some(DisruptionPolicy {
-            max_unavailable: Some(IntOrString::Int(1)),
-            min_available: None,
-        });
+        let policy = if spec.adds_leader_gate() {
+            Some(DisruptionPolicy {
+                max_unavailable: Some(IntOrString::Int(1)),
+                min_available: None,
+            })
+        } else {
+            None
+        };
         patch.push(add(["spec", "disruptionPolicy"], policy));
     }
     let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause())];
@@ -119,10 +127,11 @@ pub fn undo_patch(lws: &Lws, entry: &Entry) -> Patch {
             (SUBGROUP_EXCLUSIVE_TOPOLOGY, spec.subgroup_topology()),
         ];
         let is_annotated = levels.iter().any(|(key, _)| stored.get(key).is_some());
-        let field = spec.placement_policy.as_ref().filter(|_| !is_annotated);
-        patch.push(add(["spec", "placementPolicy"], field));
         if is_annotated {
+            patch.push(add(["spec", "placementPolicy"], Value::Null));
             annotations.extend(levels);
+        } else {
+            patch.push(add(["spec", "placementPolicy"], &spec.placement_policy));
         }
     }
     annotations.retain(|(key, value)| stored.get(key) != *value);

@@ -1,5 +1,4 @@
-//! A common view of the *leader workload*, which runs the leader pods of a LeaderWorkerSet (LWS): a
-//! StatefulSet for `groupIdentity: Ordinal`, or a Deployment for `groupIdentity: Hash`.
+//! A common view of the StatefulSet or Deployment that runs the leader pods.
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
@@ -12,17 +11,18 @@ use crate::revision::normalize;
 /// The last server-side apply of a leader workload, used to skip no-op applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// Hash of the applied configuration.
+    /// The hash of the applied configuration. It is valid only within one process.
     pub desired_hash: u64,
-    /// UID in the response.
+    /// The UID in the response, which differs once the workload is recreated.
     pub uid: Uid,
-    /// Generation in the response.
+    /// The generation in the response, which reveals a later edit of the spec.
     pub generation: i64,
-    /// Hash of the metadata in the response.
+    /// The hash of the metadata in the response, whose edits do not raise the generation.
     pub metadata_hash: u64,
 }
 
-/// The fields that both kinds of leader workload share.
+/// The *leader workload* of a LeaderWorkerSet (LWS), which creates the leader pods: a StatefulSet
+/// for `groupIdentity: Ordinal`, or a Deployment for `groupIdentity: Hash`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderWorkload<'a> {
     pub meta: &'a Meta,
@@ -74,7 +74,11 @@ impl LeaderWorkload<'_> {
         state::applied_replicas(self.meta)
     }
 
-    /// Returns the recorded baseline: the number of groups before the rollout.
+    /// Returns the recorded *baseline*: the number of groups before the rollout.
+    ///
+    /// The *floor*, the fewest ready groups that a rollout allows, is derived from it instead of
+    /// `replicas`. Groups that are added together with a new template may need the resources of the
+    /// old ones, so the rollout must not wait for them.
     pub fn baseline(&self) -> Option<u32> {
         state::rollout_baseline(self.meta)
     }
@@ -144,7 +148,8 @@ impl<'a> WorkloadOwnership<'a> {
             return Some(Self::Missing);
         };
         match classify(workload.meta, &controller(lws)) {
-            Ownership::Owned => (!workload.meta.is_terminating()).then_some(Self::Owned(workload)),
+            Ownership::Owned if workload.meta.is_terminating() => None,
+            Ownership::Owned => Some(Self::Owned(workload)),
             Ownership::Leftover => None,
             Ownership::Foreign if is_orphan(workload.meta, workload.selector, lws.key()) => {
                 Some(Self::Owned(workload))

@@ -1,117 +1,158 @@
-//! Adopts or deletes the children of a LeaderWorkerSet (LWS) that have no owner, after a restore
-//! from a backup or a deletion with `--cascade=orphan`.
-//!
-//! An orphan belongs to the LWS only if its name, labels and selector are those that the controller
-//! would give it. A restore creates objects in any order, so nothing waits for a missing leader:
-//! the rest of its group is deleted, and is recreated if the leader appears.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
+//! Corrects the ownership of the children of a LeaderWorkerSet (LWS), after a restore from a
+//! backup, a deletion with `--cascade=orphan`, or a migration from upstream.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
+use serde_json::{Map, Value, json};
 
-use super::revision::{eligible, is_adoptable};
-use super::snapshot::Snapshot;
-use crate::cache::Cache;
+use super::builder::LwsPlanBuilder;
+use super::claims;
+use super::context::LwsContext;
+use super::leader_workload::WorkloadOwnership;
+use super::revisions::{eligible, is_adoptable};
+use super::snapshot::LwsSnapshot;
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::is_leader;
-use crate::model::{CompactMap, Kind, Meta, ObjectKey, Pod, Service, StatefulSet};
+use crate::model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet};
 use crate::plan::ownership::{
     adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
 };
-use crate::plan::{OnError, Step};
+use crate::plan::{Intent, OnError, Reason, Step};
+use crate::resources::claims::retain_always;
 use crate::resources::service::shared_selector;
 
-/// Objects that are labeled with the name of an LWS and have no controller reference.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Orphans {
-    /// Excludes StatefulSets whose deletion could still delete a PersistentVolumeClaim.
-    stateful_sets: Vec<Arc<StatefulSet>>,
-    pods: Vec<Arc<Pod>>,
-    services: Vec<Arc<Service>>,
+/// Repairs worker StatefulSets, enforces claim retention, and adopts or deletes orphans.
+pub(super) fn reconcile(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+    let (snapshot, lws) = (context.snapshot, context.lws);
+    let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
+    match context.workload {
+        // Objects with the same labels may belong to the owner of that workload.
+        WorkloadOwnership::Foreign => return,
+        // A leader workload that is created for an already deleted LWS is garbage collected. It
+        // would take the leaders that it adopted with it, and leave new claims behind.
+        WorkloadOwnership::Missing if has_claims || !snapshot.leaders.is_empty() => {
+            builder.require_current_spec();
+        }
+        WorkloadOwnership::Missing | WorkloadOwnership::Owned(_) => {}
+    }
+    let corrections = snapshot
+        .stateful_sets
+        .values()
+        .filter_map(|sts| repair_worker_sts(lws, sts))
+        .chain(claims::plan(snapshot))
+        .chain(resolve_orphans(snapshot));
+    for correction in corrections {
+        builder.require_current_spec();
+        builder.push(correction.warn_on_failure(lws));
+    }
 }
 
-impl Orphans {
-    pub(super) fn observe(lws: &ObjectKey, cache: &Cache) -> Self {
-        let keys = |kind| cache.orphans_of(lws, kind);
-        Self {
-            stateful_sets: cache
-                .stateful_sets_of(lws)
-                .filter(|sts| sts.meta.is_adoptable() && !cache.endangers_claims(sts))
-                .cloned()
-                .collect(),
-            pods: keys(Kind::Pod)
-                .filter_map(|key| cache.pod(key))
-                .cloned()
-                .collect(),
-            services: keys(Kind::Service)
-                .filter_map(|key| cache.service(key))
-                .cloned()
-                .collect(),
-        }
+/// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim
+/// retention policy, and the labels and annotations by which deployment tools such as Argo CD track
+/// their objects. The pod template is unchanged, so no pod restarts.
+fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
+    let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
+        sts.tool_keys
+            .iter()
+            .filter(|key| lws_metadata.get(key).is_some())
+            .map(|key| (key.to_string(), Value::Null))
+            .collect()
+    };
+    let (labels, annotations) = (removals(&lws.meta.labels), removals(&lws.meta.annotations));
+    if labels.is_empty() && annotations.is_empty() && !sts.deletes_claims {
+        return None;
     }
-
-    /// Returns the annotations of a leader that was restored without its workload.
-    pub(super) fn leader_annotations(&self) -> Option<&CompactMap> {
-        let mut pods = self.pods.iter();
-        let leader = pods.find(|pod| pod.is_leader() && pod.meta.is_adoptable())?;
-        Some(&leader.meta.annotations)
+    let is_owned = match &sts.meta.controller_ref {
+        Some(owner) => owner.kind == Kind::Pod.name() && !sts.meta.is_terminating(),
+        None => sts.meta.is_adoptable(),
+    };
+    if !is_owned || !is_worker_sts(sts, lws.key()) {
+        return None;
     }
+    let body = json!({
+        "metadata": {"labels": labels, "annotations": annotations},
+        "spec": {"persistentVolumeClaimRetentionPolicy": retain_always()},
+    });
+    let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
+    // Until this patch succeeds, replacing the group would delete its claims.
+    let on_error = if sts.deletes_claims {
+        OnError::SkipToStatus
+    } else {
+        OnError::Continue
+    };
+    Some(Step::new(Reason::WorkerStsDiffers, intent).on_error(on_error))
 }
 
 /// Returns the writes that adopt or delete the orphans of an LWS.
 ///
+/// An orphan belongs to the LWS only if its name, labels and selector are those that the controller
+/// would give it. A restore creates objects in any order, so nothing waits for a missing leader:
+/// the rest of its group is deleted, and is recreated if the leader appears.
+///
 /// The leader workload and the gang scheduling Workload are adopted by the code that creates them.
 /// Pods are adopted by their StatefulSet or ReplicaSet.
-pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
+fn resolve_orphans(snapshot: &LwsSnapshot) -> Vec<Step> {
     let (lws, orphans) = (&*snapshot.lws, &snapshot.orphans);
+    let leaders = leaders(snapshot);
     let revisions = eligible(&snapshot.revisions, &lws.meta.uid)
         .filter(|revision| is_adoptable(lws, revision))
         .map(|revision| adopt_by_lws(Kind::ControllerRevision, &revision.meta, lws));
-    let leaders = leaders(snapshot);
-    let (services, workers) = (orphans.services.iter(), orphans.pods.iter());
-    let stateful_sets = orphans.stateful_sets.iter();
+    let services = orphans
+        .services
+        .iter()
+        .filter_map(|service| adopt_or_delete_service(snapshot, &leaders, service));
+    let stateful_sets = orphans
+        .stateful_sets
+        .iter()
+        .filter_map(|sts| adopt_or_delete_worker_sts(snapshot, &leaders, sts));
+    let workers = orphans
+        .pods
+        .iter()
+        .filter_map(|pod| delete_unadoptable_worker(snapshot, &leaders, pod));
     revisions
-        .chain(services.filter_map(|service| adopt_or_delete_service(snapshot, &leaders, service)))
-        .chain(stateful_sets.filter_map(|sts| adopt_or_delete_worker_sts(snapshot, &leaders, sts)))
-        .chain(workers.filter_map(|pod| delete_unadoptable_worker(snapshot, &leaders, pod)))
+        .chain(services)
+        .chain(stateful_sets)
+        .chain(workers)
         .chain(snapshot.gangs.resolve_orphans(lws, &leaders))
         .map(|step| step.on_error(OnError::Continue))
         .collect()
 }
 
 fn adopt_or_delete_service(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
     service: &Service,
 ) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &service.meta);
     if meta.key == *lws.key() {
-        let belongs_to_lws = meta.is_adoptable() && service.is_reusable_for(&shared_selector(lws));
-        return belongs_to_lws.then(|| adopt_by_lws(Kind::Service, meta, lws));
+        if !meta.is_adoptable() || !service.is_reusable_for(&shared_selector(lws)) {
+            return None;
+        }
+        return Some(adopt_by_lws(Kind::Service, meta, lws));
     }
     let index = orphaned_service_group(service, lws.key())?;
     adopt_or_delete(Kind::Service, meta, leaders.get(index).copied())
 }
 
 fn adopt_or_delete_worker_sts(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
     sts: &StatefulSet,
 ) -> Option<Step> {
     if !is_worker_sts(sts, snapshot.lws.key()) {
         return None;
     }
-    let leader = leaders.get(sts.meta.label(label::GROUP_INDEX)).copied();
-    let leader = leader.filter(|leader| can_join(leader, &sts.meta, &sts.template_annotations));
+    let leader = leaders
+        .get(sts.meta.label(label::GROUP_INDEX))
+        .copied()
+        .filter(|leader| can_join(leader, &sts.meta, &sts.template_annotations));
     adopt_or_delete(Kind::StatefulSet, &sts.meta, leader)
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
 fn delete_unadoptable_worker(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
     pod: &Pod,
 ) -> Option<Step> {
@@ -123,11 +164,13 @@ fn delete_unadoptable_worker(
         && parent == group_name(snapshot.lws.key(), index)
         && !meta.label(label::GROUP_KEY).is_empty()
         && !meta.label(label::REVISION).is_empty();
-    let is_usable = leaders
-        .get(index)
-        .copied()
-        .is_some_and(|leader| can_join(leader, meta, &meta.annotations));
-    (belongs_to_lws && !is_usable).then(|| delete_orphan(Kind::Pod, meta))
+    if !belongs_to_lws {
+        return None;
+    }
+    match leaders.get(index) {
+        Some(leader) if can_join(leader, meta, &meta.annotations) => None,
+        _ => Some(delete_orphan(Kind::Pod, meta)),
+    }
 }
 
 /// Returns whether existing workers can run with `leader`.
@@ -155,7 +198,7 @@ fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
 /// Leader pods by group index.
 type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
-fn leaders(snapshot: &Snapshot) -> Leaders<'_> {
+fn leaders(snapshot: &LwsSnapshot) -> Leaders<'_> {
     let mut leaders = Leaders::new();
     // With `groupIdentity: Hash`, a leader can be restored before its ReplicaSet.
     let restored = snapshot

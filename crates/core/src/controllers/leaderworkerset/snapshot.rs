@@ -1,29 +1,33 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
-//!
-//! The *leader workload* is the StatefulSet or Deployment that runs the leader pods.
+
+mod availability;
+mod node_loss;
+pub(super) mod retention;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::failure::RecentFailure;
+use lws_api::leaderworkerset::GroupIdentity;
 
-use super::CreateFailure;
-use super::adoption::Orphans;
-use super::availability::Availability;
-use super::claims::Retention;
-use super::leader_workload::Applied;
-use super::node_loss::NodeLoss;
-use super::scheduling::GangSnapshot;
+use self::availability::Availability;
+use self::node_loss::NodeLoss;
+use self::retention::Retention;
+use super::leader_workload::{Applied, LeaderWorkload};
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{
-    Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
+    CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid,
+    VolumeClaim,
 };
+use crate::plan::denial::ApiDenial;
+use crate::scheduling::GangSnapshot;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Snapshot {
-    /// The LeaderWorkerSet.
+pub struct LwsSnapshot {
+    /// The object to reconcile. While its template is rejected, a copy of the snapshot holds the
+    /// spec of the previous revision here.
     pub lws: Arc<Lws>,
     /// The StatefulSet with the LWS's name, regardless of its owner.
     pub leader_sts: Option<Arc<StatefulSet>>,
@@ -46,7 +50,7 @@ pub struct Snapshot {
     /// revision because the new template is rejected. With `None`, no claim is changed.
     pub retention: Option<Retention>,
     /// Candidates for adoption.
-    pub orphans: Orphans,
+    pub orphans: LwsOrphans,
     /// The state of `disruptionPolicy`, if the LWS has or needs a PodDisruptionBudget.
     pub budgets: Option<DisruptionBudgets>,
     /// Leader pods, by name.
@@ -68,8 +72,18 @@ pub struct Snapshot {
     pub gangs: GangSnapshot,
 }
 
+impl LwsSnapshot {
+    /// Returns the workload of the kind that `groupIdentity` requires, regardless of its owner.
+    pub(super) fn leader_workload(&self) -> Option<LeaderWorkload<'_>> {
+        match self.lws.spec.group_identity() {
+            GroupIdentity::Ordinal => self.leader_sts.as_deref().map(LeaderWorkload::from),
+            GroupIdentity::Hash => self.deployment.as_deref().map(LeaderWorkload::from),
+        }
+    }
+}
+
 /// Takes a snapshot of the LeaderWorkerSet `key`. Returns `None` if it is not cached.
-pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     let lws = cache.lws(key)?.clone();
     let stateful_sets = cache
         .stateful_sets_of(key)
@@ -82,7 +96,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         .collect();
     let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
-    Some(Snapshot {
+    Some(LwsSnapshot {
         replica_sets: deployment.map_or_else(BTreeSet::new, |found| replica_sets(found, cache)),
         deployment: deployment.cloned(),
         pods: if gated.is_empty() {
@@ -105,7 +119,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
         budgets: DisruptionBudgets::for_lws(&lws, cache),
-        orphans: Orphans::observe(key, cache),
+        orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         leaders,
         stateful_sets,
@@ -133,15 +147,74 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
     })
 }
 
+/// Objects that are labeled with the name of an LWS and have no controller reference.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LwsOrphans {
+    /// Excludes StatefulSets whose deletion could still delete a PersistentVolumeClaim.
+    pub(super) stateful_sets: Vec<Arc<StatefulSet>>,
+    pub(super) pods: Vec<Arc<Pod>>,
+    pub(super) services: Vec<Arc<Service>>,
+}
+
+impl LwsOrphans {
+    pub(super) fn observe(lws: &ObjectKey, cache: &Cache) -> Self {
+        let keys = |kind| cache.orphans_of(lws, kind);
+        Self {
+            stateful_sets: cache
+                .stateful_sets_of(lws)
+                .filter(|sts| sts.meta.is_adoptable() && !cache.endangers_claims(sts))
+                .cloned()
+                .collect(),
+            pods: keys(Kind::Pod)
+                .filter_map(|key| cache.pod(key))
+                .cloned()
+                .collect(),
+            services: keys(Kind::Service)
+                .filter_map(|key| cache.service(key))
+                .cloned()
+                .collect(),
+        }
+    }
+
+    /// Returns the annotations of a leader that was restored without its workload.
+    pub(super) fn leader_annotations(&self) -> Option<&CompactMap> {
+        let leader = self
+            .pods
+            .iter()
+            .find(|pod| pod.is_leader() && pod.meta.is_adoptable())?;
+        Some(&leader.meta.annotations)
+    }
+}
+
+/// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CreateFailure {
+    /// The kind of the missing object.
+    pub kind: Kind,
+    /// The message of the `FailedCreate` event.
+    pub message: String,
+    /// The reason that the message gives.
+    pub denial: ApiDenial,
+}
+
+impl CreateFailure {
+    /// Creates a failure from the message of a `FailedCreate` event about an object of `kind`.
+    pub fn new(kind: Kind, message: String) -> Self {
+        let denial = ApiDenial::from_message(&message);
+        Self {
+            kind,
+            message,
+            denial,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-
     use serde_json::json;
 
     use super::*;
-
     use crate::controllers::leaderworkerset::tests::fixture::{stored_service, two_ready_groups};
-
     use crate::resources::service::replica_service;
     use crate::testing::{CacheExt, default_lws, demo_with, leader, node, pod};
 
@@ -170,7 +243,7 @@ mod tests {
             "the leader StatefulSet is labeled with the LWS's name too"
         );
         // The leaders of the fixture have no owner.
-        assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());
+        assert_ne!(std::mem::take(&mut observed.orphans), LwsOrphans::default());
         assert!(observed.retention.take().is_some());
         // No worker pod is cached, which overrides the status of the StatefulSets.
         for sts in expected.stateful_sets.values_mut() {

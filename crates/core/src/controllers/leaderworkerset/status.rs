@@ -3,19 +3,28 @@
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
 
+pub(super) mod health;
+pub(super) mod input;
+mod results;
+pub(super) mod summary;
+pub(super) mod update;
+
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_api::progress::RolloutProgress;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::leader_workload::LeaderWorkload;
-use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
-use super::plan_builder::write_restart_counts;
-use super::results::{WorkloadResult, WriteResults};
-use super::snapshot::Snapshot;
-use super::{Applied, hash, health, progress, revision, status_builder};
+use self::input::{GroupStatusInput, LwsPlan, LwsStatusInput};
+use self::results::{WorkloadResult, WriteResults};
+use self::summary::StatusSummary;
+use self::update::{StatusUpdate, build_status};
+use super::builder::write_restart_counts;
+use super::leader_workload::{Applied, LeaderWorkload};
+use super::snapshot::LwsSnapshot;
+use super::{hash, ordinal, revisions};
 use crate::controllers::disruption;
 use crate::model::state::{RestartCounts, recent_failures};
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
@@ -37,7 +46,7 @@ pub struct StatusPlan {
 
 /// Plans the status update and cleanup from the `outcome` of executing `plan`.
 pub fn plan_status(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     plan: &LwsPlan,
     outcome: &Outcome,
     now: Timestamp,
@@ -47,58 +56,34 @@ pub fn plan_status(
     };
     let (lws, key) = (&*snapshot.lws, status_input.revision_key.as_str());
     let results = WriteResults::new(&plan.plan, outcome);
-    let (succeeded, response) = (results.succeeded, results.workload.response());
-    let mut summary = match &status_input.group_input {
-        GroupStatusInput::Ordinal(group_input) => {
-            let replicas = response.map_or(group_input.replicas, replicas);
-            status_builder::summarize_groups(&group_input.groups, group_input.limits, replicas)
-        }
-        GroupStatusInput::Hash(group_input) => hash::summarize(
-            snapshot,
-            group_input,
-            key,
-            response.and_then(deployment),
-            now,
-        ),
-    };
+    let response = results.workload.response();
+
+    // Summarize the groups, then add the reasons why they do not match the spec.
+    let mut summary = summarize(snapshot, status_input, response, now);
+    summary.is_update_done &= plan.rejection.is_none();
     let dry_run = results
         .dry_run
         .lws_report(lws, key, plan.rejection.as_ref(), now);
     let is_rejected = dry_run.stalled.is_some();
-    // Helm and Flux read `Stalled` only if `observedGeneration` is current.
-    let is_observed = succeeded || is_rejected;
-    let is_applied = succeeded && !is_rejected;
-    summary.is_update_done &= plan.rejection.is_none();
     summary.dry_run_failure = dry_run.failure;
     if is_rejected {
         summary.stalled = dry_run.stalled;
     } else {
-        summary.progress = progress::track(snapshot, status_input, &summary, now);
+        summary.progress = track_progress(snapshot, status_input, &summary, now);
     }
     let mut failed_writes = Vec::from_iter(results.dry_run.failed_write(lws, key));
-    failed_writes.extend(results.failed_writes);
+    failed_writes.extend_from_slice(&results.failed_writes);
     health::diagnose(&mut summary, snapshot, key, &failed_writes);
     if summary.stalled.is_none() {
         summary.stalled = summary.missed_deadline(lws, now);
     }
-    let mut update = status_builder::build_status(lws, &summary, is_observed, now);
-    update.status.recent_failures =
-        recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
-    let conditions = &mut update.status.conditions;
-    health::set_conditions(conditions, &summary, lws.meta.generation, now);
-    let scheduling_event = match &status_input.scheduling {
-        Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
-        None => None,
-    };
-    let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
-    let node_lost = snapshot.node_loss.report(lws, conditions, now);
-    let unsupported = lws
-        .unsupported
-        .report(lws, lws.meta.generation, conditions, now);
-    let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
-    update.warnings.extend(warnings.into_iter().flatten());
-    let is_update_done = succeeded && summary.is_update_done;
+
+    // Helm and Flux read `Stalled` only if `observedGeneration` is current.
+    let is_observed = results.succeeded || is_rejected;
+    let update = desired_status(snapshot, status_input, &results, &summary, is_observed, now);
     let writes_status = update.status != lws.status;
+    let is_applied = results.succeeded && !is_rejected;
+    let is_update_done = results.succeeded && summary.is_update_done;
 
     let mut steps = Vec::new();
     if writes_status {
@@ -127,13 +112,74 @@ pub fn plan_status(
     }
 }
 
+/// Counts the groups. `response` is the leader workload as this reconcile wrote it, which is newer
+/// than the snapshot.
+fn summarize(
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
+    response: Option<&Value>,
+    now: Timestamp,
+) -> StatusSummary {
+    match &status_input.group_input {
+        GroupStatusInput::Ordinal(input) => {
+            let replicas = response.map_or(input.replicas, replicas);
+            ordinal::status::summarize_groups(&input.groups, input.limits, replicas)
+        }
+        GroupStatusInput::Hash(input) => {
+            let written = response.and_then(deployment);
+            hash::status::summarize(snapshot, input, &status_input.revision_key, written, now)
+        }
+    }
+}
+
+/// Returns the next `status.rolloutProgress`, or `None` without `progressDeadlineSeconds`.
+fn track_progress(
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
+    summary: &StatusSummary,
+    now: Timestamp,
+) -> Option<RolloutProgress> {
+    let (lws, key) = (&snapshot.lws, &status_input.revision_key);
+    let deadline = lws.spec.progress_deadline_seconds?;
+    let rollout = match &status_input.group_input {
+        GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
+        GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
+    };
+    rollout.track(lws.status.rollout_progress.as_ref(), Some(deadline), now)
+}
+
+/// Returns the complete status: `summary`, the recent failures and the conditions of each feature.
+fn desired_status(
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
+    results: &WriteResults<'_>,
+    summary: &StatusSummary,
+    is_observed: bool,
+    now: Timestamp,
+) -> StatusUpdate {
+    let lws = &*snapshot.lws;
+    let mut update = build_status(lws, summary, is_observed, now);
+    update.status.recent_failures =
+        recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
+    let conditions = &mut update.status.conditions;
+    health::set_conditions(conditions, summary, lws.meta.generation, now);
+    let scheduling_event = match &status_input.scheduling {
+        Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
+        None => None,
+    };
+    let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
+    let node_lost = snapshot.node_loss.report(lws, conditions, now);
+    let unsupported = lws
+        .unsupported
+        .report(lws, lws.meta.generation, conditions, now);
+    let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
+    update.warnings.extend(warnings.into_iter().flatten());
+    update
+}
+
 /// Returns the status patch with its events. `version` is the resource version of the LWS if this
 /// reconcile patched it, because the cached one would then conflict.
-fn write_status(
-    snapshot: &Snapshot,
-    version: Option<&str>,
-    update: status_builder::StatusUpdate,
-) -> Step {
+fn write_status(snapshot: &LwsSnapshot, version: Option<&str>, update: StatusUpdate) -> Step {
     let lws = &*snapshot.lws;
     let precondition = match version {
         Some(version) => Precondition::unchanged_since(&lws.meta, version.into()),
@@ -156,8 +202,8 @@ fn write_status(
 /// `currentRevision`. That field lags behind the last leader update. A leader created from it would
 /// get no workers if its LWS revision were already deleted.
 fn can_delete_old_revisions(
-    snapshot: &Snapshot,
-    status_input: &StatusInput,
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
     response: Option<&Value>,
 ) -> bool {
     if matches!(status_input.group_input, GroupStatusInput::Hash(_)) {
@@ -173,22 +219,25 @@ fn can_delete_old_revisions(
 }
 
 /// Gives the current revision the highest number and the current `kubernetes.io/change-cause`.
-fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
+fn promote_revision(snapshot: &LwsSnapshot, revision_key: &str) -> Option<Step> {
     let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
-    let current = revision::by_key(revisions, &lws.uid, revision_key)?;
+    let current = revisions::by_key(revisions, &lws.uid, revision_key)?;
     history::promote(revisions, current, lws)
 }
 
 /// Returns the unused revisions beyond `revisionHistoryLimit`.
-fn obsolete_revisions<'a>(snapshot: &'a Snapshot, status_input: &StatusInput) -> Vec<&'a Revision> {
+fn obsolete_revisions<'a>(
+    snapshot: &'a LwsSnapshot,
+    status_input: &LwsStatusInput,
+) -> Vec<&'a Revision> {
     let lws = &snapshot.lws;
-    let in_use: BTreeSet<&str> = snapshot
+    let mut in_use: BTreeSet<&str> = snapshot
         .leaders
         .iter()
         .filter(|leader| !leader.meta.is_terminating())
         .map(|leader| leader.meta.label(label::REVISION))
-        .chain([status_input.revision_key.as_str()])
         .collect();
+    in_use.insert(&status_input.revision_key);
     let limit = lws.spec.revision_history_limit;
     history::obsolete(&snapshot.revisions, &lws.meta.uid, limit, |revision| {
         in_use.contains(revision.key())
@@ -196,13 +245,13 @@ fn obsolete_revisions<'a>(snapshot: &'a Snapshot, status_input: &StatusInput) ->
 }
 
 /// Drops the restart counts of old revisions.
-fn prune_restart_counts(snapshot: &Snapshot, status_input: &StatusInput) -> Option<Step> {
+fn prune_restart_counts(snapshot: &LwsSnapshot, status_input: &LwsStatusInput) -> Option<Step> {
     let mut counts = RestartCounts::read(&snapshot.lws.meta).ok()?;
     if !counts.keep_revision(&status_input.revision_key) {
         return None;
     }
     Some(write_restart_counts(
-        &snapshot.lws,
+        &snapshot.lws.meta,
         &counts,
         Reason::CountsObsolete,
     ))
@@ -222,8 +271,8 @@ fn replicas(leader_sts: &Value) -> i32 {
 /// A write without a response may still have succeeded. The record is then dropped, which makes the
 /// next apply conditional on the cached resource version.
 fn last_applied(
-    snapshot: &Snapshot,
-    status_input: &StatusInput,
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
     result: WorkloadResult<'_>,
 ) -> Option<Applied> {
     let hash = match &status_input.workload {

@@ -8,79 +8,92 @@ use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
 use lws_api::names::label;
 use serde::Deserialize;
 
+use super::builder::LwsPlanBuilder;
 use super::claims::with_stored_templates;
+use super::context::LwsContext;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use super::ordinal::effective_partition;
-use super::plan_builder::PlanBuilder;
-use super::revision::{by_key, placement_of, restore};
-use super::snapshot::Snapshot;
+use super::ordinal::groups::effective_partition;
+use super::revisions::{by_key, placement_of, restore};
+use super::snapshot::LwsSnapshot;
 use crate::model::{Deployment, Lws};
-use crate::plan::Step;
-use crate::status::conditions::{STALLED, find_true};
 use crate::status::template_check::{self, Rejection};
 
-impl PlanBuilder<'_> {
-    /// Returns whether the template would replace groups, and so must be checked first.
-    pub fn needs_dry_run(&self) -> bool {
-        // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
-        let replaces_orphans = matches!(self.workload, WorkloadOwnership::Missing)
-            && self.snapshot.leaders.iter().any(|leader| {
-                !leader.meta.is_terminating()
-                    && leader.meta.label(label::REVISION) != self.revision.key
-            });
-        (self.revision.template_changed || replaces_orphans)
-            && !template_check::is_skipped(&self.lws.meta)
-    }
+/// The template that a reconcile works towards.
+pub(super) enum TemplateVerdict<'a> {
+    /// The template of the spec is not known to be rejected.
+    FollowSpec,
+    /// The API server rejects the template. The revision of the leader workload is reconciled
+    /// instead, so that scaling and repairs continue.
+    KeepPrevious {
+        /// The context for the spec as it is in that revision.
+        previous: Box<LwsContext<'a>>,
+        /// Whether the dry runs are repeated, because the rejection can end without an edit.
+        retries: bool,
+    },
+    /// The API server rejects the template, and there is no revision to fall back on. The dry runs
+    /// are repeated, and hold back the writes that follow them.
+    Retry,
+}
 
-    /// Returns the stored rejection of a template that has yet to be rolled out.
-    pub fn known_rejection(&self) -> Option<Rejection> {
-        if !self.needs_dry_run() {
-            return None;
-        }
-        let (meta, status) = (&self.lws.meta, &self.lws.status);
-        let failure = status.dry_run_failure.as_ref();
-        template_check::recorded(meta, &status.conditions, failure, &self.revision.key)
+/// Decides which template to reconcile. `reverted` is the result of [`with_previous_template`].
+pub(super) fn assess<'a>(
+    rejection: Option<&Rejection>,
+    reverted: Option<&'a LwsSnapshot>,
+) -> TemplateVerdict<'a> {
+    let Some(rejection) = rejection else {
+        return TemplateVerdict::FollowSpec;
+    };
+    let Some(Ok(previous)) = reverted.map(LwsContext::new) else {
+        return TemplateVerdict::Retry;
+    };
+    // A fallback that needs a dry run would itself start a rollout.
+    if is_needed(&previous) {
+        return TemplateVerdict::Retry;
     }
-
-    /// Checks a changed template before anything is written for it.
-    pub fn check_template(&mut self) {
-        if self.needs_dry_run() {
-            self.plan
-                .steps
-                .extend(dry_runs(self.snapshot, &self.revision.key));
-        }
-    }
-
-    /// Returns the baseline (the number of groups before the rollout) to keep while a rollout waits
-    /// for a valid template. Replicas that were added together with the rejected one do not count
-    /// against `maxUnavailable` until they are ready.
-    pub fn pending_baseline(&self) -> Option<u32> {
-        let stalled = find_true(&self.lws.status.conditions, STALLED)?;
-        if stalled.reason != template_check::TEMPLATE_REJECTED {
-            return None;
-        }
-        let workload = self.workload.owned()?;
-        let recorded = workload.baseline().or(workload.desired_replicas())?;
-        Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
+    TemplateVerdict::KeepPrevious {
+        previous: Box::new(previous),
+        retries: !rejection.is_permanent,
     }
 }
 
-/// Returns the dry runs of the template in the spec.
-pub(super) fn dry_runs(snapshot: &Snapshot, revision_key: &str) -> Vec<Step> {
-    template_check::steps(
-        &*snapshot.lws,
-        &with_stored_templates(snapshot),
-        revision_key,
-    )
+/// Returns whether the template would replace groups, and so must be checked first.
+pub(super) fn is_needed(context: &LwsContext<'_>) -> bool {
+    if template_check::is_skipped(&context.lws.meta) {
+        return false;
+    }
+    if context.revision.template_changed {
+        return true;
+    }
+    // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
+    matches!(context.workload, WorkloadOwnership::Missing)
+        && context.snapshot.leaders.iter().any(|leader| {
+            !leader.meta.is_terminating()
+                && leader.meta.label(label::REVISION) != context.revision.key
+        })
+}
+
+/// Returns the stored rejection of a template that has yet to be rolled out.
+pub(super) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
+    if !is_needed(context) {
+        return None;
+    }
+    let (meta, status) = (&context.lws.meta, &context.lws.status);
+    let failure = status.dry_run_failure.as_ref();
+    template_check::recorded(meta, &status.conditions, failure, &context.revision.key)
+}
+
+/// Appends the dry runs of the template. One that fails skips all later steps.
+pub(super) fn dry_run(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+    let effective = with_stored_templates(context.snapshot);
+    for step in template_check::steps(context.lws, &effective, &context.revision.key) {
+        builder.push(step);
+    }
 }
 
 /// Returns the snapshot with the spec reverted to the revision of the leader workload.
-pub(super) fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
+pub(super) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapshot> {
     let lws = &*snapshot.lws;
-    let workload = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => LeaderWorkload::from(snapshot.leader_sts.as_deref()?),
-        GroupIdentity::Hash => LeaderWorkload::from(snapshot.deployment.as_deref()?),
-    };
+    let workload = snapshot.leader_workload()?;
     let revision = by_key(
         &snapshot.revisions,
         &lws.meta.uid,
@@ -101,7 +114,7 @@ pub(super) fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
-    Some(Snapshot {
+    Some(LwsSnapshot {
         lws: Arc::new(Lws {
             spec,
             ..lws.clone()

@@ -11,8 +11,8 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
+use lws_core::controllers::leaderworkerset::LwsSnapshot;
+use lws_core::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
 use lws_core::model::{Kind, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 
@@ -21,7 +21,7 @@ use crate::actors::number;
 
 /// Checks a LeaderWorkerSet plan.
 pub(super) fn check_lws_plan(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     steps: &[Step],
     now: Timestamp,
 ) -> Result<(), Violation> {
@@ -72,7 +72,7 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
 fn check_ungating(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     ungated: &[&Arc<Pod>],
     now: Timestamp,
 ) -> Result<(), Violation> {
@@ -123,7 +123,7 @@ fn check_ungating(
 
 /// Returns whether the Deployment is about to scale old groups down. It removes unready ones first,
 /// so starting an old replacement would be wasted.
-fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str, now: Timestamp) -> bool {
+fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timestamp) -> bool {
     let spec = &snapshot.lws.spec;
     let limits = RolloutLimits::from_spec(spec).ok();
     let max_unavailable = limits.map_or(0, |limits| i64::from(limits.max_unavailable));
@@ -150,7 +150,7 @@ fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
 /// Checks that an ungated group inherits a restart count of its revision whose group no longer
 /// exists.
 fn check_count_inherited(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     steps: &[Step],
     ungated: &[&Arc<Pod>],
 ) -> Result<(), Violation> {
@@ -229,7 +229,7 @@ pub(super) fn check_group_plan(
 
 /// Checks that no group is exhausted and that all share one revision. Counts are not checked,
 /// because they come from the Deployment's status, which may be ahead of the pod cache.
-pub(super) fn check_available(snapshot: &Snapshot) -> Result<(), Violation> {
+pub(super) fn check_available(snapshot: &LwsSnapshot) -> Result<(), Violation> {
     let revisions: BTreeSet<&str> = snapshot
         .leaders
         .iter()

@@ -1,73 +1,97 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
-//!
-//! A Deployment subtracts `maxUnavailable` from its new replica count. On a full cluster the added
-//! groups stay pending, so it would never delete the old groups whose resources they need. The
-//! controller therefore records the *baseline*, the number of groups before the rollout, and raises
-//! `maxUnavailable` by the number of groups that were added since. A [`rollback`] can raise it too.
 
 use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, record_baseline};
-use crate::controllers::leaderworkerset::rollout::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::Snapshot;
-use crate::controllers::leaderworkerset::{revision, rollback};
-use crate::model::{GroupView, Pod};
+use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::revisions::{self, CurrentRevision};
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::{Deployment, GroupView, Pod};
 
-/// Returns the number of groups before the rollout; `None` without a rollout.
+/// Returns the [baseline](LeaderWorkload::baseline) of the rollout; `None` without a rollout.
+///
+/// A Deployment subtracts `maxUnavailable` from its new replica count. On a full cluster the added
+/// groups stay pending, so it would never delete the old groups whose resources they need.
+///
+/// For example, one edit changes the template and raises `replicas` from 4 to 8, with
+/// `maxUnavailable: 1`. The Deployment would wait for 7 available groups. The baseline is 4, so the
+/// floor is 3, and [`apply_baseline`] gives the Deployment `maxUnavailable: 5`.
 pub(crate) fn baseline(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     limits: RolloutLimits,
-    revision: &revision::CurrentRevision,
+    revision: &CurrentRevision,
 ) -> Option<u32> {
     let deployment = snapshot.deployment.as_deref()?;
-    let (workload, status) = (LeaderWorkload::from(deployment), deployment.status);
-    let live = || {
-        snapshot
-            .leaders
-            .iter()
-            .filter(|leader| !leader.meta.is_terminating())
-    };
-    let is_old = |leader: &Pod| leader.meta.label(label::REVISION) != revision.key;
-    // The pod cache can lag behind the Deployment.
-    let may_have_old =
-        status.observed_generation < deployment.meta.generation || status.updated < status.replicas;
-    let is_rolling = revision.template_changed
-        || live().any(|leader| is_old(leader))
-        || (workload.baseline().is_some() && may_have_old);
-    let recorded = workload.baseline().or(workload.desired_replicas());
-    // A Deployment that is scaled during a rollout adds old groups too.
-    let ready = live()
-        .filter(|leader| GroupView::of_leader(leader).has_ready_leader())
-        .filter(|leader| revision.template_changed || is_old(leader));
-    is_rolling.then(|| {
-        let ready = u32::try_from(ready.count()).unwrap_or(u32::MAX);
-        limits.raise_baseline(recorded.unwrap_or(limits.desired_replicas), ready)
-    })
+    if !is_rolling(snapshot, deployment, revision) {
+        return None;
+    }
+    // The first step of a rollout finds no recorded baseline, and takes the replica count from
+    // before the edit.
+    let workload = LeaderWorkload::from(deployment);
+    let recorded = workload
+        .baseline()
+        .or(workload.desired_replicas())
+        .unwrap_or(limits.desired_replicas);
+    // A Deployment that is scaled during a rollout adds old groups too. Once they are ready, they
+    // are capacity that the rollout must preserve.
+    let ready_old = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+        .filter(|leader| revision.template_changed || is_old(leader, &revision.key))
+        .count();
+    Some(limits.raise_baseline(recorded, u32::try_from(ready_old).unwrap_or(u32::MAX)))
 }
 
-/// Returns the number of available groups of a restored revision, if it has any and no other
-/// revision has a ready group. `unconfirmed` of the ready groups are not available yet.
+/// Returns whether a rollout starts now or has yet to remove an old group.
+fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &CurrentRevision) -> bool {
+    let has_old_leader = snapshot
+        .leaders
+        .iter()
+        .any(|leader| !leader.meta.is_terminating() && is_old(leader, &revision.key));
+    if revision.template_changed || has_old_leader {
+        return true;
+    }
+    // The pod cache can lag behind the Deployment, so a recorded rollout ends only once the status
+    // of the Deployment agrees.
+    let status = deployment.status;
+    let may_have_old =
+        status.observed_generation < deployment.meta.generation || status.updated < status.replicas;
+    LeaderWorkload::from(deployment).baseline().is_some() && may_have_old
+}
+
+/// Returns the number of available groups in a [rollback](revisions::is_rollback) in which only the
+/// restored revision works. `unconfirmed` of the ready groups are not available yet.
 ///
-/// With a floor above that number, the Deployment would keep failed groups. See [`rollback`].
+/// With a floor above that number, the Deployment would keep failed groups. For example, of 4
+/// groups with a floor of 3, 2 are restored and available, and 2 still run the failed revision. The
+/// floor is lowered to 2, so that the failed groups make room.
 pub(super) fn restored_groups(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     revision_key: &str,
     unconfirmed: usize,
 ) -> Option<u32> {
-    let ready = snapshot
-        .leaders
+    let leaders = &snapshot.leaders;
+    if !revisions::is_rollback(&snapshot.lws, &snapshot.revisions, leaders, revision_key) {
+        return None;
+    }
+    let ready = leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
-    let is_restored = rollback::is_rollback(snapshot, revision_key)
-        && (ready.clone()).all(|leader| leader.meta.label(label::REVISION) == revision_key);
-    let available = ready.count().saturating_sub(unconfirmed);
-    u32::try_from(available)
-        .ok()
-        .filter(|count| is_restored && *count > 0)
+    // A lower floor would let the Deployment remove a group that serves.
+    if ready.clone().any(|leader| is_old(leader, revision_key)) {
+        return None;
+    }
+    match ready.count().saturating_sub(unconfirmed) {
+        // Nothing shows that the restored revision works.
+        0 => None,
+        available => u32::try_from(available).ok(),
+    }
 }
 
-/// Records the baseline in the desired Deployment, and lets the groups above `floor` be unavailable.
+/// Records the baseline in the desired Deployment, and lets the groups above `floor` be
+/// unavailable.
 pub(super) fn apply_baseline(
     deployment: &mut Value,
     limits: RolloutLimits,
@@ -75,10 +99,15 @@ pub(super) fn apply_baseline(
     floor: u32,
 ) {
     record_baseline(deployment, baseline);
+    // In the ordinary case the Deployment keeps the value of the spec, which may be a percentage.
     let has_grown = baseline.is_some_and(|groups| groups < limits.desired_replicas);
     if has_grown || floor < limits.floor(baseline) {
         let unavailable = limits.desired_replicas.saturating_sub(floor);
         let strategy = json!({"rollingUpdate": {"maxUnavailable": unavailable}});
         json_patch::merge(deployment, &json!({"spec": {"strategy": strategy}}));
     }
+}
+
+fn is_old(leader: &Pod, revision_key: &str) -> bool {
+    leader.meta.label(label::REVISION) != revision_key
 }

@@ -1,6 +1,4 @@
 //! Classifies and counts the leader pods of a LeaderWorkerSet with `groupIdentity: Hash`.
-//!
-//! A *slot* is one of the `spec.replicas` places for a group.
 
 use std::sync::Arc;
 
@@ -14,11 +12,11 @@ pub(crate) enum LeaderState {
     /// Its group exceeded `maxGroupRestarts`. A finalizer keeps the pod, which is usually
     /// terminating, and it keeps its slot.
     Exhausted,
-    /// Being deleted.
+    /// Being deleted. Its ReplicaSet already replaces it, although its group may still run.
     Terminating,
     /// Has the scheduling gate with which every new leader starts.
     Gated,
-    /// Its scheduling gate has been removed, so it is schedulable or running.
+    /// Its `group-replacement` scheduling gate has been removed, so it is schedulable or running.
     Admitted,
 }
 
@@ -35,7 +33,7 @@ impl LeaderState {
         }
     }
 
-    /// Returns whether the group is running or is expected to run.
+    /// Returns whether the leader is *live*: its group is running or is expected to run.
     pub(crate) fn is_live(self) -> bool {
         matches!(self, Self::Gated | Self::Admitted)
     }
@@ -66,11 +64,14 @@ impl LeaderCounts {
 
     pub fn from_leaders<'a>(leaders: impl Iterator<Item = &'a Arc<Pod>>) -> Self {
         let mut leader_counts = Self::default();
-        leaders.for_each(|leader| leader_counts.add(LeaderState::from_pod(leader)));
+        for leader in leaders {
+            leader_counts.add(LeaderState::from_pod(leader));
+        }
         leader_counts
     }
 
-    /// Returns the number of replica slots that are taken.
+    /// Returns the number of slots that are taken. A *slot* is one of the `spec.replicas` places
+    /// for a group in a ReplicaSet. An admitted or exhausted leader takes one.
     pub fn occupied(self) -> usize {
         self.exhausted.saturating_add(self.admitted)
     }
@@ -104,8 +105,9 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
 /// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
 pub(crate) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
-        let leaders = leaders.iter();
-        leaders.filter(|leader| replica_set_key(leader) == replica_set_key(exhausted_leader))
+        leaders
+            .iter()
+            .filter(|leader| replica_set_key(leader) == replica_set_key(exhausted_leader))
     };
     let allowed = replicas.saturating_sub(LeaderCounts::from_leaders(siblings()).admitted);
     let mut exhausted: Vec<_> = siblings()

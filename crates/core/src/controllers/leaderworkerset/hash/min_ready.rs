@@ -3,8 +3,7 @@
 //! The Deployment sees only leader pods. When a worker fails, the group controller makes the leader
 //! unready through a readiness gate. If that controller is down, the Deployment would count a
 //! broken group as available and delete another old one. So the Deployment gets a higher
-//! `minReadySeconds` while a new group is *unconfirmed*: its leader is ready, but not all of its
-//! pods have been ready for `minReadySeconds`.
+//! `minReadySeconds` until the controller has seen each new group become available.
 
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use k8s_openapi::api::apps::v1::DeploymentSpec;
 use serde_json::Value;
 
 use super::leaders::{LeaderState, in_revision};
-use crate::controllers::leaderworkerset::snapshot::Snapshot;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::availability::available_at;
 use crate::model::{GroupView, Pod};
 use crate::resources::{group_size, spec_patch};
@@ -24,37 +23,14 @@ const OUTAGE_MARGIN_SECONDS: i32 = 120;
 /// The default `progressDeadlineSeconds` of a Deployment.
 const DEFAULT_DEADLINE_SECONDS: i32 = 600;
 
-/// Returns the ready leaders of a revision whose groups are not available yet.
-pub(super) fn unconfirmed<'a>(
-    snapshot: &'a Snapshot,
-    revision_key: &str,
-    now: Timestamp,
-) -> Vec<&'a Pod> {
-    in_revision(&snapshot.leaders, revision_key)
-        .filter(|leader| LeaderState::from_pod(leader).is_live())
-        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
-        .filter(|leader| snapshot.availability.is_waiting(leader, now))
-        .map(Arc::as_ref)
-        .collect()
-}
-
-/// Returns the seconds by which a group became ready later than its leader, up to `now`.
-///
-/// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
-/// again for the group, but not for the Deployment.
-fn worker_delay(snapshot: &Snapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
-    let period = snapshot.lws.spec.min_ready_seconds;
-    let delay = match snapshot.availability.available_at(leader) {
-        Some(group) => group.duration_since(available_at([leader], period)?),
-        None => now.duration_since(leader.ready_transition?),
-    };
-    delay.as_secs().max(0).try_into().ok()
-}
-
 /// Sets `minReadySeconds` of the desired Deployment, so that no `unconfirmed` leader is available.
+///
+/// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
+/// briefly unready until second 20. The group is available at second 50, so the Deployment gets
+/// 30 + 120 + 20 seconds. The reconcile at second 50 restores 30, and the rollout continues.
 pub(super) fn apply(
     deployment: &mut Value,
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     unconfirmed: &[&Pod],
     now: Timestamp,
 ) {
@@ -63,6 +39,7 @@ pub(super) fn apply(
     if seconds == 0 {
         return;
     }
+    // Without workers, the Deployment sees the whole group.
     if !unconfirmed.is_empty() && group_size(spec) > 1 {
         let delays = unconfirmed
             .iter()
@@ -78,4 +55,32 @@ pub(super) fn apply(
         ..Default::default()
     });
     json_patch::merge(deployment, &patch);
+}
+
+/// Returns the leaders of the *unconfirmed* groups of a revision: the leader is ready, but not all
+/// pods have been ready for `minReadySeconds`.
+pub(super) fn unconfirmed<'a>(
+    snapshot: &'a LwsSnapshot,
+    revision_key: &str,
+    now: Timestamp,
+) -> Vec<&'a Pod> {
+    in_revision(&snapshot.leaders, revision_key)
+        .filter(|leader| LeaderState::from_pod(leader).is_live())
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+        .filter(|leader| snapshot.availability.is_waiting(leader, now))
+        .map(Arc::as_ref)
+        .collect()
+}
+
+/// Returns the seconds by which a group became ready later than its leader, up to `now`.
+///
+/// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
+/// again for the group, but not for the Deployment.
+fn worker_delay(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
+    let period = snapshot.lws.spec.min_ready_seconds;
+    let delay = match snapshot.availability.available_at(leader) {
+        Some(group) => group.duration_since(available_at([leader], period)?),
+        None => now.duration_since(leader.ready_transition?),
+    };
+    delay.as_secs().max(0).try_into().ok()
 }

@@ -1,16 +1,8 @@
 //! Decides which new leaders may be scheduled, for `groupIdentity: Hash`.
 //!
 //! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
-//! resources. New leaders therefore start with a scheduling gate. One is *admitted* (ungated) if:
-//!
-//! 1. its revision is current, or the rollout still depends on old groups,
-//! 2. its ReplicaSet has a free *slot*, one of `spec.replicas` places for a group, and
-//! 3. it does not have to wait for another group to release its resources.
-//!
-//! All gated leaders are decided from one snapshot, so two never take the same slot.
-//!
-//! A leader is *exhausted* if its group is stopped because it exceeded `maxGroupRestarts`. It is
-//! *live* if it is neither exhausted nor terminating.
+//! resources. New leaders therefore start with a scheduling gate. All gated leaders are decided
+//! from one snapshot, so two never take the same [slot](LeaderCounts::occupied).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,7 +44,15 @@ pub(super) enum GateDecision {
     },
 }
 
-/// Returns a decision for each gated leader, in order of priority.
+/// Returns a decision for each gated leader, in order of priority. A leader is admitted if:
+///
+/// 1. its revision is current, or the rollout still depends on old groups,
+/// 2. its ReplicaSet has a free slot, and
+/// 3. it does not have to wait for another group to release its resources.
+///
+/// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
+/// are gated. Both have a slot. The terminating group holds back one of them, so the older leader
+/// is admitted and the other is deferred.
 pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, GateDecision)> {
     let ranked = ranked(input);
     if ranked.is_empty() {
@@ -62,8 +62,9 @@ pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Gat
     // leader from the end of the queue. The others, such as those of a scale-up, need not wait.
     let blocking = blocking_groups(input);
     let free = ranked.len().saturating_sub(blocking);
-    let decisions = ranked.into_iter().enumerate();
-    decisions
+    ranked
+        .into_iter()
+        .enumerate()
         .map(|(rank, (leader, slot))| {
             let decision = if slot == Slot::None {
                 GateDecision::Hold
@@ -84,6 +85,7 @@ enum Slot {
     New,
     /// The slot of a failed old group that the rollout still depends on.
     Old,
+    /// The ReplicaSet is full, or is being scaled down by the rollout.
     None,
 }
 
@@ -105,21 +107,22 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
     }
     gated.sort_by_cached_key(|leader| age(leader));
     let keeps_old = keeps_old_groups(input);
-    let mut ranked: Vec<_> = gated
-        .into_iter()
-        .map(|leader| {
-            let leader_counts = by_replica_set.entry(replica_set_key(leader)).or_default();
-            let has_slot =
-                leader_counts.occupied().saturating_add(leader_counts.gated) < input.replicas;
-            leader_counts.gated += 1;
-            let slot = match (has_slot, is_desired(leader, input.revision)) {
-                (true, true) => Slot::New,
-                (true, false) if keeps_old => Slot::Old,
-                (true | false, _) => Slot::None,
-            };
-            (leader, slot)
-        })
-        .collect();
+    let mut ranked = Vec::new();
+    for leader in gated {
+        // The older gated leaders of the same ReplicaSet have already claimed their slots.
+        let counts = by_replica_set.entry(replica_set_key(leader)).or_default();
+        let slot = if counts.occupied().saturating_add(counts.gated) >= input.replicas {
+            Slot::None
+        } else if is_desired(leader, input.revision) {
+            Slot::New
+        } else if keeps_old {
+            Slot::Old
+        } else {
+            Slot::None
+        };
+        counts.add(LeaderState::Gated);
+        ranked.push((leader, slot));
+    }
     ranked.sort_by_key(|(_, slot)| *slot);
     ranked
 }
@@ -128,6 +131,9 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
 ///
 /// A failed old group is then replaced on its own revision. Otherwise a stuck rollout would lose
 /// its serving groups one by one.
+///
+/// The test is the Deployment's own: it removes an old group only while it has more groups than the
+/// floor plus the new ones that are still starting.
 fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
     let starting = live()

@@ -2,9 +2,6 @@
 //!
 //! A recreated group gets a new index. It inherits the count of a deleted group, or it would never
 //! reach `maxGroupRestarts`.
-//!
-//! A *slot* is one of the `spec.replicas` places for a group. A *gated* leader still has its
-//! scheduling gate. An *exhausted* one is stopped because its group exceeded `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,22 +9,18 @@ use std::sync::Arc;
 use lws_api::names::label;
 
 use super::leaders::{LeaderCounts, LeaderState, in_revision};
-use crate::controllers::leaderworkerset::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
 use crate::model::Pod;
 use crate::model::state::RestartCounts;
 
-/// Returns the keys of the counts that belong to existing groups.
-fn counts_in_use(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
-    let owners = leaders
-        .iter()
-        .filter(|leader| LeaderState::from_pod(leader).owns_restart_count());
-    owners.map(|leader| key(leader)).collect()
-}
-
-fn key(leader: &Pod) -> String {
-    RestartCounts::key(
-        leader.meta.label(label::REVISION),
+/// Gives `leader` the highest count that a deleted group of its revision left behind. Returns
+/// whether any count changed.
+pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
+    let revision = leader.meta.label(label::REVISION);
+    counts.inherit(
+        revision,
         leader.meta.label(label::GROUP_INDEX),
+        &counts_in_use(leaders),
     )
 }
 
@@ -59,13 +52,18 @@ fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
     limit.saturating_sub(leader_counts.occupied())
 }
 
-/// Gives `leader` the highest count that a deleted group of its revision left behind. Returns
-/// whether any count changed.
-pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
-    let revision = leader.meta.label(label::REVISION);
-    counts.inherit(
-        revision,
+/// Returns the keys of the counts that belong to existing groups.
+fn counts_in_use(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
+    leaders
+        .iter()
+        .filter(|leader| LeaderState::from_pod(leader).owns_restart_count())
+        .map(|leader| key(leader))
+        .collect()
+}
+
+fn key(leader: &Pod) -> String {
+    RestartCounts::key(
+        leader.meta.label(label::REVISION),
         leader.meta.label(label::GROUP_INDEX),
-        &counts_in_use(leaders),
     )
 }

@@ -9,29 +9,39 @@ use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::leaders::{LeaderState, in_revision};
-use super::plan::HashStatusInput;
-use crate::controllers::leaderworkerset::snapshot::Snapshot;
-use crate::controllers::leaderworkerset::status_builder::{
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
+use crate::status::progress::ObservedRollout;
+
+/// The Hash-specific input of the status.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct HashStatusInput {
+    /// Desired number of groups.
+    pub replicas: u32,
+    /// The LWS controls, or is adopting, the Deployment in the snapshot.
+    pub owns_deployment: bool,
+}
 
 /// Summarizes the progress towards `revision_key`. `written` is the response to this reconcile's
 /// write of the Deployment, which is newer than the snapshot.
-pub(in crate::controllers::leaderworkerset) fn summarize(
-    snapshot: &Snapshot,
+pub(crate) fn summarize(
+    snapshot: &LwsSnapshot,
     group_input: &HashStatusInput,
     revision_key: &str,
     written: Option<Deployment>,
     now: Timestamp,
 ) -> StatusSummary {
-    let stored = snapshot
-        .deployment
-        .as_deref()
-        .filter(|_| group_input.owns_deployment);
+    let stored = if group_input.owns_deployment {
+        snapshot.deployment.as_deref()
+    } else {
+        None
+    };
     let deployment = written.as_ref().or(stored);
-    let mut progress = Progress::new(deployment, &snapshot.leaders, group_input.replicas);
+    let mut progress = DeploymentProgress::new(deployment, &snapshot.leaders, group_input.replicas);
     // After a failed write, the Deployment's status still describes the previous revision.
     progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
@@ -61,7 +71,7 @@ pub(in crate::controllers::leaderworkerset) fn summarize(
 }
 
 /// Counts how many of the Deployment's `ready` groups have been ready for `minReadySeconds`.
-fn available(snapshot: &Snapshot, ready: i32, now: Timestamp) -> i32 {
+fn available(snapshot: &LwsSnapshot, ready: i32, now: Timestamp) -> i32 {
     if snapshot.lws.spec.min_ready_seconds() == 0 {
         return ready;
     }
@@ -72,13 +82,46 @@ fn available(snapshot: &Snapshot, ready: i32, now: Timestamp) -> i32 {
     ready.min(i32::try_from(available.count()).unwrap_or(i32::MAX))
 }
 
+/// Describes the rollout of the leader Deployment, for `progressDeadlineSeconds`.
+pub(crate) fn observed_rollout(
+    snapshot: &LwsSnapshot,
+    summary: &StatusSummary,
+    revision_key: &str,
+    now: Timestamp,
+) -> ObservedRollout {
+    let (new, old): (Vec<_>, Vec<_>) = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| !leader.meta.is_terminating())
+        .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
+    let ready = new
+        .iter()
+        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
+    let available = ready
+        .clone()
+        .filter(|leader| !snapshot.availability.is_waiting(leader, now));
+    // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
+    let old = count(old.iter());
+    let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);
+    let superseded = reported_old.saturating_sub(old);
+    ObservedRollout {
+        target: revision_key.to_owned(),
+        replicas: summary.desired,
+        outdated: old.max(reported_old),
+        updated: count(new.iter()).saturating_sub(superseded),
+        ready: count(ready).saturating_sub(superseded),
+        available: count(available).saturating_sub(superseded),
+        is_complete: summary.is_update_done,
+    }
+}
+
 /// The observations that determine the conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Progress {
+struct DeploymentProgress {
     /// Desired number of groups.
     desired: i64,
     counts: DeploymentStatus,
-    /// Leaders of *exhausted* groups, which are stopped because they exceeded `maxGroupRestarts`.
+    /// Leaders of [exhausted](Pod::is_exhausted) groups.
     exhausted: i64,
     /// Exhausted leaders that the Deployment still counts as ready.
     exhausted_ready: i64,
@@ -90,7 +133,7 @@ struct Progress {
     awaits_min_ready: bool,
 }
 
-impl Progress {
+impl DeploymentProgress {
     fn new(deployment: Option<&Deployment>, leaders: &[Arc<Pod>], desired: u32) -> Self {
         let exhausted = || {
             leaders
@@ -174,4 +217,8 @@ fn is_older(leader: &Pod, revision: &str) -> bool {
 
 fn to_i64(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

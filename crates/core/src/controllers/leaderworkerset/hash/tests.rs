@@ -1,5 +1,4 @@
-//! Pod fixtures for the tests of `groupIdentity: Hash`. A *gated* leader has a scheduling gate, and
-//! an *admitted* one has none.
+//! Pod fixtures for the tests of `groupIdentity: Hash`.
 
 mod reconcile;
 mod replacement;

@@ -1,11 +1,14 @@
-//! Records the state of each group for a rollout and the status, with `groupIdentity: Ordinal`.
+//! Reads the state of each Ordinal group and of the leader StatefulSet, for a rollout and the
+//! status.
 
 use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::rollout::{GroupState, GroupStates};
-use super::snapshot::Snapshot;
+use super::rollout::{GroupState, GroupStates, RolloutLimits, StsState};
+use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
+use crate::controllers::leaderworkerset::revisions;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{GroupView, Pod, StatefulSet};
 use crate::resources::group_size;
 
@@ -37,7 +40,7 @@ pub(crate) struct OrdinalGroup {
 /// Returns a group for each leader with a valid index. `is_waiting` tells whether a leader's group
 /// has yet to stay ready for `minReadySeconds`.
 pub(crate) fn groups(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     revision_key: &str,
     is_waiting: impl Fn(&Pod) -> bool,
 ) -> Vec<OrdinalGroup> {
@@ -49,50 +52,13 @@ pub(crate) fn groups(
         .collect()
 }
 
-/// Returns whether the template of the leader StatefulSet was edited without a new revision, as by
-/// `kubectl rollout restart`, and some leaders predate the edit.
-pub(super) fn is_edited(snapshot: &Snapshot, revision_key: &str) -> bool {
-    up_to_date_sts(snapshot, revision_key).is_some_and(|sts| {
-        snapshot.leaders.iter().any(|leader| {
-            leader.meta.label(label::REVISION) == revision_key && sts.supersedes(&leader.meta)
-        })
-    })
-}
-
-/// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
-/// revision than `revision_key`.
-fn up_to_date_sts<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
-    let sts = snapshot.leader_sts.as_deref()?;
-    let is_stale = sts.meta.label(label::REVISION) != revision_key
-        || snapshot.leaders.iter().any(|leader| {
-            leader.meta.label(label::REVISION) != revision_key && !sts.supersedes(&leader.meta)
-        });
-    (!is_stale).then_some(sts)
-}
-
-/// Returns a log message for each leader without a valid index.
-pub(super) fn mislabeled_leaders(snapshot: &Snapshot) -> impl Iterator<Item = String> {
-    snapshot
-        .leaders
-        .iter()
-        .filter(|leader| leader.meta.group_index().is_none())
-        .map(|leader| {
-            format!(
-                "leader pod {} has group index {:?}",
-                leader.key(),
-                leader.meta.label(label::GROUP_INDEX)
-            )
-        })
-}
-
 /// Returns the states of the groups below `replicas`.
 ///
 /// A group that is being recreated counts as missing: the partition decides its next revision.
 pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
-    let existing = groups
+    groups
         .iter()
-        .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating);
-    existing
+        .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating)
         .map(|group| {
             // Old workers under a new leader are about to be replaced, so do not rely on them.
             let is_mixed = group.has_updated_leader && !group.is_updated;
@@ -112,8 +78,81 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
         .collect()
 }
 
+/// Reads the state of the rollout from the leader StatefulSet.
+pub(crate) fn sts_state(
+    snapshot: &LwsSnapshot,
+    sts: &StatefulSet,
+    limits: RolloutLimits,
+    revision_key: &str,
+) -> StsState {
+    let number = |number: i32| u32::try_from(number).unwrap_or_default();
+    let workload = LeaderWorkload::from(sts);
+    StsState {
+        replicas: number(sts.replicas),
+        partition: number(effective_partition(sts)),
+        desired_replicas: workload
+            .desired_replicas()
+            .unwrap_or(limits.desired_replicas),
+        baseline: workload.baseline(),
+        on_delete: sts.on_delete,
+        is_unobserved: !sts.is_observed(),
+        is_edited: is_edited(snapshot, revision_key),
+        is_rollback: revisions::is_rollback(
+            &snapshot.lws,
+            &snapshot.revisions,
+            &snapshot.leaders,
+            revision_key,
+        ),
+    }
+}
+
+/// Returns the lowest index that Kubernetes updates. Under `OnDelete` it updates no leader.
+pub(crate) fn effective_partition(sts: &StatefulSet) -> i32 {
+    if sts.on_delete {
+        sts.replicas
+    } else {
+        sts.partition
+    }
+}
+
+/// Returns whether the template of the leader StatefulSet was edited without a new revision, as by
+/// `kubectl rollout restart`, and some leaders predate the edit.
+pub(crate) fn is_edited(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
+    up_to_date_sts(snapshot, revision_key).is_some_and(|sts| {
+        snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) == revision_key && sts.supersedes(&leader.meta)
+        })
+    })
+}
+
+/// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
+/// revision than `revision_key`.
+fn up_to_date_sts<'a>(snapshot: &'a LwsSnapshot, revision_key: &str) -> Option<&'a StatefulSet> {
+    let sts = snapshot.leader_sts.as_deref()?;
+    let is_stale = sts.meta.label(label::REVISION) != revision_key
+        || snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) != revision_key && !sts.supersedes(&leader.meta)
+        });
+    if is_stale { None } else { Some(sts) }
+}
+
+/// Returns a log message for each leader without a valid index.
+pub(crate) fn mislabeled_leaders(snapshot: &LwsSnapshot) -> impl Iterator<Item = String> {
+    snapshot
+        .leaders
+        .iter()
+        .filter(|leader| leader.meta.group_index().is_none())
+        .map(|leader| {
+            format!(
+                "leader pod {} has group index {:?}",
+                leader.key(),
+                leader.meta.label(label::GROUP_INDEX)
+            )
+        })
+}
+
 fn group(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     leader: &Pod,
     revision_key: &str,
     leader_sts: Option<&StatefulSet>,

@@ -1,5 +1,4 @@
-//! Lookup and comparison of the ControllerRevisions of a LeaderWorkerSet (LWS). A *revision key* is
-//! the value of the `template-revision-hash` label.
+//! Lookup and comparison of the ControllerRevisions of a LeaderWorkerSet (LWS).
 
 use serde_json::json;
 

@@ -12,11 +12,11 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::adoption::Orphans;
+use crate::controllers::leaderworkerset::snapshot::LwsOrphans;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, change_leader_sts, reconcile, reconcile_with, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{Snapshot, plan};
+use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
 use crate::model::Kind;
 use crate::model::{Capabilities, Lws, PodGroup, ServedKinds};
 use crate::plan::{Intent, Reason};
@@ -37,7 +37,7 @@ fn with_scheduling(scheduling: &str) -> Value {
 }
 
 /// Builds a new LeaderWorkerSet with this `spec.scheduling` and the native provider.
-fn new_lws(scheduling: &str) -> Snapshot {
+fn new_lws(scheduling: &str) -> LwsSnapshot {
     let mut snapshot = without_children(demo_with(with_scheduling(scheduling)));
     snapshot.gangs.capabilities = native();
     snapshot
@@ -50,14 +50,14 @@ fn templates(lws: &Lws) -> Vec<scheduling::DesiredTemplate> {
         .1
 }
 
-fn add_workload(snapshot: &mut Snapshot, patch: Value) {
+fn add_workload(snapshot: &mut LwsSnapshot, patch: Value) {
     let lws = &snapshot.lws;
     let key = lws.key().sibling(&workload_name(lws));
     let stored = Builder::from_json(workload(lws, &key, &templates(lws))).uid("workload-uid");
     snapshot.gangs.workloads.push(stored.patch(patch).shared());
 }
 
-fn add_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
+fn add_pod_group(snapshot: &mut LwsSnapshot, name: &str, patch: Value) {
     let lws = snapshot.lws.clone();
     let stored = snapshot.gangs.workloads[0].clone();
     let template = templates(&lws).remove(0);
@@ -79,7 +79,7 @@ fn add_pod_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
 }
 
 /// Makes every leader reference the PodGroup `<pod>-group`.
-fn assign_pod_groups(snapshot: &mut Snapshot) {
+fn assign_pod_groups(snapshot: &mut LwsSnapshot) {
     for leader in &mut snapshot.leaders {
         let pod = Arc::make_mut(leader);
         pod.meta.annotations = cached_map(json!({
@@ -92,7 +92,7 @@ fn assign_pod_groups(snapshot: &mut Snapshot) {
 }
 
 /// Builds 2 running groups with their Workload and replica-level PodGroups.
-fn two_groups() -> Snapshot {
+fn two_groups() -> LwsSnapshot {
     let mut snapshot = two_ready_groups(demo_with(with_scheduling("{}")));
     snapshot.gangs.capabilities = native();
     add_workload(&mut snapshot, json!({}));
@@ -319,7 +319,7 @@ fn errors_of_single_groups_are_reported_without_blocking() {
 }
 
 /// Returns the number of PodGroup deletions and the requeue delay in seconds.
-fn plan_cleanup(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
+fn plan_cleanup(snapshot: &LwsSnapshot, now: Timestamp) -> (usize, Option<u64>) {
     let planned = plan(snapshot, now);
     let deletes = planned.plan.steps.iter().filter(|step| {
         let has_preconditions = matches!(
@@ -387,7 +387,7 @@ fn terminating_lws_gets_no_scheduling_objects() {
 }
 
 /// Builds a new LeaderWorkerSet that uses a template of a parent Workload.
-fn with_parent_workload(scheduling: &str) -> Snapshot {
+fn with_parent_workload(scheduling: &str) -> LwsSnapshot {
     let mut patch = with_scheduling(scheduling);
     let annotations = json!({"annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}});
     json_patch::merge(&mut patch, &json!({"metadata": annotations}));
@@ -473,7 +473,7 @@ fn workload_name_is_inherited_only_from_a_restored_leader_that_is_not_terminatin
         pod.meta.deletion_timestamp = deleted;
         let (mut snapshot, mut cache) = (new_lws("{}"), Cache::default());
         cache.put(pod);
-        snapshot.orphans = Orphans::observe(snapshot.lws.key(), &cache);
+        snapshot.orphans = LwsOrphans::observe(snapshot.lws.key(), &cache);
         let created = reconcile(&snapshot).body("Workload");
         assert_eq!(
             created["metadata"]["name"] == earlier,

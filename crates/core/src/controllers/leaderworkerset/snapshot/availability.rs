@@ -15,10 +15,10 @@ use crate::resources::group_size;
 ///
 /// It is empty without `minReadySeconds`, which saves reading every worker in each reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Availability(pub(super) BTreeMap<Uid, Option<Timestamp>>);
+pub struct Availability(pub(crate) BTreeMap<Uid, Option<Timestamp>>);
 
 impl Availability {
-    pub(super) fn observe(lws: &Lws, leaders: &[Arc<Pod>], cache: &Cache) -> Self {
+    pub(crate) fn observe(lws: &Lws, leaders: &[Arc<Pod>], cache: &Cache) -> Self {
         if lws.spec.min_ready_seconds() == 0 {
             return Self::default();
         }
@@ -34,7 +34,7 @@ impl Availability {
 
     /// Returns whether a leader's group has yet to stay ready for `minReadySeconds`. Without that
     /// field, no group waits, not even an unready one.
-    pub(super) fn is_waiting(&self, leader: &Pod, now: Timestamp) -> bool {
+    pub(crate) fn is_waiting(&self, leader: &Pod, now: Timestamp) -> bool {
         match self.0.get(&leader.meta.uid) {
             Some(available_at) => available_at.is_none_or(|time| time > now),
             None => false,
@@ -42,13 +42,13 @@ impl Availability {
     }
 
     /// Returns the time at which a leader's group becomes available, or `None` if it is unready.
-    pub(super) fn available_at(&self, leader: &Pod) -> Option<Timestamp> {
+    pub(crate) fn available_at(&self, leader: &Pod) -> Option<Timestamp> {
         *self.0.get(&leader.meta.uid)?
     }
 
     /// Returns the delay until the next group becomes available. That causes no watch event, so the
     /// LeaderWorkerSet must be requeued.
-    pub(super) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         until_next(self.0.values().flatten().copied(), now)
     }
 }

@@ -1,8 +1,5 @@
 //! Reports the pods on lost nodes, and keeps them from blocking the replacement of groups with
 //! `groupIdentity: Hash`.
-//!
-//! A node is *lost* if it is not Ready or was deleted. An *exhausted* group is stopped because it
-//! exceeded `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +15,8 @@ use crate::status::conditions::{ConditionDetail, NODE_LOST, find_true, set_or_re
 /// The number of nodes that a message names.
 const MAX_NAMED_NODES: usize = 3;
 
-/// The effect of lost nodes on one LeaderWorkerSet.
+/// The effect of lost nodes on one LeaderWorkerSet. A node is *lost* if it is not Ready or was
+/// deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeLoss {
     /// The lost nodes that have a pod of the LeaderWorkerSet.
@@ -30,9 +28,11 @@ pub struct NodeLoss {
 }
 
 impl NodeLoss {
-    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Self {
-        let pods = cache.pods_on_lost_nodes(lws.key());
-        let pods: Vec<_> = pods.filter(|pod| cache.is_member(lws, pod)).collect();
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let pods: Vec<_> = cache
+            .pods_on_lost_nodes(lws.key())
+            .filter(|pod| cache.is_member(lws, pod))
+            .collect();
         Self {
             nodes: pods.iter().map(|pod| pod.node.clone()).collect(),
             groups: pods
@@ -45,7 +45,7 @@ impl NodeLoss {
 
     /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
     /// capacity that a replacement could use.
-    pub(super) fn is_stuck(&self, pod: &Pod) -> bool {
+    pub(crate) fn is_stuck(&self, pod: &Pod) -> bool {
         // Foreground deletion keeps a leader that has already stopped until its last worker is
         // gone.
         let waits_for_workers =
@@ -56,19 +56,28 @@ impl NodeLoss {
     }
 
     /// Sets or removes the `NodeLost` condition. Returns an event if its message is new.
-    pub(super) fn report(
+    pub(crate) fn report(
         &self,
         lws: &Lws,
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let cause = (!self.nodes.is_empty()).then(|| self.cause(lws));
-        let stored = find_true(conditions, NODE_LOST);
-        let event = cause
-            .as_ref()
-            .filter(|cause| stored.is_none_or(|stored| stored.message != cause.message))
-            .map(|cause| Event::warning(lws, "NodeLost", Action::Update, &cause.message));
-        set_or_remove(conditions, NODE_LOST, cause, lws.meta.generation, now);
+        let generation = lws.meta.generation;
+        if self.nodes.is_empty() {
+            set_or_remove(conditions, NODE_LOST, None, generation, now);
+            return None;
+        }
+        let cause = self.cause(lws);
+        let event = match find_true(conditions, NODE_LOST) {
+            Some(stored) if stored.message == cause.message => None,
+            _ => Some(Event::warning(
+                lws,
+                "NodeLost",
+                Action::Update,
+                &cause.message,
+            )),
+        };
+        set_or_remove(conditions, NODE_LOST, Some(cause), generation, now);
         event
     }
 

@@ -7,9 +7,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::{annotation, label};
 
-use super::snapshot::Snapshot;
-use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
+use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
@@ -19,93 +19,20 @@ use crate::status::conditions::{
     set_or_remove,
 };
 
-/// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CreateFailure {
-    /// The kind of the missing object.
-    pub kind: Kind,
-    /// The message of the `FailedCreate` event.
-    pub message: String,
-    /// The reason that the message gives.
-    pub denial: ApiDenial,
-}
-
-impl CreateFailure {
-    /// Creates a failure from the message of a `FailedCreate` event about an object of `kind`.
-    pub fn new(kind: Kind, message: String) -> Self {
-        let denial = ApiDenial::from_message(&message);
-        Self {
-            kind,
-            message,
-            denial,
-        }
-    }
-}
-
-/// Returns the StatefulSets, ReplicaSets and leader pods that have yet to get a pod, worker
-/// StatefulSet or Service, each with the kind of the missing object.
-pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Kind> {
-    let stateful_sets = snapshot
-        .stateful_sets
-        .values()
-        .filter(|workload| {
-            workload.status.replicas < workload.replicas && !workload.meta.is_terminating()
-        })
-        .map(|workload| &workload.meta.uid);
-    let mut running: BTreeMap<&Uid, usize> = BTreeMap::new();
-    let live = snapshot
-        .leaders
-        .iter()
-        .filter(|pod| !pod.meta.is_terminating());
-    for owner in live.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
-        *running.entry(&owner.uid).or_default() += 1;
-    }
-    let replica_sets = cache
-        .replica_sets_of(snapshot.lws.key())
-        .filter(|workload| {
-            running.get(&workload.meta.uid).copied().unwrap_or_default()
-                < usize::try_from(workload.replicas).unwrap_or_default()
-        })
-        .map(|workload| &workload.meta.uid);
-    let leaders = snapshot.leaders.iter().filter_map(|leader| {
-        let kind = missing_child(snapshot, leader, cache)?;
-        Some((leader.meta.uid.clone(), kind))
-    });
-    stateful_sets
-        .chain(replica_sets)
-        .map(|uid| (uid.clone(), Kind::Pod))
-        .chain(leaders)
-        .collect()
-}
-
-fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kind> {
-    let (lws, uid) = (&snapshot.lws, &leader.meta.uid);
-    if leader.meta.is_terminating() || leader.is_exhausted() {
-        return None;
-    }
-    if state::has_own_service(&leader.meta) {
-        let service = cache.service(&leader.key().sibling(&leader.subdomain));
-        if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
-            return Some(Kind::Service);
-        }
-    }
-    let is_exclusive = !leader
-        .meta
-        .annotation(annotation::EXCLUSIVE_TOPOLOGY)
-        .is_empty();
-    let workers_wait = leader.is_gated()
-        || (is_exclusive && leader.node.is_empty())
-        || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
-    if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
-        return None;
-    }
-    Some(Kind::StatefulSet)
-}
-
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
+///
+/// The counts alone cannot tell a set that is starting from one that never will. The conditions
+/// that follow from the result do:
+///
+/// | Observation | Conditions that are True |
+/// |---|---|
+/// | A group is starting | `Reconciling` |
+/// | A ResourceQuota rejects its pods | `Reconciling`, `ReplicaFailure`, `QuotaExceeded` |
+/// | All groups are ready, but the Service is missing | `Reconciling`, `ReplicaFailure` |
+/// | A desired group exceeded `maxGroupRestarts` | `Stalled` |
 pub(super) fn diagnose(
     summary: &mut StatusSummary,
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     revision_key: &str,
     failed_writes: &[FailedWrite],
 ) {
@@ -115,6 +42,7 @@ pub(super) fn diagnose(
         .filter(|pod| pod.is_unschedulable())
         .count();
     let other_failure = snapshot.create_failure.as_ref();
+    // A write of this reconcile is more recent than the event of another controller.
     summary.failure = match failed_writes.first() {
         Some(write) => Some(stable_cause(&snapshot.lws, write)),
         None => other_failure.map(|failure| ConditionDetail::new("FailedCreate", &failure.message)),
@@ -133,6 +61,7 @@ pub(super) fn diagnose(
             *condition = PROGRESSING;
         }
     }
+    // A rejected template is the more urgent cause, and an exhausted surge group is none.
     if summary.stalled.is_none() && summary.is_degraded && !summary.conditions.contains(&AVAILABLE)
     {
         summary.stalled = exhausted(snapshot, revision_key, summary.desired);
@@ -161,7 +90,7 @@ fn stable_cause(lws: &Lws, write: &FailedWrite) -> ConditionDetail {
 }
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
-fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
+fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
     let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
     let serving = snapshot
         .leaders
@@ -173,9 +102,11 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Co
             return false;
         }
         let is_updated = leader.meta.label(label::REVISION) == revision_key;
+        // A rollout removes an old Hash group, and a scale-down one that the set does not need.
         if leader.is_hash() {
             return is_updated && lacks_groups;
         }
+        // A rollout removes an old Ordinal group, unless the partition protects it.
         let index = leader.meta.group_index();
         index.is_some_and(|index| index < desired && (is_updated || index < partition))
     })?;
@@ -229,7 +160,7 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
 }
 
 /// Repeats a new failure to create pods as an event of the LeaderWorkerSet.
-pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Event> {
+pub(super) fn pod_failure_event(snapshot: &LwsSnapshot) -> Option<Event> {
     let (lws, failure) = (&*snapshot.lws, snapshot.create_failure.as_ref()?);
     let is_new = find_true(&lws.status.conditions, REPLICA_FAILURE).is_none();
     if !is_new || failure.kind != Kind::Pod {
@@ -241,4 +172,68 @@ pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Event> {
         Action::Create,
         &failure.message,
     ))
+}
+
+/// Returns the StatefulSets, ReplicaSets and leader pods that have yet to get a pod, worker
+/// StatefulSet or Service, each with the kind of the missing object.
+///
+/// Events are not cached, so the manager looks for a `FailedCreate` event only about these objects.
+pub fn incomplete_owners(snapshot: &LwsSnapshot, cache: &Cache) -> BTreeMap<Uid, Kind> {
+    let stateful_sets = snapshot
+        .stateful_sets
+        .values()
+        .filter(|workload| {
+            workload.status.replicas < workload.replicas && !workload.meta.is_terminating()
+        })
+        .map(|workload| &workload.meta.uid);
+    let mut running: BTreeMap<&Uid, usize> = BTreeMap::new();
+    let live = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| !pod.meta.is_terminating());
+    for owner in live.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
+        *running.entry(&owner.uid).or_default() += 1;
+    }
+    let replica_sets = cache
+        .replica_sets_of(snapshot.lws.key())
+        .filter(|workload| {
+            running.get(&workload.meta.uid).copied().unwrap_or_default()
+                < usize::try_from(workload.replicas).unwrap_or_default()
+        })
+        .map(|workload| &workload.meta.uid);
+    let leaders = snapshot.leaders.iter().filter_map(|leader| {
+        let kind = missing_child(snapshot, leader, cache)?;
+        Some((leader.meta.uid.clone(), kind))
+    });
+    stateful_sets
+        .chain(replica_sets)
+        .map(|uid| (uid.clone(), Kind::Pod))
+        .chain(leaders)
+        .collect()
+}
+
+/// Returns the kind of the object that the group controller should have created for `leader` by
+/// now.
+fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<Kind> {
+    let (lws, uid) = (&snapshot.lws, &leader.meta.uid);
+    if leader.meta.is_terminating() || leader.is_exhausted() {
+        return None;
+    }
+    if state::has_own_service(&leader.meta) {
+        let service = cache.service(&leader.key().sibling(&leader.subdomain));
+        if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
+            return Some(Kind::Service);
+        }
+    }
+    let is_exclusive = !leader
+        .meta
+        .annotation(annotation::EXCLUSIVE_TOPOLOGY)
+        .is_empty();
+    let workers_wait = leader.is_gated()
+        || (is_exclusive && leader.node.is_empty())
+        || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
+    if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
+        return None;
+    }
+    Some(Kind::StatefulSet)
 }

@@ -1,177 +1,99 @@
-//! Builds the replica counts and conditions of a LeaderWorkerSet's status.
-//!
-//! The groups are summarized in a [`StatusSummary`], here for `groupIdentity: Ordinal` and in
-//! `hash::status` for `Hash`. The summary is then merged into the stored status. An *exhausted*
-//! group is stopped because it exceeded `maxGroupRestarts`.
+//! Merges a [`StatusSummary`] into the stored status of a LeaderWorkerSet.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use lws_api::dry_run::DryRunFailure;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
-use lws_api::progress::RolloutProgress;
 
-use super::groups::OrdinalGroup;
-use super::rollout::RolloutLimits;
+use super::summary::{DesiredCondition, NOT_UPDATING, PROGRESSING, StatusSummary};
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
-use crate::resources::int32;
 use crate::status::conditions::{ConditionDetail, put, set_or_remove};
-use crate::status::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
+use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
 
-pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
-const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 
-/// Numbers of Ordinal groups. A *desired* group has an index below `spec.replicas`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-struct GroupCounts {
-    /// Exhausted groups, surge included.
-    exhausted: u32,
-    /// Desired groups that are exhausted.
-    exhausted_desired: u32,
-    /// Ready groups, surge included.
-    ready: u32,
-    /// Available groups, surge included.
-    available: u32,
-    /// Updated groups, surge included.
-    updated: u32,
-    /// Desired groups that are available and not exhausted.
-    serving: u32,
-    /// Desired groups at or above the user's partition.
-    to_update: u32,
-    /// The groups in `to_update` that are updated.
-    to_update_updated: u32,
-    /// The groups in `to_update` that are updated and available.
-    to_update_done: u32,
+/// The desired status and the events to emit once it is written.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StatusUpdate {
+    pub status: LeaderWorkerSetStatus,
+    /// Reason and message of the event about changed conditions.
+    pub event: Option<(&'static str, String)>,
+    /// Events about new problems, such as a missed deadline or unschedulable groups.
+    pub warnings: Vec<Event>,
 }
 
-impl GroupCounts {
-    fn new(groups: &[OrdinalGroup], limits: RolloutLimits) -> Self {
-        groups
-            .iter()
-            .fold(Self::default(), |counts, group| counts.with(group, limits))
-    }
-
-    fn with(mut self, group: &OrdinalGroup, limits: RolloutLimits) -> Self {
-        let is_desired = group.index < limits.desired_replicas;
-        self.exhausted += u32::from(group.is_exhausted);
-        self.exhausted_desired += u32::from(group.is_exhausted && is_desired);
-        if !group.is_complete {
-            return self;
-        }
-        let is_in_rollout = is_desired && group.index >= limits.user_partition;
-        self.ready += u32::from(group.is_ready);
-        self.available += u32::from(group.is_available);
-        self.updated += u32::from(group.is_updated);
-        self.serving += u32::from(is_desired && group.is_available && !group.is_exhausted);
-        self.to_update += u32::from(is_in_rollout);
-        self.to_update_updated += u32::from(is_in_rollout && group.is_updated);
-        self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_available);
-        self
-    }
-
-    fn is_rolling(self) -> bool {
-        self.to_update_updated < self.to_update
-    }
-
-    /// Returns whether all desired groups are ready, and those from the partition on are updated.
-    fn is_all_ready(self, limits: RolloutLimits) -> bool {
-        self.serving == limits.desired_replicas && self.to_update_done == self.to_update
-    }
-
-    /// Returns whether a group can still become updated or ready without user action.
-    fn is_progressing(self, limits: RolloutLimits) -> bool {
-        self.is_rolling()
-            || self.serving.saturating_add(self.exhausted_desired) < limits.desired_replicas
-    }
-
-    /// Returns whether no desired group needs an old revision any more.
-    fn is_update_done(self, limits: RolloutLimits) -> bool {
-        limits.user_partition == 0 && self.to_update_done == limits.desired_replicas
-    }
-}
-
-/// A condition without its transition time and generation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct DesiredCondition {
-    kind: &'static str,
-    is_true: bool,
-    pub reason: &'static str,
-    message: &'static str,
-}
-
-pub(super) const AVAILABLE: DesiredCondition = DesiredCondition {
-    kind: "Available",
-    is_true: true,
-    reason: "AllGroupsReady",
-    message: "All replicas are ready",
-};
-pub(super) const PROGRESSING: DesiredCondition = DesiredCondition {
-    kind: "Progressing",
-    is_true: true,
-    reason: "GroupsProgressing",
-    message: "Replicas are progressing",
-};
-pub(super) const UPDATING: DesiredCondition = DesiredCondition {
-    kind: "UpdateInProgress",
-    is_true: true,
-    reason: "GroupsUpdating",
-    message: "Rolling Upgrade is in progress",
-};
-pub(super) const DEGRADED: DesiredCondition = DesiredCondition {
-    kind: "Degraded",
-    is_true: true,
-    reason: EXHAUSTED,
-    message: RECOVERY_STOPPED,
-};
-pub(super) const NOT_DEGRADED: DesiredCondition = DesiredCondition {
-    kind: "Degraded",
-    is_true: false,
-    reason: "AsExpected",
-    message: "No replica has exhausted its restart budget",
-};
-pub(super) const NOT_AVAILABLE: DesiredCondition = DesiredCondition {
-    kind: "Available",
-    is_true: false,
-    reason: EXHAUSTED,
-    message: "Not all replicas are ready",
-};
-pub(super) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
-    kind: "Progressing",
-    is_true: false,
-    reason: EXHAUSTED,
-    message: RECOVERY_STOPPED,
-};
-pub(super) const NOT_UPDATING: DesiredCondition = DesiredCondition {
-    kind: "UpdateInProgress",
-    is_true: false,
-    reason: EXHAUSTED,
-    message: "No rolling update is in progress",
-};
-
-/// Returns the conditions to set, in order, with `Degraded` last.
-fn desired_conditions(counts: GroupCounts, limits: RolloutLimits) -> Vec<DesiredCondition> {
-    let mut list = if counts.is_rolling() {
-        vec![UPDATING, PROGRESSING]
-    } else if counts.is_all_ready(limits) {
-        vec![AVAILABLE]
-    } else if counts.exhausted > 0 {
-        let progressing = if counts.is_progressing(limits) {
-            PROGRESSING
+/// Merges `summary` into the stored status. `observedGeneration` advances only if `is_observed`, so
+/// that clients do not mistake a spec that failed to apply for one that is in effect.
+pub(crate) fn build_status(
+    lws: &Lws,
+    summary: &StatusSummary,
+    is_observed: bool,
+    now: Timestamp,
+) -> StatusUpdate {
+    let generation = lws.meta.generation;
+    let mut conditions = lws.status.conditions.clone();
+    let mut changed = false;
+    let mut warning = None;
+    for condition in &summary.conditions {
+        if condition.kind == PROGRESSING.kind
+            && let Some(cause) = summary.missed_deadline(lws, now)
+        {
+            if set_not_progressing(&mut conditions, &cause, generation, now) {
+                warning = Some(Event::warning(
+                    lws,
+                    DEADLINE_EXCEEDED,
+                    Action::Update,
+                    cause.message,
+                ));
+            }
+        } else if *condition == PROGRESSING && summary.unschedulable > 0 {
+            warning = set_unschedulable(&mut conditions, lws, summary.unschedulable, now);
         } else {
-            NOT_PROGRESSING
-        };
-        vec![NOT_AVAILABLE, progressing, NOT_UPDATING]
-    } else {
-        vec![PROGRESSING]
+            changed |= set_condition(&mut conditions, *condition, generation, now);
+        }
+    }
+    clear_others(&mut conditions, &summary.conditions, now);
+    for condition in &mut conditions {
+        condition.observed_generation = Some(generation);
+    }
+    let event = if changed { transition(summary) } else { None };
+    let status = LeaderWorkerSetStatus {
+        available_replicas: summary.available,
+        recent_failures: lws.status.recent_failures.clone(),
+        conditions,
+        rollout_progress: summary.progress.clone(),
+        dry_run_failure: summary.dry_run_failure.clone(),
+        ready_replicas: summary.ready,
+        updated_replicas: summary.updated,
+        replicas: summary.replicas,
+        hpa_pod_selector: selector(lws),
+        observed_generation: if is_observed {
+            generation
+        } else {
+            lws.status.observed_generation
+        },
     };
-    list.push(if counts.exhausted > 0 {
-        DEGRADED
+    StatusUpdate {
+        status,
+        event,
+        warnings: Vec::from_iter(warning),
+    }
+}
+
+/// Returns the reason and message of the event about changed conditions. `Degraded` takes
+/// precedence, because it needs the user's attention.
+fn transition(summary: &StatusSummary) -> Option<(&'static str, String)> {
+    let condition = if summary.is_degraded {
+        summary.conditions.last()?
     } else {
-        NOT_DEGRADED
-    });
-    list
+        summary.conditions.first()?
+    };
+    let message = format!(
+        "{}, with {} groups ready of total {} groups",
+        condition.message, summary.ready, summary.desired
+    );
+    Some((condition.reason, message))
 }
 
 /// Sets a condition and returns whether it changed.
@@ -209,7 +131,10 @@ fn set_unschedulable(
         lws.meta.generation,
         now,
     );
-    is_new.then(|| Event::warning(lws, UNSCHEDULABLE, Action::Update, message))
+    if !is_new {
+        return None;
+    }
+    Some(Event::warning(lws, UNSCHEDULABLE, Action::Update, message))
 }
 
 /// Sets the stored conditions that no longer apply to false. They keep their reason, unless it
@@ -234,143 +159,6 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
     }
 }
 
-/// A summary of the groups that does not depend on `groupIdentity`.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct StatusSummary {
-    /// Groups that exist.
-    pub replicas: i32,
-    /// Groups that are ready.
-    pub ready: i32,
-    /// Groups that have been ready for `minReadySeconds`.
-    pub available: i32,
-    /// Groups of the current revision.
-    pub updated: i32,
-    /// `spec.replicas`.
-    pub desired: u32,
-    /// A group has exhausted its restart budget.
-    pub is_degraded: bool,
-    /// Conditions to set, in order; `Degraded` is the last one.
-    pub conditions: Vec<DesiredCondition>,
-    /// The rollout is complete, so old revisions can be deleted.
-    pub is_update_done: bool,
-    /// Leaders that the scheduler cannot place, surge groups included.
-    pub unschedulable: usize,
-    /// The reason that a child cannot be created or updated.
-    pub failure: Option<ConditionDetail>,
-    /// A ResourceQuota rejects a pod or another child.
-    pub exceeds_quota: bool,
-    /// The next `status.dryRunFailure`.
-    pub dry_run_failure: Option<DryRunFailure>,
-    /// The reason that the desired state cannot be reached without user action.
-    pub stalled: Option<ConditionDetail>,
-    /// The next `status.rolloutProgress`.
-    pub progress: Option<RolloutProgress>,
-}
-
-impl StatusSummary {
-    /// Returns the cause to report if the rollout has exceeded its progress deadline.
-    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
-        exceeded(
-            self.progress.as_ref(),
-            lws.spec.progress_deadline_seconds,
-            now,
-        )
-    }
-}
-
-/// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.
-pub(super) fn summarize_groups(
-    groups: &[OrdinalGroup],
-    limits: RolloutLimits,
-    replicas: i32,
-) -> StatusSummary {
-    let counts = GroupCounts::new(groups, limits);
-    StatusSummary {
-        replicas,
-        ready: int32(counts.ready),
-        available: int32(counts.available),
-        updated: int32(counts.updated),
-        desired: limits.desired_replicas,
-        is_degraded: counts.exhausted > 0,
-        conditions: desired_conditions(counts, limits),
-        is_update_done: counts.is_update_done(limits),
-        ..StatusSummary::default()
-    }
-}
-
-/// The desired status and the events to emit once it is written.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct StatusUpdate {
-    pub status: LeaderWorkerSetStatus,
-    /// Reason and message of the event about changed conditions.
-    pub event: Option<(&'static str, String)>,
-    /// Events about new problems, such as a missed deadline or unschedulable groups.
-    pub warnings: Vec<Event>,
-}
-
-/// Merges `summary` into the stored status. `observedGeneration` advances only if `is_observed`, so
-/// that clients do not mistake a spec that failed to apply for one that is in effect.
-pub(super) fn build_status(
-    lws: &Lws,
-    summary: &StatusSummary,
-    is_observed: bool,
-    now: Timestamp,
-) -> StatusUpdate {
-    let generation = lws.meta.generation;
-    let mut conditions = lws.status.conditions.clone();
-    let mut changed = false;
-    let mut warning = None;
-    for condition in &summary.conditions {
-        if condition.kind == PROGRESSING.kind
-            && let Some(cause) = summary.missed_deadline(lws, now)
-        {
-            warning = set_not_progressing(&mut conditions, &cause, generation, now)
-                .then(|| Event::warning(lws, DEADLINE_EXCEEDED, Action::Update, cause.message));
-        } else if *condition == PROGRESSING && summary.unschedulable > 0 {
-            warning = set_unschedulable(&mut conditions, lws, summary.unschedulable, now);
-        } else {
-            changed |= set_condition(&mut conditions, *condition, generation, now);
-        }
-    }
-    clear_others(&mut conditions, &summary.conditions, now);
-    for condition in &mut conditions {
-        condition.observed_generation = Some(generation);
-    }
-    let main_condition = if summary.is_degraded {
-        summary.conditions.last()
-    } else {
-        summary.conditions.first()
-    };
-    let suffix = format!(
-        ", with {} groups ready of total {} groups",
-        summary.ready, summary.desired
-    );
-    let event = main_condition
-        .filter(|_| changed)
-        .map(|condition| (condition.reason, format!("{}{suffix}", condition.message)));
-    let status = LeaderWorkerSetStatus {
-        available_replicas: summary.available,
-        recent_failures: lws.status.recent_failures.clone(),
-        conditions,
-        rollout_progress: summary.progress.clone(),
-        dry_run_failure: summary.dry_run_failure.clone(),
-        ready_replicas: summary.ready,
-        updated_replicas: summary.updated,
-        replicas: summary.replicas,
-        hpa_pod_selector: selector(lws),
-        observed_generation: if is_observed {
-            generation
-        } else {
-            lws.status.observed_generation
-        },
-    };
-    StatusUpdate {
-        status,
-        event,
-        warnings: Vec::from_iter(warning),
-    }
-}
-
 /// Returns the leader selector. A stored one is kept, because autoscalers rely on it.
 fn selector(lws: &Lws) -> String {
     let stored = &lws.status.hpa_pod_selector;
@@ -387,4 +175,72 @@ fn selector(lws: &Lws) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+    use crate::controllers::leaderworkerset::status::summary::{
+        AVAILABLE, DEGRADED, NOT_DEGRADED, UPDATING,
+    };
+    use crate::testing::{NOW, default_lws, format_conditions, parse_conditions};
+
+    #[test]
+    fn transition_time_changes_only_with_the_status() {
+        let mut conditions = Vec::new();
+        let created = "2026-01-01T00:00:00Z".parse().unwrap();
+        set_condition(&mut conditions, AVAILABLE, 1, created);
+        assert!(
+            set_condition(&mut conditions, AVAILABLE, 2, NOW),
+            "a new generation is a change"
+        );
+        assert_eq!(conditions[0].last_transition_time.0, created);
+        assert_eq!(conditions[0].observed_generation, Some(2));
+        let mut lws = default_lws();
+        lws.status.conditions = conditions;
+        lws.meta.generation = 3;
+        let starting = StatusSummary {
+            conditions: vec![PROGRESSING, NOT_DEGRADED],
+            ..StatusSummary::default()
+        };
+        let conditions = build_status(&lws, &starting, true, NOW).status.conditions;
+        assert_eq!(conditions[0].last_transition_time.0, NOW);
+        assert_eq!(conditions[0].observed_generation, Some(3));
+        assert_eq!(conditions[0].reason, "AllGroupsReady");
+    }
+
+    #[test]
+    fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
+        for (before, new, after) in [
+            ("", AVAILABLE, "Available=True"),
+            (
+                "Progressing=True",
+                AVAILABLE,
+                "Available=True Progressing=False",
+            ),
+            (
+                "Available=True",
+                UPDATING,
+                "Available=False UpdateInProgress=True",
+            ),
+            (
+                "Progressing=True",
+                UPDATING,
+                "Progressing=True UpdateInProgress=True",
+            ),
+            ("Available=False", AVAILABLE, "Available=True"),
+            ("", NOT_DEGRADED, "Degraded=False"),
+            ("Available=True", DEGRADED, "Available=True Degraded=True"),
+        ] {
+            let mut conditions = parse_conditions(before);
+            assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
+            let current = match new {
+                UPDATING => vec![UPDATING, PROGRESSING],
+                _ => vec![AVAILABLE, new],
+            };
+            clear_others(&mut conditions, &current, NOW);
+            assert_eq!(format_conditions(&conditions), after);
+            assert!(
+                !set_condition(&mut conditions, new, 2, NOW),
+                "setting {new:?} twice changes nothing"
+            );
+        }
+    }
+}

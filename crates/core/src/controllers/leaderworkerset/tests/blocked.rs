@@ -11,12 +11,12 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{Replicas, as_stored, reconcile, running, without_children};
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::plan::ownership::leader_selector;
 use crate::testing::{cached_map, controlled_by, decode, demo, demo_with, merged, stateful_set};
 
 /// Returns an LWS whose name is taken by a StatefulSet.
-fn with_sts(metadata: Value, selector: Value) -> Snapshot {
+fn with_sts(metadata: Value, selector: Value) -> LwsSnapshot {
     let sts = stateful_set("demo")
         .of_lws("demo")
         .replicas(2)

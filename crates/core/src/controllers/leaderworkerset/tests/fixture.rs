@@ -1,12 +1,12 @@
-//! Snapshot fixtures for a LeaderWorkerSet (LWS), and a reconcile against stubbed API responses.
+//! LwsSnapshot fixtures for a LeaderWorkerSet (LWS), and a reconcile against stubbed API responses.
 
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
-use crate::controllers::leaderworkerset::rollout::RolloutLimits;
-use crate::controllers::leaderworkerset::{LwsPlan, Snapshot, StatusPlan, plan, plan_status};
+use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::{LwsPlan, LwsSnapshot, StatusPlan, plan, plan_status};
 use crate::model::{Lws, Revision, Service, StatefulSet};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{Failure, Outcome};
@@ -36,8 +36,8 @@ pub(crate) fn key_of(lws: &Lws) -> String {
 }
 
 /// Returns a snapshot of an LWS without children.
-pub(crate) fn without_children(lws: Lws) -> Snapshot {
-    Snapshot {
+pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
+    LwsSnapshot {
         lws: Arc::new(lws),
         leader_sts: None,
         deployment: None,
@@ -65,7 +65,7 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
 ///
 /// `current` is the StatefulSet's `(replicas, partition)`. `groups` is a string of
 /// [`GroupLetter`](crate::testing::GroupLetter)s.
-pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
+pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> LwsSnapshot {
     let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     snapshot.leader_sts = Some(Arc::new(leader_sts(&lws, &key_of(&lws), current)));
@@ -85,13 +85,13 @@ pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
 }
 
 /// Returns a snapshot with two ready groups of the current revision.
-pub(crate) fn two_ready_groups(lws: Lws) -> Snapshot {
+pub(crate) fn two_ready_groups(lws: Lws) -> LwsSnapshot {
     running(lws, Replicas(2).partition(0), "NN")
 }
 
 /// Returns `snapshot` after one reconcile, with its server-side apply recorded and the status
 /// stored.
-pub(crate) fn converged(mut snapshot: Snapshot) -> Snapshot {
+pub(crate) fn converged(mut snapshot: LwsSnapshot) -> LwsSnapshot {
     let result = reconcile(&snapshot);
     snapshot.applied = result.status_plan.applied.clone();
     store_status(&mut snapshot, &result);
@@ -99,12 +99,12 @@ pub(crate) fn converged(mut snapshot: Snapshot) -> Snapshot {
 }
 
 /// Returns the default LWS, [`converged`] with two ready groups.
-pub(crate) fn steady_state() -> Snapshot {
+pub(crate) fn steady_state() -> LwsSnapshot {
     converged(two_ready_groups(default_lws()))
 }
 
 /// Applies the status patch of a reconcile to the snapshot.
-pub(crate) fn store_status(snapshot: &mut Snapshot, result: &Reconciled) {
+pub(crate) fn store_status(snapshot: &mut LwsSnapshot, result: &Reconciled) {
     let lws = Arc::make_mut(&mut snapshot.lws);
     let mut object = json!({"status": lws.status});
     for step in &result.status_plan.steps {
@@ -159,7 +159,12 @@ pub(crate) fn revision(lws: &Lws, key: &str, number: i64) -> Arc<Revision> {
 }
 
 /// Adds a leader and its worker StatefulSet.
-pub(crate) fn add_group(snapshot: &mut Snapshot, index: u32, revision_key: &str, is_ready: bool) {
+pub(crate) fn add_group(
+    snapshot: &mut LwsSnapshot,
+    index: u32,
+    revision_key: &str,
+    is_ready: bool,
+) {
     let leader = leader("demo", index)
         .revision(revision_key)
         .size(3)
@@ -271,13 +276,13 @@ impl Reconciled {
 }
 
 /// Runs a reconcile in which every request succeeds.
-pub(crate) fn reconcile(snapshot: &Snapshot) -> Reconciled {
+pub(crate) fn reconcile(snapshot: &LwsSnapshot) -> Reconciled {
     reconcile_with(snapshot, |_| None)
 }
 
 /// Runs a reconcile in which `fails` chooses the requests that fail.
 pub(crate) fn reconcile_with(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     fails: impl Fn(&Request) -> Option<Failure>,
 ) -> Reconciled {
     reconcile_at(snapshot, 0, fails)
@@ -285,7 +290,7 @@ pub(crate) fn reconcile_with(
 
 /// Runs [`reconcile_with`] `seconds` after [`NOW`].
 pub(crate) fn reconcile_at(
-    snapshot: &Snapshot,
+    snapshot: &LwsSnapshot,
     seconds: i64,
     fails: impl Fn(&Request) -> Option<Failure>,
 ) -> Reconciled {
@@ -309,7 +314,7 @@ pub(crate) fn reconcile_at(
 }
 
 /// Echoes the request body with server-assigned metadata and the workload's cached status.
-fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
+fn stub_response(snapshot: &LwsSnapshot, request: &Request) -> Value {
     let mut object = match request {
         Request::Create { body, .. } => (**body).clone(),
         Request::Apply { body, .. }
@@ -336,6 +341,6 @@ fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
     object
 }
 
-pub(crate) fn change_leader_sts(snapshot: &mut Snapshot, change: impl FnOnce(&mut StatefulSet)) {
+pub(crate) fn change_leader_sts(snapshot: &mut LwsSnapshot, change: impl FnOnce(&mut StatefulSet)) {
     change(Arc::make_mut(snapshot.leader_sts.as_mut().unwrap()));
 }

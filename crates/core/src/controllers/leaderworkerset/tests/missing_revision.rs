@@ -8,14 +8,14 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{Replicas, as_stored, key_of, reconcile, two_ready_groups};
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::model::Lws;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::testing::{decode, default_lws, demo_with};
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
-fn with_unknown_revision(stored: Value) -> Snapshot {
+fn with_unknown_revision(stored: Value) -> LwsSnapshot {
     let mut snapshot = two_ready_groups(default_lws());
     snapshot.revisions.clear();
     snapshot.applied = None;

@@ -9,11 +9,11 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::fixture::{Replicas, converged, reconcile, running, store_status, two_ready_groups};
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::testing::{NOW, demo_with};
 
 /// Makes a group become available `seconds` from now.
-fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot {
+fn available_in(mut snapshot: LwsSnapshot, group: usize, seconds: u64) -> LwsSnapshot {
     let leader = snapshot.leaders[group].meta.uid.clone();
     let time = NOW + Duration::from_secs(seconds);
     snapshot.availability.0.insert(leader, Some(time));

@@ -13,7 +13,7 @@ use super::fixture::{
     Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_with, running,
     steady_state, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{Snapshot, plan};
+use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
 use crate::plan::Intent;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
@@ -88,7 +88,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
 
 #[test]
 fn first_apply_after_a_manager_restart_has_a_resource_version_precondition() {
-    let is_conditional = |snapshot: &Snapshot| {
+    let is_conditional = |snapshot: &LwsSnapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {
             Intent::Apply { precondition, .. } => Some(precondition.resource_version.is_some()),
@@ -179,7 +179,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     );
 }
 
-fn termination_annotation(snapshot: &Snapshot) -> Value {
+fn termination_annotation(snapshot: &LwsSnapshot) -> Value {
     reconcile(snapshot).leader_annotations()[POD_TERMINATION_POLICY].clone()
 }
 
@@ -215,7 +215,7 @@ fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
 }
 
 /// Returns a converged LWS whose metadata was just edited.
-fn with_new_metadata(metadata: Value) -> Snapshot {
+fn with_new_metadata(metadata: Value) -> LwsSnapshot {
     let mut snapshot = steady_state();
     let mut object = demo_with(json!({"metadata": metadata}));
     object.status = snapshot.lws.status.clone();

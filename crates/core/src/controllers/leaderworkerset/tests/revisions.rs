@@ -13,7 +13,7 @@ use super::fixture::{
     Replicas, change_leader_sts, converged, key_of, reconcile, reconcile_with, revision, running,
     steady_state, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
 use crate::testing::{StepExt, default_lws, demo_with, failure, rejecting};
@@ -155,7 +155,7 @@ fn invalid_restart_counts_do_not_block_the_apply() {
 }
 
 /// Returns a converged LWS that still has an old revision and its restart counts.
-fn after_rollout(partition: u32) -> Snapshot {
+fn after_rollout(partition: u32) -> LwsSnapshot {
     let annotation = json!({"metadata": {"annotations": {GROUP_RESTART_COUNTS: r#"{"old/0":1}"#}},
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}});
     let lws = demo_with(annotation);

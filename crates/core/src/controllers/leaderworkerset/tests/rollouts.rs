@@ -9,7 +9,8 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::fixture::{Replicas, change_leader_sts, key_of, reconcile, running, two_ready_groups};
-use crate::controllers::leaderworkerset::{Snapshot, groups};
+use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::ordinal::groups;
 use crate::model::CompactMap;
 use crate::plan::Intent;
 use crate::resources::string_map;
@@ -114,7 +115,7 @@ fn group_with_a_terminating_worker_stateful_set_counts_as_unavailable() {
 
 /// Makes the leader StatefulSet own the leaders, and records its last server-side apply so that the
 /// next reconcile skips it.
-pub(super) fn applied(mut snapshot: Snapshot) -> Snapshot {
+pub(super) fn applied(mut snapshot: LwsSnapshot) -> LwsSnapshot {
     let sts = snapshot.leader_sts.as_ref().unwrap();
     let mut owner = sts.meta.controller_ref.clone().unwrap();
     owner.uid = "demo-workload-uid".into();
@@ -196,7 +197,7 @@ fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
 }
 
 /// Returns the letters of the two groups as the rollout sees them, with `-` for a missing one.
-fn rollout_view(snapshot: &Snapshot) -> String {
+fn rollout_view(snapshot: &LwsSnapshot) -> String {
     let groups = groups::groups(snapshot, &key_of(&snapshot.lws), |_| false);
     let states = groups::states(&groups, 2);
     format_groups((0..2).map(|index| {
@@ -292,7 +293,7 @@ fn group_with_an_old_leader_is_not_updated() {
     assert_eq!(reconcile(&snapshot).status()["updatedReplicas"], 1);
 }
 
-fn deleted_leaders(snapshot: &Snapshot) -> Vec<String> {
+fn deleted_leaders(snapshot: &LwsSnapshot) -> Vec<String> {
     let steps = reconcile(snapshot).plan.plan.steps;
     steps
         .iter()

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::fixture::{
     Replicas, converged, reconcile, steady_state, stored_service, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::resources::service::shared_service;
 use crate::testing::{controlled_by, demo_with, merged};
 
 /// Returns a converged LWS whose Service has `patch` merged in.
-fn with_service(patch: Value) -> Snapshot {
+fn with_service(patch: Value) -> LwsSnapshot {
     let mut snapshot = steady_state();
     let object = merged(shared_service(&snapshot.lws), patch);
     snapshot.service = Some(Arc::new(stored_service(object)));

@@ -8,7 +8,7 @@ use super::fixture::{Replicas, reconcile, revision, running, steady_state, two_r
 use super::rollouts::applied;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::model::Kind;
 use crate::plan::Reason;
 use crate::testing::{
@@ -16,7 +16,7 @@ use crate::testing::{
 };
 
 #[track_caller]
-fn assert_requires_current_spec(snapshot: &Snapshot, reason: Reason) {
+fn assert_requires_current_spec(snapshot: &LwsSnapshot, reason: Reason) {
     let steps = reconcile(snapshot).plan.plan.steps;
     assert_requires_current(Kind::LeaderWorkerSet, &steps, reason);
 }

@@ -13,14 +13,14 @@ use super::fixture::{
     Replicas, add_group, converged, key_of, reconcile, reconcile_at, reconcile_with, running,
     steady_state, store_status, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::groups::{self, OrdinalGroup};
-use crate::controllers::leaderworkerset::{CreateFailure, Snapshot, plan, plan_status};
+use crate::controllers::leaderworkerset::ordinal::groups::{self, OrdinalGroup};
+use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
 use crate::testing::{NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
-fn groups_of(snapshot: &Snapshot) -> Vec<OrdinalGroup> {
+fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
     groups::groups(snapshot, &key_of(&snapshot.lws), |_| false)
 }
 

@@ -12,7 +12,7 @@ use super::fixture::{
     Reconciled, Replicas, key_of, reconcile, reconcile_at, reconcile_with, running, store_status,
     two_ready_groups,
 };
-use crate::controllers::leaderworkerset::{CreateFailure, Snapshot};
+use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
 use crate::model::Kind;
 use crate::plan::Reason;
 use crate::plan::executor::Request;
@@ -24,41 +24,41 @@ const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
 
 /// Returns an LWS of two groups that just got a new template and a third replica.
-fn edited() -> Snapshot {
+fn edited() -> LwsSnapshot {
     let mut snapshot = two_ready_groups(default_lws());
     let spec = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 4}});
     snapshot.lws = Arc::new(demo_with(json!({"spec": spec})));
     snapshot
 }
 
-fn denied(snapshot: &Snapshot, kind: ErrorKind, message: &str) -> Reconciled {
+fn denied(snapshot: &LwsSnapshot, kind: ErrorKind, message: &str) -> Reconciled {
     reconcile_with(snapshot, |request| {
         matches!(request, Request::DryRun { .. }).then(|| failure(kind, message))
     })
 }
 
 /// Stores the status that a reconcile wrote, and returns whether the LWS is stalled.
-fn record(snapshot: &mut Snapshot, result: &Reconciled) -> bool {
+fn record(snapshot: &mut LwsSnapshot, result: &Reconciled) -> bool {
     store_status(snapshot, result);
     find_true(&snapshot.lws.status.conditions, STALLED).is_some()
 }
 
 /// Reconciles with a dry run that times out, and returns whether the LWS is then stalled.
-fn times_out_at(snapshot: &mut Snapshot, seconds: i64) -> bool {
+fn times_out_at(snapshot: &mut LwsSnapshot, seconds: i64) -> bool {
     let result = reconcile_at(snapshot, seconds, |request| {
         matches!(request, Request::DryRun { .. }).then(|| failure(ErrorKind::Unknown, "timeout"))
     });
     record(snapshot, &result)
 }
 
-fn edit(snapshot: &mut Snapshot, replicas: u32, size: u32) {
+fn edit(snapshot: &mut LwsSnapshot, replicas: u32, size: u32) {
     let spec = json!({"replicas": replicas, "leaderWorkerTemplate": {"size": size}});
     let lws = Arc::make_mut(&mut snapshot.lws);
     lws.spec = demo_with(json!({"spec": spec})).spec;
     lws.meta.generation += 1;
 }
 
-fn reword_messages(snapshot: &mut Snapshot, message: &str) {
+fn reword_messages(snapshot: &mut LwsSnapshot, message: &str) {
     for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
         condition.message = message.to_owned();
     }

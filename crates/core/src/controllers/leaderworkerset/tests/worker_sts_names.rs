@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{Snapshot, incomplete_owners, observe};
+use crate::controllers::leaderworkerset::{LwsSnapshot, incomplete_owners, observe};
 use crate::model::Pod;
 use crate::testing::{Builder, CacheExt, NOW, at, demo_with, leader, stateful_set, worker};
 
@@ -31,7 +31,7 @@ fn worker_of(sts: &str) -> Builder<Pod> {
 }
 
 /// Observes a set with `minReadySeconds: 10` and one ready group.
-fn group_with_worker_sts(name: &str) -> (Snapshot, Cache) {
+fn group_with_worker_sts(name: &str) -> (LwsSnapshot, Cache) {
     let lws = demo_with(json!({"spec": {"groupIdentity": "Hash", "minReadySeconds": 10}}));
     let leader = ready(leader("demo", GROUP), LEADER)
         .hostname(HOSTNAME)

@@ -14,7 +14,7 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
     without_children,
@@ -46,7 +46,7 @@ fn stored_deployment(lws: &Lws) -> Value {
 }
 
 /// Returns an LWS with its revision, Service, Deployment and `pods`.
-fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
+fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> LwsSnapshot {
     let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     let key = key_of(&lws);
@@ -70,7 +70,7 @@ fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
 }
 
 /// Returns an LWS with a gated leader, and merges `patch` into the metadata of its Deployment.
-fn with_deployment_metadata(patch: Value) -> Snapshot {
+fn with_deployment_metadata(patch: Value) -> LwsSnapshot {
     let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
     let mut deployment = stored_deployment(&snapshot.lws);
     json_patch::merge(&mut deployment["metadata"], &patch);
@@ -241,7 +241,7 @@ fn leader_stays_gated_without_its_service_or_replica_set() {
         .gated()
         .shared();
     let mut snapshot = running(hash_lws(json!({})), vec![unique]);
-    let removes_gate = |snapshot: &Snapshot| {
+    let removes_gate = |snapshot: &LwsSnapshot| {
         reconcile(snapshot)
             .writes()
             .contains(&"patch Pod gate_removed".to_owned())
@@ -420,7 +420,7 @@ fn rejected_spec_does_not_raise_max_unavailable() {
 
 /// Returns a rollout with `minReadySeconds` whose new group is ready now, and becomes available
 /// after `seconds`.
-fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapshot {
+fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> LwsSnapshot {
     let lws = hash_lws(json!({"spec": {"minReadySeconds": min_ready}}));
     let mut snapshot = running(lws, [vec![ready("new")], others].concat());
     let time = NOW + std::time::Duration::from_secs(seconds);

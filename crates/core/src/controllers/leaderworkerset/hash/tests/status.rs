@@ -10,10 +10,9 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::Snapshot;
-use crate::controllers::leaderworkerset::hash::plan::HashStatusInput;
-use crate::controllers::leaderworkerset::hash::summarize;
-use crate::controllers::leaderworkerset::status_builder::build_status;
+use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::hash::status::{HashStatusInput, summarize};
+use crate::controllers::leaderworkerset::status::update::build_status;
 use crate::controllers::leaderworkerset::tests::fixture::without_children;
 use crate::model::Deployment;
 use crate::testing::{NOW, demo_with, describe_conditions, format_conditions};
@@ -30,16 +29,16 @@ fn snapshot(
     desired: u32,
     deployment: Option<Builder<Deployment>>,
     leaders: Vec<Arc<Pod>>,
-) -> Snapshot {
+) -> LwsSnapshot {
     let spec = json!({"groupIdentity": "Hash", "replicas": desired});
-    Snapshot {
+    LwsSnapshot {
         deployment: deployment.map(Builder::shared),
         leaders,
         ..without_children(demo_with(json!({"spec": spec})))
     }
 }
 
-fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
+fn conditions(snapshot: &LwsSnapshot, before: &[&str]) -> Vec<Condition> {
     let replicas = u32::try_from(snapshot.lws.spec.replicas()).unwrap();
     let group_input = HashStatusInput {
         replicas,

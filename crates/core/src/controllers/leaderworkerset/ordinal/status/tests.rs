@@ -1,10 +1,13 @@
-//! Replica counts and conditions with `groupIdentity: Ordinal`. An *exhausted* group is stopped
-//! because it exceeded `maxGroupRestarts`.
+//! Replica counts and conditions with `groupIdentity: Ordinal`.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::controllers::leaderworkerset::status::update::{StatusUpdate, build_status};
 use crate::controllers::leaderworkerset::tests::fixture::limits_for;
+use crate::model::Lws;
 use crate::status::patch::lws_status_patch;
 use crate::testing::{
     NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
@@ -118,25 +121,6 @@ fn conditions_have_the_expected_reasons_and_messages() {
         describe("N-", &[], "Available=True")[0],
         "Available False OldAvailable: The desired replicas are not all available and up to date"
     );
-}
-
-#[test]
-fn transition_time_changes_only_with_the_status() {
-    let mut conditions = Vec::new();
-    let created = "2026-01-01T00:00:00Z".parse().unwrap();
-    set_condition(&mut conditions, AVAILABLE, 1, created);
-    assert!(
-        set_condition(&mut conditions, AVAILABLE, 2, NOW),
-        "a new generation is a change"
-    );
-    assert_eq!(conditions[0].last_transition_time.0, created);
-    assert_eq!(conditions[0].observed_generation, Some(2));
-    let mut lws = lws_with(conditions);
-    lws.meta.generation = 3;
-    let conditions = status_for(&lws, "", &[]).status.conditions;
-    assert_eq!(conditions[0].last_transition_time.0, NOW);
-    assert_eq!(conditions[0].observed_generation, Some(3));
-    assert_eq!(conditions[0].reason, "AllGroupsReady");
 }
 
 #[test]
@@ -266,44 +250,6 @@ fn patch_removes_zero_and_empty_fields() {
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));
     assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());
-}
-
-#[test]
-fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
-    for (before, new, after) in [
-        ("", AVAILABLE, "Available=True"),
-        (
-            "Progressing=True",
-            AVAILABLE,
-            "Available=True Progressing=False",
-        ),
-        (
-            "Available=True",
-            UPDATING,
-            "Available=False UpdateInProgress=True",
-        ),
-        (
-            "Progressing=True",
-            UPDATING,
-            "Progressing=True UpdateInProgress=True",
-        ),
-        ("Available=False", AVAILABLE, "Available=True"),
-        ("", NOT_DEGRADED, "Degraded=False"),
-        ("Available=True", DEGRADED, "Available=True Degraded=True"),
-    ] {
-        let mut conditions = parse_conditions(before);
-        assert!(set_condition(&mut conditions, new, 2, NOW), "{new:?}");
-        let current = match new {
-            UPDATING => vec![UPDATING, PROGRESSING],
-            _ => vec![AVAILABLE, new],
-        };
-        clear_others(&mut conditions, &current, NOW);
-        assert_eq!(format_conditions(&conditions), after);
-        assert!(
-            !set_condition(&mut conditions, new, 2, NOW),
-            "setting {new:?} twice changes nothing"
-        );
-    }
 }
 
 #[test]

@@ -10,13 +10,14 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::condition;
-use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use crate::controllers::leaderworkerset::plan_builder::PlanBuilder;
-use crate::controllers::leaderworkerset::rollout::RolloutStep;
+use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::ordinal::rollout::RolloutStep;
+use crate::controllers::leaderworkerset::scheduling::prepare_gangs;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Replicas, key_of, leader_sts, reconcile, revision, running, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{Snapshot, plan};
+use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
 use crate::model::{Capabilities, Kind, Lws, ServedKinds};
 use crate::testing::{NOW, controlled_by, default_lws, demo_with, leader, volcano, volcano_group};
 
@@ -24,12 +25,12 @@ fn with_scheduling(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))
 }
 
-fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
+fn with_volcano(mut snapshot: LwsSnapshot) -> LwsSnapshot {
     snapshot.gangs.capabilities = volcano();
     snapshot
 }
 
-fn put_pod_group(snapshot: &mut Snapshot, name: &str, metadata: Value) {
+fn put_pod_group(snapshot: &mut LwsSnapshot, name: &str, metadata: Value) {
     let group = volcano_group(name)
         .version(80)
         .of_lws("demo")
@@ -42,7 +43,7 @@ fn put_pod_group(snapshot: &mut Snapshot, name: &str, metadata: Value) {
 }
 
 /// Builds 2 running groups with their PodGroups.
-fn two_groups() -> Snapshot {
+fn two_groups() -> LwsSnapshot {
     let mut snapshot = with_volcano(two_ready_groups(with_scheduling(json!({}))));
     let key = key_of(&snapshot.lws);
     for index in 0..2 {
@@ -102,19 +103,19 @@ fn pod_groups_below_the_partition_keep_their_revision() {
     snapshot.revisions = [("first", 1), ("second", 2), (current.as_str(), 3)]
         .map(|(key, number)| revision(&snapshot.lws, key, number))
         .into();
-    let assert_revisions = |snapshot: &Snapshot, partition, expected: [&str; 3]| {
-        let workload = snapshot.leader_sts.as_deref().map(LeaderWorkload::from);
-        let found = WorkloadOwnership::classify(&snapshot.lws, workload).unwrap();
-        let mut builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
+    let assert_revisions = |snapshot: &LwsSnapshot, partition, expected: [&str; 3]| {
+        let context = LwsContext::new(snapshot).unwrap();
+        let mut builder = LwsPlanBuilder::new(&snapshot.lws.meta);
         let rollout = RolloutStep {
             partition,
             replicas: 3,
             baseline: None,
             on_delete: false,
         };
-        builder.prepare_gangs(Some(rollout), NOW);
+        prepare_gangs(&context, &mut builder, Some(rollout), NOW);
+        let steps = builder.finish().steps;
         for (index, key) in expected.iter().enumerate() {
-            let name = &*builder.plan.steps[index].intent.target().key.name;
+            let name = &*steps[index].intent.target().key.name;
             assert_eq!(name, format!("demo-{index}-{key}"), "partition {partition}");
         }
     };
@@ -219,7 +220,7 @@ fn unsupported_settings_or_missing_crd_block_the_leaders() {
 #[test]
 fn obsolete_pod_group_is_deleted_once_unreferenced() {
     let mut snapshot = two_groups();
-    let deletes = |snapshot: &Snapshot, now: Timestamp| {
+    let deletes = |snapshot: &LwsSnapshot, now: Timestamp| {
         let steps = plan(snapshot, now).plan.steps;
         let deleted = steps.iter().filter(|step| {
             step.reason.as_str() == "pod_group_obsolete"
@@ -252,7 +253,7 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
     };
     let owned_by = |uid: &str| controlled_by("Pod", "demo-x", uid);
     let mut snapshot = with_volcano(without_children(lws));
-    let can_ungate = |snapshot: &Snapshot, group: &str| {
+    let can_ungate = |snapshot: &LwsSnapshot, group: &str| {
         snapshot.gangs.has_pod_groups(&leader(group), &snapshot.lws)
     };
     assert!(!can_ungate(&snapshot, "demo-x-r"));

@@ -1,0 +1,172 @@
+//! Derives from a snapshot what every step of a reconcile depends on: the ownership of the leader
+//! workload, the rollout limits and the current revision.
+
+use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
+use lws_api::names::label;
+use serde_json::Value;
+
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use super::ordinal::rollout::{InvalidLimit, RolloutLimits};
+use super::revisions::{self, CurrentRevision, RevisionObject};
+use super::snapshot::LwsSnapshot;
+use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
+use crate::plan::events::Reference;
+use crate::resources;
+use crate::resources::leader_template::LeaderTemplate;
+use crate::status::conditions::{STALLED, find_true};
+use crate::status::template_check::TEMPLATE_REJECTED;
+
+/// A snapshot of a LeaderWorkerSet (LWS), with the revision that the reconcile works towards.
+pub(crate) struct LwsContext<'a> {
+    pub snapshot: &'a LwsSnapshot,
+    pub lws: &'a Lws,
+    /// The kind of the [`LeaderWorkload`].
+    pub kind: Kind,
+    pub workload: WorkloadOwnership<'a>,
+    pub limits: RolloutLimits,
+    pub revision: CurrentRevision,
+    /// The template has changed, but is not rolled out because the spec has unsupported values.
+    /// `revision` is then that of the leader workload.
+    pub withholds_template: bool,
+}
+
+/// A reason why no write can be planned.
+#[derive(Debug)]
+pub(crate) enum Blocked {
+    /// The leader workload is terminating or awaits garbage collection.
+    Leftover,
+    /// `maxUnavailable` or `maxSurge` is invalid.
+    InvalidLimit(InvalidLimit),
+}
+
+impl<'a> LwsContext<'a> {
+    /// Classifies the leader workload and selects the revision.
+    pub fn new(snapshot: &'a LwsSnapshot) -> Result<Self, Blocked> {
+        let lws = &*snapshot.lws;
+        let kind = match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => Kind::StatefulSet,
+            GroupIdentity::Hash => Kind::Deployment,
+        };
+        let workload = WorkloadOwnership::classify(lws, snapshot.leader_workload())
+            .ok_or(Blocked::Leftover)?;
+        let limits = RolloutLimits::from_spec(&lws.spec).map_err(Blocked::InvalidLimit)?;
+        let desired = current_revision(snapshot, kind, workload.owned());
+        let (revision, withholds_template) = match workload.owned() {
+            Some(running) if desired.template_changed && lws.unsupported.blocks_rollout() => {
+                (running_revision(snapshot, running, desired.object), true)
+            }
+            _ => (desired, false),
+        };
+        Ok(Self {
+            snapshot,
+            lws,
+            kind,
+            workload,
+            limits,
+            revision,
+            withholds_template,
+        })
+    }
+
+    /// Returns the ControllerRevision as the related object of an event.
+    pub fn revision_reference(&self) -> Reference {
+        match &self.revision.object {
+            RevisionObject::Existing(revision) => {
+                Reference::revision(revision.meta.key.clone(), revision.meta.uid.clone())
+            }
+            RevisionObject::New(new) => {
+                Reference::revision(self.lws.key().sibling(&new.name), Uid::default())
+            }
+        }
+    }
+
+    /// Returns the inputs of the desired leader pod template.
+    pub fn leader_template<'s>(&'s self, pod_group: Option<&'s PodGroupRef>) -> LeaderTemplate<'s> {
+        LeaderTemplate {
+            lws: self.lws,
+            revision_key: &self.revision.key,
+            parallel_termination: self.parallel_termination(),
+            pod_group,
+        }
+    }
+
+    /// Returns whether the leader template gets the annotation for
+    /// `podTerminationPolicy: Parallel`, which preserves the policy after the LWS is deleted.
+    ///
+    /// The annotation follows the spec only with a new revision, so changing the policy restarts no
+    /// pod. After a rollback it is taken from the remaining leaders of that revision.
+    fn parallel_termination(&self) -> bool {
+        let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
+        if let Some(workload) = self.workload.owned()
+            && is_current(workload.meta)
+        {
+            return workload.has_parallel_termination();
+        }
+        let leaders = &self.snapshot.leaders;
+        if let Some(leader) = leaders.iter().find(|leader| is_current(&leader.meta)) {
+            return state::has_parallel_termination(&leader.meta.annotations);
+        }
+        self.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel
+    }
+
+    /// Returns the [baseline](LeaderWorkload::baseline) to keep while a rollout waits for a valid
+    /// template. Replicas that were added together with the rejected one do not count against
+    /// `maxUnavailable` until they are ready.
+    pub fn pending_baseline(&self) -> Option<u32> {
+        let stalled = find_true(&self.lws.status.conditions, STALLED)?;
+        if stalled.reason != TEMPLATE_REJECTED {
+            return None;
+        }
+        let workload = self.workload.owned()?;
+        let recorded = workload.baseline().or(workload.desired_replicas())?;
+        Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
+    }
+}
+
+/// Returns the revision of the live spec, compared with the one that `workload` runs.
+pub(crate) fn current_revision(
+    snapshot: &LwsSnapshot,
+    kind: Kind,
+    workload: Option<LeaderWorkload<'_>>,
+) -> CurrentRevision {
+    let lws = &*snapshot.lws;
+    let key = workload.map(|workload| workload.meta.label(label::REVISION));
+    let leader = workload.map(|workload| workload.template_annotations);
+    revisions::current(lws, &snapshot.revisions, key, leader, || {
+        workload.is_none_or(|workload| workload.matches_template(&template(lws, kind, &workload)))
+    })
+}
+
+/// Returns the revision that `workload` runs. `fallback` stands in for a missing
+/// ControllerRevision.
+fn running_revision(
+    snapshot: &LwsSnapshot,
+    workload: LeaderWorkload<'_>,
+    fallback: RevisionObject,
+) -> CurrentRevision {
+    let key = workload.meta.label(label::REVISION);
+    let object = match revisions::by_key(&snapshot.revisions, &snapshot.lws.meta.uid, key) {
+        Some(stored) => RevisionObject::Existing(stored.clone()),
+        None => fallback,
+    };
+    CurrentRevision {
+        key: key.to_owned(),
+        template_changed: false,
+        object,
+    }
+}
+
+/// Builds the leader template from the live spec, labeled with the workload's revision.
+fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
+    let leaders = LeaderTemplate {
+        lws,
+        revision_key: workload.meta.label(label::REVISION),
+        parallel_termination: workload.has_parallel_termination(),
+        // Gang annotations are derived from other fields, so they need no comparison.
+        pod_group: None,
+    };
+    match kind {
+        Kind::Deployment => resources::leader_deployment::template(&leaders),
+        _ => resources::leader_sts::template(&leaders),
+    }
+}

@@ -1,0 +1,9 @@
+//! Reconciles a LeaderWorkerSet with `groupIdentity: Ordinal`, whose leaders run in a StatefulSet.
+//!
+//! `groups` reads the state of the groups, [`rollout`] chooses the next step from it, `writes`
+//! carries that step out, and `status` reports the result.
+
+pub(crate) mod groups;
+pub mod rollout;
+pub(super) mod status;
+pub(super) mod writes;

@@ -1,0 +1,55 @@
+//! The result of planning, which the status stage combines with the outcome of the writes.
+
+use crate::controllers::leaderworkerset::children::WorkloadWrite;
+use crate::controllers::leaderworkerset::hash::status::HashStatusInput;
+use crate::controllers::leaderworkerset::ordinal::status::OrdinalStatusInput;
+use crate::model::Uid;
+use crate::plan::Plan;
+use crate::scheduling::condition::SchedulingStatus;
+use crate::status::template_check::Rejection;
+
+/// The planned writes of a reconcile, and the input of its status update.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LwsPlan {
+    /// The writes, events and requeue delay.
+    pub plan: Plan,
+    /// `None` if the reconcile does not update the status.
+    pub(crate) status_input: Option<LwsStatusInput>,
+    /// UIDs of the LWS's PodGroups that are no longer in use.
+    pub unneeded: Vec<Uid>,
+    /// The API server's rejection of the current template, as stored in the status.
+    pub(crate) rejection: Option<Rejection>,
+}
+
+impl LwsPlan {
+    /// Creates the plan of a reconcile that does not reach the status stage.
+    pub(crate) fn without_status(plan: Plan) -> Self {
+        Self {
+            plan,
+            ..Self::default()
+        }
+    }
+}
+
+/// The results of planning that the status depends on.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LwsStatusInput {
+    /// The `template-revision-hash` label of the current revision.
+    pub revision_key: String,
+    /// The groups, compared with that revision.
+    pub group_input: GroupStatusInput,
+    /// Whether a step stores or checks the restart counts, which shows that the cached LWS is
+    /// current.
+    pub patches_counts: bool,
+    /// `None` if gang scheduling blocks the leader workload.
+    pub workload: Option<WorkloadWrite>,
+    /// The input of the scheduling condition, if `spec.scheduling` is set.
+    pub scheduling: Option<SchedulingStatus>,
+}
+
+/// The part of the status input that depends on the group identity.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum GroupStatusInput {
+    Ordinal(OrdinalStatusInput),
+    Hash(HashStatusInput),
+}

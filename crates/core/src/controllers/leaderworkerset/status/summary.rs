@@ -1,0 +1,115 @@
+//! The summary of a LeaderWorkerSet's groups, and the conditions that it can ask for.
+
+use jiff::Timestamp;
+use lws_api::dry_run::DryRunFailure;
+use lws_api::progress::RolloutProgress;
+
+use crate::model::Lws;
+use crate::status::conditions::ConditionDetail;
+use crate::status::progress::exceeded;
+
+/// A summary of the groups that does not depend on `groupIdentity`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct StatusSummary {
+    /// Groups that exist.
+    pub replicas: i32,
+    /// Groups that are ready.
+    pub ready: i32,
+    /// Groups that have been ready for `minReadySeconds`.
+    pub available: i32,
+    /// Groups of the current revision.
+    pub updated: i32,
+    /// `spec.replicas`.
+    pub desired: u32,
+    /// A group has exhausted its restart budget.
+    pub is_degraded: bool,
+    /// Conditions to set, in order; `Degraded` is the last one.
+    pub conditions: Vec<DesiredCondition>,
+    /// The rollout is complete, so old revisions can be deleted.
+    pub is_update_done: bool,
+    /// Leaders that the scheduler cannot place, surge groups included.
+    pub unschedulable: usize,
+    /// The reason that a child cannot be created or updated.
+    pub failure: Option<ConditionDetail>,
+    /// A ResourceQuota rejects a pod or another child.
+    pub exceeds_quota: bool,
+    /// The next `status.dryRunFailure`.
+    pub dry_run_failure: Option<DryRunFailure>,
+    /// The reason that the desired state cannot be reached without user action.
+    pub stalled: Option<ConditionDetail>,
+    /// The next `status.rolloutProgress`.
+    pub progress: Option<RolloutProgress>,
+}
+
+impl StatusSummary {
+    /// Returns the cause to report if the rollout has exceeded its progress deadline.
+    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
+        exceeded(
+            self.progress.as_ref(),
+            lws.spec.progress_deadline_seconds,
+            now,
+        )
+    }
+}
+
+/// The reason of the conditions that report an [exhausted](crate::model::Pod::is_exhausted) group.
+pub(crate) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
+const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
+
+/// A condition without its transition time and generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DesiredCondition {
+    pub kind: &'static str,
+    pub is_true: bool,
+    pub reason: &'static str,
+    pub message: &'static str,
+}
+
+pub(crate) const AVAILABLE: DesiredCondition = DesiredCondition {
+    kind: "Available",
+    is_true: true,
+    reason: "AllGroupsReady",
+    message: "All replicas are ready",
+};
+pub(crate) const PROGRESSING: DesiredCondition = DesiredCondition {
+    kind: "Progressing",
+    is_true: true,
+    reason: "GroupsProgressing",
+    message: "Replicas are progressing",
+};
+pub(crate) const UPDATING: DesiredCondition = DesiredCondition {
+    kind: "UpdateInProgress",
+    is_true: true,
+    reason: "GroupsUpdating",
+    message: "Rolling Upgrade is in progress",
+};
+pub(crate) const DEGRADED: DesiredCondition = DesiredCondition {
+    kind: "Degraded",
+    is_true: true,
+    reason: EXHAUSTED,
+    message: RECOVERY_STOPPED,
+};
+pub(crate) const NOT_DEGRADED: DesiredCondition = DesiredCondition {
+    kind: "Degraded",
+    is_true: false,
+    reason: "AsExpected",
+    message: "No replica has exhausted its restart budget",
+};
+pub(crate) const NOT_AVAILABLE: DesiredCondition = DesiredCondition {
+    kind: "Available",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: "Not all replicas are ready",
+};
+pub(crate) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
+    kind: "Progressing",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: RECOVERY_STOPPED,
+};
+pub(crate) const NOT_UPDATING: DesiredCondition = DesiredCondition {
+    kind: "UpdateInProgress",
+    is_true: false,
+    reason: EXHAUSTED,
+    message: "No rolling update is in progress",
+};
