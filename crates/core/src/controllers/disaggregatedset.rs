@@ -1,28 +1,53 @@
 //! The DisaggregatedSet controller.
 //!
-//! It manages one *child* LeaderWorkerSet per slice, revision and role. [`observe`] takes a
-//! snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`] derives the status
-//! from their outcome. `docs/design/disaggregatedset.md` has the design and defines its terms.
+//! It manages one [child](children::DsChild) LeaderWorkerSet per slice, revision and role.
+//! [`observe`] takes a snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`]
+//! derives the status from their outcome. `docs/design/disaggregatedset.md` has worked examples.
+//!
+//! # Reading order
+//!
+//! To follow one reconcile:
+//!
+//! 1. `reconcile.rs` lists all writes in order.
+//! 2. `snapshot.rs` reads the cache, and `readiness.rs` counts the groups that can be relied on.
+//! 3. `verdict.rs` decides. `revision/` names the target revision, `targets.rs` and `scalers.rs`
+//!    give the desired replicas, and `slice/` chooses the actions for each slice.
+//! 4. `writes.rs` turns the decisions into API writes, and `status.rs` reports the result.
+//!
+//! To predict the next step of a rollout, once `slice/rollout.rs` has created the new children:
+//!
+//! 1. `planner/state.rs`: the counts that go in and come out.
+//! 2. `planner.rs`: all decisions, in order.
+//! 3. `planner/step.rs`: the ordinary step and its four exceptions.
+//! 4. `planner/bounds.rs`: the fewest and the most groups of each role.
+//! 5. `planner/drain.rs`: how far an old revision shrinks, and whether its unready groups stay.
+//! 6. `planner/scale_up.rs`: how far the new revision grows.
+//! 7. `planner/window.rs`: the proportion between the roles.
+//! 8. `planner/rename.rs`: the limits when roles are renamed.
+//!
+//! `sub_roles/` matters only for roles that have sub-roles.
 
 pub mod children;
 mod claims;
 mod events;
-pub mod history;
 pub mod max_unavailable;
-mod plan;
+mod output;
 pub mod planner;
 pub mod readiness;
+mod reconcile;
 pub mod revision;
 pub mod scalers;
 pub mod slice;
 mod snapshot;
 mod status;
-mod status_builder;
 pub mod sub_roles;
 pub mod targets;
 mod timing;
+mod verdict;
+mod writes;
 
-pub use plan::{DsPlan, plan};
+pub use output::DsPlan;
+pub use reconcile::plan;
 pub use snapshot::{Snapshot, observe};
 pub(crate) use snapshot::{capture, resolve_target};
 pub use status::plan_status;

@@ -151,4 +151,10 @@ pub enum Purpose {
     /// Patches the annotations of a DisaggregatedSet. The status patch needs the resourceVersion of
     /// the response.
     DsAnnotations,
+    /// Creates an object that a DisaggregatedSet needs. A failure sets `ReplicaFailure`.
+    DsCreate,
+    /// Patches an object of a DisaggregatedSet. A rejection sets `ReplicaFailure`.
+    DsUpdate,
+    /// Writes the history of a DisaggregatedSet. A failure shows in no condition.
+    DsHistory,
 }

@@ -1,15 +1,12 @@
 //! Finds the LeaderWorkerSets of a DisaggregatedSet and reads their labels and annotations.
 //!
 //! Ownership is decided by UID, because any object can carry the same labels.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
 
-use super::sub_roles::SubRoleCounts;
 use crate::model::{Lws, Uid, state};
 use crate::plan::batch::BATCH_SIZE;
 
@@ -21,12 +18,12 @@ const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
     ds_annotation::SUBROLE_SCALE_PLAN,
 ];
 
-/// A LeaderWorkerSet that the DisaggregatedSet controls, in a slice.
+/// A *child*: the LeaderWorkerSet of one role, revision and slice of a DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Child {
-    /// The cached object.
+    /// The LeaderWorkerSet, whose labels name the role and the revision.
     pub lws: Arc<Lws>,
-    /// The slice index.
+    /// The index from the slice label. It is not below `spec.slices` if the slice was removed.
     pub slice: u32,
 }
 
@@ -34,17 +31,18 @@ impl Child {
     /// Wraps `lws`. Returns `None` if it has no valid slice label.
     pub fn from_lws(lws: &Arc<Lws>) -> Option<Self> {
         let label = lws.meta.label(ds_label::SLICE);
-        let slice = label
-            .parse()
-            .ok()
-            .filter(|slice: &u32| slice.to_string() == label)?;
+        let slice: u32 = label.parse().ok()?;
+        // The slice is part of the child's name, so `01` must not pass for `1`.
+        if slice.to_string() != label {
+            return None;
+        }
         Some(Self {
             lws: lws.clone(),
             slice,
         })
     }
 
-    /// Returns the object's name.
+    /// Returns the name, which is normally `<set>-<slice>-<revision>-<role>`.
     pub fn name(&self) -> &Arc<str> {
         &self.lws.key().name
     }
@@ -54,12 +52,12 @@ impl Child {
         self.lws.meta.annotations.get(key)
     }
 
-    /// Returns the role label.
+    /// Returns the role label, which is empty if it is missing.
     pub fn role(&self) -> &str {
         self.lws.meta.label(ds_label::ROLE)
     }
 
-    /// Returns the revision label.
+    /// Returns the revision label, which is empty if it is missing.
     pub fn revision(&self) -> &str {
         self.lws.meta.label(ds_label::REVISION)
     }
@@ -70,7 +68,7 @@ impl Child {
         state::content_hash(&self.lws.meta)
     }
 
-    /// Returns `spec.replicas`.
+    /// Returns `spec.replicas`, in groups. A negative value counts as 0.
     pub fn replicas(&self) -> u32 {
         u32::try_from(self.lws.spec.replicas()).unwrap_or_default()
     }
@@ -84,7 +82,9 @@ impl Child {
         }
     }
 
-    /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
+    /// Returns the *baseline*: the size that the child has outside a rollout, against which its
+    /// drain is measured. Returns `None` if the `initial-replicas` annotation is missing or
+    /// invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
         state::initial_replicas(&self.lws.meta)
     }
@@ -94,20 +94,9 @@ impl Child {
         self.initial_replicas().unwrap_or(self.replicas())
     }
 
-    /// Returns `spec.replicas` per sub-role, or `None` if the annotation is missing or invalid.
-    pub fn sub_role_replicas(&self) -> Option<SubRoleCounts> {
-        SubRoleCounts::parse(self.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
-    }
-
-    /// Returns the full size per sub-role, or `None` if the annotation is missing or invalid.
-    pub fn sub_role_baseline(&self) -> Option<SubRoleCounts> {
-        SubRoleCounts::parse(self.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
-    }
-
     /// Checks whether any sub-role annotation is present.
     pub fn has_sub_role_state(&self) -> bool {
-        let mut keys = SUB_ROLE_ANNOTATIONS.iter();
-        keys.any(|key| self.annotation(key).is_some())
+        SUB_ROLE_ANNOTATIONS.iter().any(|key| self.annotation(key).is_some())
     }
 
     /// Checks whether the child has a deletion timestamp.
@@ -146,8 +135,7 @@ impl Children {
     /// Returns the indexes below `desired` of all slices that have children, and of up to
     /// `BATCH_SIZE` slices that have none yet.
     pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
-        let slices = self.list.iter().map(|child| child.slice);
-        let existing: BTreeSet<u32> = slices.filter(|slice| *slice < desired).collect();
+        let existing: BTreeSet<u32> = self.list.iter().map(|child| child.slice).filter(|slice| *slice < desired).collect();
         let empty = (0..desired).filter(|slice| !existing.contains(slice));
         empty
             .take(BATCH_SIZE)

@@ -16,8 +16,7 @@ use crate::controllers::leaderworkerset::RetentionPolicy;
 use crate::controllers::leaderworkerset::claims::is_deleted_with;
 use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// The observed claims of a DisaggregatedSet.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,27 +53,26 @@ impl Claims {
         self.owners.contains(child.name())
     }
 
-    /// Returns the writes that make the retained claims match the policy of their role, preceded
-    /// by a check of `ds`.
-    pub(super) fn plan(&self, ds: &Ds) -> Vec<Step> {
-        let writes: Vec<Step> = self
-            .retained
+    /// Returns the changes that make the retained claims match the policy of their role.
+    pub(super) fn writes(&self, ds: &Ds) -> Vec<RetainedClaimWrite<'_>> {
+        self.retained
             .iter()
-            .filter_map(|claim| reconcile(ds, claim))
-            .map(|step| step.on_error(OnError::Continue))
-            .collect();
-        if writes.is_empty() {
-            return Vec::new();
-        }
-        let mut steps = vec![check_owner(Kind::DisaggregatedSet, &ds.meta)];
-        steps.extend(writes);
-        steps
+            .filter_map(|claim| assess(ds, claim))
+            .collect()
     }
 }
 
-/// Deletes a claim of a removed slice, or removes the owner reference or `delete-when-scaled`
-/// annotation that the policy no longer requires.
-fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
+/// A change to a claim whose child no longer exists.
+pub(super) enum RetainedClaimWrite<'a> {
+    /// Its slice was removed, and the policy is `whenScaled: Delete`.
+    Delete(&'a VolumeClaim),
+    /// The policy is now `whenDeleted: Retain`, so the garbage collector must not delete it.
+    RemoveOwner(&'a VolumeClaim),
+    /// The policy is now `whenScaled: Retain`, so it loses the `delete-when-scaled` annotation.
+    KeepWhenScaled(&'a VolumeClaim),
+}
+
+fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>> {
     let meta = &claim.meta;
     let policy = RetentionPolicy::for_role(ds, meta.label(ds_label::ROLE))?;
     let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
@@ -84,18 +82,31 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     }
     let deletes_when_scaled = state::is_deleted_when_scaled(meta, &ds.meta);
     if deletes_when_scaled && policy.when_scaled && slice >= ds.spec.slices() {
-        let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
-        return Some(Step::new(Reason::ClaimScaledDown, intent));
-    }
-    let patch = if is_owned && !policy.when_deleted {
-        MetadataPatch::OwnerReferences(claim.other_owners.clone())
+        Some(RetainedClaimWrite::Delete(claim))
+    } else if is_owned && !policy.when_deleted {
+        Some(RetainedClaimWrite::RemoveOwner(claim))
     } else if deletes_when_scaled && !policy.when_scaled {
-        MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None)
+        Some(RetainedClaimWrite::KeepWhenScaled(claim))
     } else {
-        return None;
-    };
-    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, patch.body());
-    Some(Step::new(Reason::ClaimDiffers, intent))
+        None
+    }
+}
+
+impl RetainedClaimWrite<'_> {
+    /// Builds the write. Its failure does not hold up the groups.
+    pub fn step(self) -> Step {
+        let kind = Kind::PersistentVolumeClaim;
+        let patch = |claim: &VolumeClaim, patch: MetadataPatch| {
+            let intent = Intent::patch_unchanged(kind, &claim.meta, patch.body());
+            Step::new(Reason::ClaimDiffers, intent).purpose(Purpose::DsUpdate)
+        };
+        let step = match self {
+            Self::Delete(claim) => Step::new(Reason::ClaimScaledDown, Intent::delete_unchanged(kind, &claim.meta)),
+            Self::RemoveOwner(claim) => patch(claim, MetadataPatch::OwnerReferences(claim.other_owners.clone())),
+            Self::KeepWhenScaled(claim) => patch(claim, MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None)),
+        };
+        step.on_error(OnError::Continue)
+    }
 }
 
 #[cfg(test)]
@@ -148,10 +159,13 @@ mod tests {
         let mut cache = Cache::default();
         cache.put(ds.clone());
         cache.put(claim);
-        let steps = |cache: &Cache| observe(ds.key(), cache).unwrap().claims.plan(&ds);
-        assert_eq!(steps(&cache)[1].reason, Reason::ClaimDiffers);
+        let reasons = |cache: &Cache| {
+            let plan = plan(&observe(ds.key(), cache).unwrap(), Timestamp::UNIX_EPOCH).plan;
+            Vec::from_iter(plan.steps.iter().map(|step| step.reason))
+        };
+        assert_eq!(reasons(&cache)[..2], [Reason::OwnerCheck, Reason::ClaimDiffers]);
         cache.put(&child.lws);
-        assert!(steps(&cache).is_empty());
+        assert!(observe(ds.key(), &cache).unwrap().claims.writes(&ds).is_empty());
     }
 
     #[test]
@@ -208,9 +222,9 @@ mod tests {
                 .annotation(annotation::DELETE_WHEN_SCALED, uid);
             let mut cache = Cache::default();
             cache.put(claim.metadata(patch.clone()));
-            let steps = Claims::observe(&ds, &Children::default(), &cache).plan(&ds);
+            let claims = Claims::observe(&ds, &Children::default(), &cache);
             assert_eq!(
-                steps.last().map(|step| step.reason),
+                claims.writes(&ds).pop().map(|write| write.step().reason),
                 expected,
                 "{policy} {slice} {patch}"
             );

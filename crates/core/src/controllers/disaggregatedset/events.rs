@@ -1,6 +1,4 @@
 //! Builds the Kubernetes events of a DisaggregatedSet.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};
@@ -183,7 +181,8 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
             .iter()
             .find(|condition| condition.reason == DEADLINE_EXCEEDED)
     });
-    let message = new.filter(|_| old.is_none())?.message.clone();
+    if old.is_some() { return None; }
+let message = new?.message.clone();
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 

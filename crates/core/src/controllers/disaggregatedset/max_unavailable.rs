@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::children::{Child, Children};
+use super::sub_roles;
 use super::targets::{LeafKey, RoleLimits, RoleTarget};
 use crate::model::{Ds, state};
 
@@ -12,7 +13,7 @@ use crate::model::{Ds, state};
 pub struct MaxUnavailable(BTreeMap<String, u64>);
 
 impl MaxUnavailable {
-    /// Reads the stored values.
+    /// Reads the `max-unavailable` annotation of `ds`.
     pub fn recorded(ds: &Ds) -> Self {
         Self(state::max_unavailable(&ds.meta))
     }
@@ -54,7 +55,7 @@ impl MaxUnavailable {
 /// Returns the annotation keys of a child: one per sub-role, or else its role.
 fn keys(child: &Child) -> Vec<String> {
     let role = child.role();
-    match child.sub_role_replicas() {
+    match sub_roles::recorded_replicas(child) {
         Some(counts) => counts
             .iter()
             .map(|(name, _)| format!("{role}/{name}"))

@@ -1,83 +1,21 @@
 //! Counts the ready groups of a child LeaderWorkerSet from its cached pods.
 //!
 //! The child's status is not enough for a rollout, because it includes groups that a scale-down is
-//! about to remove. A ready group that will remain is *committed*, and only committed groups
-//! justify draining others.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
+//! about to remove. Only [committed](Observation::committed) groups justify draining others.
 
+mod group;
 mod workload;
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::ds_label;
 
+pub use self::group::ChildGroup;
 use self::workload::Workload;
 use crate::cache::Cache;
-use crate::model::availability::available_at;
-use crate::model::{GroupView, Lws, Phase, Pod};
+use crate::model::{Lws, Phase, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
-
-/// One group of a child, with its pods.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ChildGroup {
-    /// The leader pod.
-    pub leader: Arc<Pod>,
-    /// The workers that the group [owns](GroupView::owns_worker), ordered by name.
-    pub workers: Vec<Arc<Pod>>,
-    /// Position of a group with Ordinal identity, from the leader's name.
-    pub ordinal: Option<u32>,
-    /// See [`GroupView::are_all_pods_ready`].
-    pub is_ready: bool,
-    /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
-    pub will_remain: bool,
-}
-
-impl ChildGroup {
-    /// Lists the leader and the workers.
-    pub fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
-        std::iter::once(&self.leader).chain(&self.workers)
-    }
-
-    /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
-    /// [`Self::is_available`] to also require that no pod is missing.
-    pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
-        available_at(self.pods().map(Arc::as_ref), min_ready_seconds)
-    }
-
-    /// Checks whether the group has been ready for `min_ready_seconds`.
-    pub fn is_available(&self, min_ready_seconds: Option<i32>, now: Timestamp) -> bool {
-        self.is_ready
-            && (min_ready_seconds.is_none()
-                || self
-                    .available_at(min_ready_seconds)
-                    .is_some_and(|time| time <= now))
-    }
-
-    /// Returns whether the group is [active](GroupView::is_active).
-    pub fn is_active(&self) -> bool {
-        self.view().is_active()
-    }
-
-    /// Checks whether all pods have the same sub-role label, or all have none.
-    pub fn has_consistent_labels(&self) -> bool {
-        let label = self.leader.meta.label(ds_label::SUBROLE);
-        self.pods()
-            .all(|pod| pod.meta.label(ds_label::SUBROLE) == label)
-    }
-
-    /// Returns the sub-role label if all pods agree on it.
-    pub fn sub_role(&self) -> Option<&str> {
-        let label = self.leader.meta.label(ds_label::SUBROLE);
-        (!label.is_empty() && self.has_consistent_labels()).then_some(label)
-    }
-
-    fn view(&self) -> GroupView<'_> {
-        GroupView::of_leader(&self.leader)
-    }
-}
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -100,9 +38,13 @@ impl Observation {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
-    /// Counts the ready groups that will remain. Returns 0 until the leader StatefulSet or
-    /// Deployment has observed the replica count, because its controller may still act on an
-    /// earlier one.
+    /// Counts the *committed* groups: ready groups that no scale-down or deletion in progress can
+    /// remove. Returns 0 until the leader StatefulSet or Deployment has observed the replica count,
+    /// because its controller may still act on an earlier one.
+    ///
+    /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
+    /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A drain that relied
+    /// on group 3 would fall below `maxUnavailable` a moment later.
     pub fn committed(&self) -> u32 {
         self.committed_where(|_| true)
     }
@@ -128,25 +70,24 @@ impl Observation {
         self.replicas.saturating_sub(serving)
     }
 
-    /// Counts the unready groups that a scale-down removes before it reaches a ready one.
+    /// Counts the *unready tail*: the unready groups that a scale-down removes before it reaches a
+    /// ready one. Draining them costs no availability.
     ///
-    /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders.
+    /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders. If
+    /// only groups 0 and 2 of 4 are ready, the tail is 1 with Ordinal identity. With Hash identity,
+    /// it is 2 if the other two leaders are unready.
     pub fn unready_tail(&self, identity: GroupIdentity) -> u32 {
         if !self.is_observed {
             return 0;
         }
-        let groups = self.groups.iter();
         let kept = match identity {
-            GroupIdentity::Ordinal => {
-                let ready = groups
-                    .filter(|group| group.is_ready)
-                    .filter_map(|group| group.ordinal);
-                ready
-                    .filter(|ordinal| *ordinal < self.replicas)
-                    .max()
-                    .map_or(0, |highest| highest + 1)
-            }
-            GroupIdentity::Hash => count(groups.filter(|group| group.view().has_ready_leader())),
+            GroupIdentity::Ordinal => self.groups.iter()
+                .filter(|group| group.is_ready)
+                .filter_map(|group| group.ordinal)
+                .filter(|ordinal| *ordinal < self.replicas)
+                .max()
+                .map_or(0, |highest| highest + 1),
+            GroupIdentity::Hash => count(self.groups.iter().filter(|group| group.view().has_ready_leader())),
         };
         self.replicas.saturating_sub(kept)
     }
@@ -184,7 +125,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let mut groups: Vec<ChildGroup> = cache
         .leaders_of(child.key())
         .filter(|leader| workload.controls(leader))
-        .map(|leader| group(leader, child, cache))
+        .map(|leader| read_group(leader, child, cache))
         .collect::<Result<_, _>>()?;
     workload.mark_leaving(&mut groups, replicas);
     let waiting = groups
@@ -209,6 +150,9 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
 ///
 /// This detects a stalled pod or StatefulSet watch. It would make a healthy revision look unready,
 /// and an unready revision is drained immediately.
+///
+/// For example, the status has 5 groups of which 4 are ready, and `spec.replicas` is 3. The 2 that
+/// leave may both be ready ones, so the cache must show at least 2 ready groups.
 fn min_ready_from_status(child: &Lws) -> u32 {
     let status = &child.status;
     let desired = child.spec.replicas();
@@ -217,7 +161,7 @@ fn min_ready_from_status(child: &Lws) -> u32 {
     u32::try_from(ready).unwrap_or_default()
 }
 
-fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGroup, String> {
+fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGroup, String> {
     let key = leader.key();
     if leader.group_size().is_none_or(|size| size == 0) {
         return Err(format!("leader pod {key} has no valid size annotation"));
@@ -245,8 +189,8 @@ fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
 }
 
 fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {
-    pod.unschedulable_since
-        .filter(|_| pod.phase == Phase::Pending && !pod.meta.is_terminating())
+if pod.phase != Phase::Pending || pod.meta.is_terminating() { return None; }
+pod.unschedulable_since
 }
 
 #[cfg(test)]

@@ -2,8 +2,6 @@
 //!
 //! A scaler is identified by its owner and labels. Its name is ambiguous: `ds-a-b` could belong to
 //! role `a-b` or to sub-role `b` of role `a`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *scaler*, *child* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,12 +9,15 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::{Role, ScalingMode};
 
 use super::children::{Child, Children};
-use super::sub_roles::{SubRoleCounts, distribute};
+use super::sub_roles::{self, SubRoleCounts, distribute};
 use super::targets::{LeafKey, external_leaves};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
 
 /// The scalers that a DisaggregatedSet controls, excluding terminating ones.
+///
+/// A *scaler* is a DisaggregatedSetRoleScaler: the object through whose `/scale` subresource an
+/// autoscaler sets the replicas of one [leaf](LeafKey).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scalers {
     usable: BTreeMap<LeafKey, Arc<RoleScaler>>,
@@ -24,7 +25,8 @@ pub struct Scalers {
 }
 
 impl Scalers {
-    /// Classifies the scalers in `found`.
+    /// Sorts the scalers in `found` into usable and obsolete ones. If several have the labels of
+    /// one leaf, the first is used.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
         let owned = found.iter().filter(|scaler| {
@@ -74,10 +76,14 @@ impl Scalers {
 ///
 /// A running role keeps its size, even if it is renamed. A new role starts at 1, because a
 /// HorizontalPodAutoscaler does not scale up from 0.
+///
+/// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
+/// `External`. The scaler of `generate` starts at 6. If the same edit also adds another role, the
+/// rename is ambiguous, and the scaler starts at 1.
 pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
     // Older revisions may still have the names from before an earlier rename.
     let newest = newest(&children.list).map(Child::revision);
-    let running = (children.list.iter())
+    let running = children.list.iter()
         .filter(|child| Some(child.revision()) == newest || child.role() == &*leaf.role)
         .map(Child::role)
         .collect();
@@ -89,12 +95,14 @@ pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &Lea
         .filter(|child| child.role() == name)
         .collect();
     let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
-    match (role, leaf.sub_role.as_deref()) {
-        (Some(role), Some(sub_role)) => {
-            initial_sub_role_replicas(role, &role_children, revision, sub_role)
-        }
-        _ if name == &*leaf.role => current_size(&role_children, revision).unwrap_or(1),
-        _ => current_size(&role_children, revision).unwrap_or(1).max(1),
+    if let (Some(role), Some(sub_role)) = (role, leaf.sub_role.as_deref()) {
+        return initial_sub_role_replicas(role, &role_children, revision, sub_role);
+    }
+    match current_size(&role_children, revision) {
+        // A role that was scaled to 0 stays there, unless it comes back under a new name.
+        Some(size) if name == &*leaf.role => size,
+        Some(size) => size.max(1),
+        None => 1,
     }
 }
 
@@ -127,13 +135,15 @@ fn newest<'a>(children: impl IntoIterator<Item = &'a Child>) -> Option<&'a Child
 fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
     let newest = newest(role_children.iter().copied())?;
     let intended = |revision| {
-        let of_revision = role_children
+        let baselines: Vec<u32> = role_children
             .iter()
-            .filter(|child| child.revision() == revision);
-        let intended: Vec<u32> = of_revision
+            .filter(|child| child.revision() == revision)
             .filter_map(|child| child.initial_replicas())
             .collect();
-        (!intended.is_empty()).then(|| sum(intended.into_iter()))
+        if baselines.is_empty() {
+            return None;
+        }
+        Some(sum(baselines.into_iter()))
     };
     let current = || sum(role_children.iter().map(|child| child.replicas()));
     let intended = intended(revision).or_else(|| intended(newest.revision()));
@@ -148,24 +158,27 @@ fn initial_sub_role_replicas(
     revision: &str,
     sub_role: &str,
 ) -> u32 {
-    let current = role_children
+    // The target's baselines are the full size, even in the middle of a rollout.
+    let baselines: Vec<SubRoleCounts> = role_children
         .iter()
-        .filter(|child| child.revision() == revision);
-    let mut recorded: Vec<SubRoleCounts> = current
-        .filter_map(|child| child.sub_role_baseline())
+        .filter(|child| child.revision() == revision)
+        .filter_map(|child| sub_roles::recorded_baseline(child))
         .collect();
-    if recorded.is_empty() {
-        recorded.extend(
-            role_children
-                .iter()
-                .filter_map(|child| child.sub_role_replicas()),
-        );
+    if !baselines.is_empty() {
+        return recorded_size(role, &baselines, sub_role);
     }
-    if recorded.is_empty() {
-        return current_size(role_children, revision)
-            .map_or(1, |size| initial_split(role, size, sub_role));
+    // The target has no sub-roles yet, so the groups of the old revisions count.
+    let running: Vec<SubRoleCounts> = role_children
+        .iter()
+        .filter_map(|child| sub_roles::recorded_replicas(child))
+        .collect();
+    if !running.is_empty() {
+        return recorded_size(role, &running, sub_role);
     }
-    recorded_size(role, &recorded, sub_role)
+    match current_size(role_children, revision) {
+        Some(size) => initial_split(role, size, sub_role),
+        None => 1,
+    }
 }
 
 /// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
@@ -173,7 +186,7 @@ fn recorded_size(role: &Role, recorded: &[SubRoleCounts], sub_role: &str) -> u32
     let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
     // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
     // added again, so it does not count as running.
-    let running = (recorded.iter().flat_map(SubRoleCounts::iter))
+    let running = recorded.iter().flat_map(SubRoleCounts::iter)
         .map(|(name, count)| (&**name, count))
         .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
         .map(|(name, _)| name)
@@ -186,7 +199,8 @@ fn recorded_size(role: &Role, recorded: &[SubRoleCounts], sub_role: &str) -> u32
 /// Returns the initial replicas of an externally scaled sub-role when a role first gets sub-roles.
 ///
 /// Each such sub-role gets one group. The first by name also gets the rest of the role's `size`
-/// groups, so that the role does not shrink.
+/// groups, so that the role does not shrink. For example, 7 groups with a static sub-role of 2 and
+/// the external sub-roles `x` and `y` give 4 to `x` and 1 to `y`.
 fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
     let (external, fixed): (Vec<_>, Vec<_>) = role
         .sub_roles()
@@ -205,10 +219,10 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
 
 /// Returns the role and sub-role in a scaler's labels.
 pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
-    let (role, sub_role) = scaler.target();
-    LeafKey::new(role, (!sub_role.is_empty()).then_some(sub_role))
+    match scaler.target() { (role, "") => LeafKey::new(role, None), (role, sub_role) => LeafKey::new(role, Some(sub_role)), }
 }
 
+/// Adds up replicas, to at most the largest `int32`.
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
     numbers
         .fold(0, u32::saturating_add)

@@ -1,6 +1,4 @@
 //! Reads a DisaggregatedSet and its related objects from the cache.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,9 +8,9 @@ use lws_api::names::ds_label;
 
 use super::children::{Child, Children};
 use super::claims::Claims;
-use super::readiness;
-use super::readiness::Observation;
+use super::readiness::{self, Observation};
 use super::revision::Target;
+use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler};
@@ -21,11 +19,11 @@ use crate::resources::{child_lws, role_scaler};
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    /// The DisaggregatedSet.
+    /// The DisaggregatedSet to reconcile. The cached spec may be older than that of its children.
     pub ds: Arc<Ds>,
-    /// Its children.
+    /// The LeaderWorkerSets that it controls, of all slices and revisions.
     pub children: Children,
-    /// Its PersistentVolumeClaims.
+    /// The PersistentVolumeClaims that outlived a child or would be deleted with one.
     pub claims: Claims,
     /// The revision that matches the spec.
     pub target: Target,
@@ -61,8 +59,7 @@ impl Snapshot {
 
     /// Lists the children of the target revision, except those of removed slices.
     pub(super) fn target_children(&self) -> impl Iterator<Item = &Child> {
-        let children = self.children.list.iter();
-        children.filter(move |child| self.is_target(child) && child.slice < self.slices())
+        self.children.list.iter().filter(move |child| self.is_target(child) && child.slice < self.slices())
     }
 
     /// Returns the groups of a child, if they were read successfully.
@@ -76,8 +73,7 @@ impl Snapshot {
         if !self.is_target(child) {
             return child.has_sub_role_state();
         }
-        let mut roles = self.ds.spec.roles.iter();
-        roles.any(|role| role.name == child.role() && role.has_sub_roles())
+        self.ds.spec.roles.iter().any(|role| role.name == child.role() && role.has_sub_roles())
     }
 
     /// Returns the desired number of slices.
@@ -174,14 +170,15 @@ fn name_conflicts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
                 && label(ds_label::SLICE) == slice.to_string()
                 && label(ds_label::REVISION) == target.revision
                 && label(ds_label::ROLE) == role.name;
-            (!is_child).then(|| (lws.key().name.clone(), lws.clone()))
+            if is_child { return None; }
+Some((lws.key().name.clone(), lws.clone()))
         })
         .collect()
 }
 
 fn scalers_by_name(ds: &Ds, cache: &Cache) -> BTreeMap<Arc<str>, Arc<RoleScaler>> {
     let key = ds.key();
-    super::targets::external_leaves(&ds.spec)
+    external_leaves(&ds.spec)
         .iter()
         .map(|leaf| role_scaler::name(&key.name, &leaf.role, leaf.sub_role.as_deref()))
         .filter_map(|name| cache.scaler(&key.sibling(&name)))

@@ -2,18 +2,25 @@
 //!
 //! A status is written only if it changed. A failed write in a slice does not prevent that.
 
-use jiff::Timestamp;
-use lws_api::disaggregatedset::DisaggregatedSetStatus;
+mod conditions;
+mod failure;
+mod replicas;
+mod scaler;
 
-use super::plan::{DsPlan, StatusInput};
+use jiff::Timestamp;
+use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
+
+use self::conditions::DsHealth;
+use super::events;
+use super::output::DsPlan;
 use super::snapshot::Snapshot;
-use super::{events, status_builder};
+use super::targets::DesiredRole;
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
-use crate::plan::outcome::{ErrorKind, Outcome};
-use crate::plan::{Intent, OnError, Precondition, Purpose, Reason, Step};
-use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
-use crate::status::patch::{ds_status_patch, scaler_status_patch};
+use crate::plan::outcome::Outcome;
+use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
+use crate::status::conditions::ConditionDetail;
+use crate::status::patch::ds_status_patch;
 use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
@@ -26,17 +33,22 @@ pub fn plan_status(
     let Some(status_input) = &plan.status_input else {
         return Vec::new();
     };
+    // Until the new scalers are cached, the status would report their roles as unresolved.
     if status_input.awaits_scalers && outcome.failure.is_none() {
         return Vec::new();
     }
-    let failure = failure(snapshot, plan, status_input, outcome);
-    let mut steps: Vec<Step> = scaler_status_steps(snapshot, status_input, now).collect();
+    let mut steps = Vec::new();
+    for (leaf, scaler) in status_input.scalers.usable() {
+        steps.extend(scaler::status_step(snapshot, leaf, scaler, now));
+    }
+
+    let failure = failure::replica_failure(snapshot, plan, status_input, outcome);
     let rejection = template_check::DryRunResult::new(&plan.plan.steps, outcome)
         .rejection(status_input.rejection.as_ref());
     let dry_run = template_check::Report::new(&snapshot.target.revision, rejection, None);
     let status = DisaggregatedSetStatus {
         dry_run_failure: dry_run.failure,
-        ..status_builder::ds_status(
+        ..ds_status(
             snapshot,
             &status_input.desired,
             failure,
@@ -52,82 +64,43 @@ pub fn plan_status(
     steps
 }
 
-/// Returns the cause of the `ReplicaFailure` condition.
-fn failure(
+/// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
+/// and `stalled` why the rollout cannot start.
+fn ds_status(
     snapshot: &Snapshot,
-    plan: &DsPlan,
-    status_input: &StatusInput,
-    outcome: &Outcome,
-) -> Option<ConditionDetail> {
-    if let Some(conflict) = &status_input.name_conflict {
-        return Some(ConditionDetail::new("FailedCreate", conflict));
-    }
-    if let Some(cause) = failed_write(snapshot, plan, outcome) {
-        return Some(cause);
-    }
-    let invalid = status_input.invalid_children.as_ref()?;
-    Some(ConditionDetail::new("InvalidChildren", invalid))
-}
-
-/// Explains why the write of a child or scaler failed.
-fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<ConditionDetail> {
-    let failure = outcome.failure.as_ref()?;
-    let intent = &outcome.first_failed(&plan.plan.steps)?.intent;
-    // The groups do not depend on the history, so this failure must not show in the conditions that
-    // deployment tools wait for.
-    if intent.target().kind == Kind::ControllerRevision {
-        return None;
-    }
-    let is_transient = matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Throttled);
-    let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
-    // The message of a transient error can differ on each retry, and each status write would
-    // trigger the next retry.
-    if is_transient && let Some(stored) = stored {
-        return Some(ConditionDetail::new(&stored.reason, &stored.message));
-    }
-    let (reason, verb) = match intent {
-        Intent::Create { .. } => ("FailedCreate", "create"),
-        Intent::Patch { .. } if !is_transient => ("FailedUpdate", "update"),
-        _ => return None,
-    };
-    let Target { kind, key } = intent.target();
-    let message = format!(
-        "Failed to {verb} {} {}: {}",
-        kind.name(),
-        key.name,
-        failure.message
-    );
-    Some(ConditionDetail::new(reason, message))
-}
-
-fn scaler_status_steps<'a>(
-    snapshot: &'a Snapshot,
-    status_input: &'a StatusInput,
+    desired: &[DesiredRole],
+    failure: Option<ConditionDetail>,
+    stalled: Option<ConditionDetail>,
     now: Timestamp,
-) -> impl Iterator<Item = Step> + 'a {
-    status_input
-        .scalers
-        .usable()
-        .filter_map(move |(leaf, scaler)| {
-            let mut status = status_builder::scaler_status(snapshot, leaf, scaler, now);
-            let event = scaler.unsupported.report(
-                &**scaler,
-                scaler.meta.generation,
-                &mut status.conditions,
-                now,
-            );
-            if status == scaler.status {
-                return None;
-            }
-            // A concurrent write to /scale must not delay the status that the autoscaler reads.
-            let precondition = Precondition::same_object(&scaler.meta);
-            let target = Target::of(Kind::RoleScaler, &scaler.meta);
-            let intent = Intent::patch_status(target, precondition, scaler_status_patch(&status));
-            let step = Step::new(Reason::StatusDiffers, intent)
-                .events_on_success(event)
-                .on_error(OnError::Continue);
-            Some(step)
-        })
+) -> DisaggregatedSetStatus {
+    let generation = snapshot.ds.meta.generation;
+    let role_statuses = replicas::role_statuses(snapshot, desired, now);
+    let roles = || role_statuses.iter().map(|role| &role.total);
+    let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
+    let mut status = DisaggregatedSetStatus {
+        observed_generation: generation,
+        desired_replicas: sum(|role| role.desired_replicas.unwrap_or(0)),
+        ready_replicas: sum(|role| role.ready_replicas),
+        updated_replicas: sum(|role| role.updated_replicas),
+        role_summary: roles().map(summarize).collect::<Vec<_>>().join(","),
+        role_statuses,
+        rollout_progress: None,
+        dry_run_failure: None,
+        conditions: Vec::new(),
+    };
+    let entries = status.entries();
+    let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, now);
+    status.conditions = conditions::conditions(snapshot, &entries, &health, now);
+    status.rollout_progress = health.progress;
+    status
+}
+
+/// Formats a role as `<name>=<ready>/<desired>`.
+fn summarize(role: &ReplicaStatus) -> String {
+    let desired = role
+        .desired_replicas
+        .map_or("?".to_owned(), |count| count.to_string());
+    format!("{}={}/{desired}", role.name, role.ready_replicas)
 }
 
 /// Returns the `resourceVersion` of the DisaggregatedSet if this reconcile patched its annotations.
@@ -161,3 +134,6 @@ fn ds_status_step(
         .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,5 +12,5 @@ mod sync;
 pub(super) mod writes;
 
 pub use counts::{SubRoleCounts, SubRoleCountsError, assign_sticky, distribute};
-pub use state::{LabeledGroup, SubRoleState};
+pub use state::{LabeledGroup, SubRoleState, recorded_baseline, recorded_replicas};
 pub use sync::{ChildPatch, SyncRequest, SyncResult, SyncStep, sync};

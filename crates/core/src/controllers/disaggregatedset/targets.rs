@@ -54,7 +54,7 @@ pub struct DesiredRole {
 /// The desired replicas of a leaf per slice, which may be [unresolved](DesiredRole).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredLeaf {
-    /// The role and sub-role.
+    /// The sub-role, or the role if it has none, that the count belongs to.
     pub key: LeafKey,
     /// Groups per slice; `None` if unresolved.
     pub replicas: Option<u64>,
@@ -86,7 +86,7 @@ impl RoleTarget {
 /// A leaf with resolved replicas and rollout limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeafTarget {
-    /// The role and sub-role.
+    /// The sub-role, or the role if it has none, that the count belongs to.
     pub key: LeafKey,
     /// Groups per slice.
     pub replicas: u64,
@@ -120,6 +120,10 @@ impl RoleLimits {
     }
 
     /// Resolves limits that a sub-role may override individually. Malformed values count as 0.
+    ///
+    /// As for a Deployment, `maxSurge` rounds up and `maxUnavailable` down: 25% of 6 replicas gives
+    /// 2 and 1. With `maxSurge: 0`, 25% of 3 replicas gives two limits of 0, and so
+    /// [`Self::DEFAULT`].
     pub fn resolve_leaf(
         spec: Option<&LeaderWorkerSetSpec>,
         sub_role: Option<&SubRole>,
@@ -198,29 +202,29 @@ pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
         .collect()
 }
 
-/// Adds the rollout limits to each role. Returns `None` if any role is unresolved.
+/// Adds the rollout limits to each role. Returns `None` if any role is unresolved, because a
+/// guessed count could drain groups that are needed.
 pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
-    let target = |(role, desired): (&Role, &DesiredRole)| {
-        let leaves = desired.leaves.iter().enumerate().map(|(index, leaf)| {
+    let mut targets = Vec::new();
+    for (role, desired) in spec.roles.iter().zip(desired) {
+        let mut leaves = Vec::new();
+        for (index, leaf) in desired.leaves.iter().enumerate() {
             let replicas = leaf.replicas?;
-            Some(LeafTarget {
+            let sub_role = role.sub_roles().get(index);
+            leaves.push(LeafTarget {
                 key: leaf.key.clone(),
                 replicas,
                 is_external: leaf.is_external,
-                limits: RoleLimits::resolve_leaf(
-                    role.spec.as_ref(),
-                    role.sub_roles().get(index),
-                    replicas,
-                ),
-            })
-        });
-        Some(RoleTarget {
+                limits: RoleLimits::resolve_leaf(role.spec.as_ref(), sub_role, replicas),
+            });
+        }
+        targets.push(RoleTarget {
             role: desired.role.clone(),
             replicas: desired.replicas?,
-            leaves: leaves.collect::<Option<_>>()?,
-        })
-    };
-    spec.roles.iter().zip(desired).map(target).collect()
+            leaves,
+        });
+    }
+    Some(targets)
 }
 
 /// The source of a leaf's replica count.

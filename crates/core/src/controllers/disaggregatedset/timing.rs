@@ -1,9 +1,7 @@
 //! Applies `minReadySeconds` and `progressDeadlineSeconds` to a DisaggregatedSet.
 //!
-//! A ready group is *soaking* until it has been ready for `minReadySeconds`. Progress is tracked
-//! for all roles and slices together, because a role that waits for another one is not stalled.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
+//! Progress is tracked for all roles and slices together, because a role that waits for another
+//! one is not stalled.
 
 use std::time::Duration;
 
@@ -17,7 +15,8 @@ use super::snapshot::Snapshot;
 use crate::model::availability::until_next;
 use crate::status::progress::{ObservedRollout, time_left};
 
-/// Checks whether a rollout must wait before it relies on a ready group of `child`.
+/// Checks whether a group is *soaking*: it is ready, but not yet for `minReadySeconds`, so a
+/// rollout must wait before it relies on the group.
 ///
 /// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
 /// drained all at once, or one that crashes repeatedly would block its own replacement.
@@ -39,12 +38,12 @@ pub(super) fn is_slice_soaking(snapshot: &Snapshot, slice: u32, now: Timestamp) 
         .target_children()
         .filter(|child| child.slice == slice)
     {
-        let Some(observation) = snapshot
-            .observation(child)
-            .filter(|found| found.unready() == 0)
-        else {
+        let Some(observation) = snapshot.observation(child) else {
             return false;
         };
+        if observation.unready() > 0 {
+            return false;
+        }
         has_soaking |= observation
             .groups
             .iter()
@@ -72,7 +71,7 @@ pub(super) fn track(
             .target_children()
             .map(Child::full_size)
             .fold(0, u32::saturating_add),
-        outdated: (snapshot.children.list.iter())
+        outdated: snapshot.children.list.iter()
             .filter(|child| !snapshot.is_target(child))
             .map(|child| unsigned(child.lws.status.replicas).max(child.replicas()))
             .fold(0, u32::saturating_add),
@@ -109,19 +108,18 @@ pub(super) fn deadline(snapshot: &Snapshot) -> Option<i32> {
 /// Returns the delay until the deadline passes or an observed group becomes available. For the
 /// other groups, the status of their child triggers a reconcile.
 pub(super) fn requeue_after(snapshot: &Snapshot, now: Timestamp) -> Option<Duration> {
-    let times = snapshot.children.list.iter().flat_map(|child| {
-        let groups = snapshot
-            .observation(child)
-            .into_iter()
-            .flat_map(|found| &found.groups);
-        groups.filter_map(|group| group.available_at(child.lws.spec.min_ready_seconds))
-    });
+    let mut times = Vec::new();
+    for child in &snapshot.children.list {
+        let Some(observation) = snapshot.observation(child) else {
+            continue;
+        };
+        for group in &observation.groups {
+            times.extend(group.available_at(child.lws.spec.min_ready_seconds));
+        }
+    }
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let until_deadline = time_left(progress, deadline(snapshot), now);
-    until_next(times, now)
-        .into_iter()
-        .chain(until_deadline)
-        .min()
+[until_next(times.into_iter(), now), until_deadline].into_iter().flatten().min()
 }
 
 fn unsigned(count: i32) -> u32 {

@@ -1,12 +1,17 @@
 //! Decides what a DisaggregatedSet needs, before any write is planned.
 
+mod orphans;
+mod slices;
+mod template_check;
+
 use jiff::Timestamp;
 
-use super::orphans::Orphans;
-use super::slice_decision::{self, SliceDecision};
-use crate::controllers::disaggregatedset::scalers::Scalers;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
-use crate::controllers::disaggregatedset::targets::{self, DesiredRole, LeafKey, RoleTarget};
+pub(super) use self::orphans::Orphans;
+pub(super) use self::slices::{Creation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32};
+pub(super) use self::template_check::TemplateCheck;
+use super::scalers::Scalers;
+use super::snapshot::Snapshot;
+use super::targets::{self, DesiredRole, LeafKey, RoleTarget};
 
 /// The action to take on a DisaggregatedSet in this reconcile.
 pub(super) enum Verdict<'a> {
@@ -47,10 +52,12 @@ pub(super) enum MissingScaler {
     NameTaken(String),
 }
 
+/// Chooses the action for this reconcile. The first rule that applies wins.
 pub(super) fn assess(snapshot: &Snapshot, now: Timestamp) -> Verdict<'_> {
     if snapshot.ds.meta.is_terminating() {
         return Verdict::Terminating;
     }
+    // Not even an adoption is safe, because it compares specs.
     if has_undecodable_spec(snapshot) {
         return Verdict::StatusOnly(Decisions::new(snapshot, now));
     }
@@ -74,7 +81,7 @@ impl<'a> Decisions<'a> {
         let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
         let targets = targets::targets(&ds.spec, &desired);
         let slices = match &targets {
-            Some(targets) => slice_decision::decide(snapshot, targets, now),
+            Some(targets) => slices::decide(snapshot, targets, now),
             None => Vec::new(),
         };
         Self {
@@ -164,6 +171,9 @@ fn allows_only_status(snapshot: &Snapshot) -> bool {
                 .any(|child| child.role() == role.name && snapshot.is_target(child))
         })
     };
-    ds.unsupported.blocks_scaling()
-        || (ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
+    if ds.unsupported.blocks_scaling() {
+        return true;
+    }
+    // Existing children can still be scaled, because that does not copy a template.
+    ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children)
 }

@@ -1,5 +1,5 @@
 //! Derives each role's floor, ceiling and sums over the revisions, for one choice of the
-//! [active](super::ReplicaStep) revision.
+//! [active](super::state::ReplicaStep) revision.
 
 use std::iter::zip;
 

@@ -1,8 +1,6 @@
 //! Ready and committed group counts for both identities.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *committed*, *child* and related terms.
 
-use lws_api::names::{annotation, label};
+use lws_api::names::{annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use super::*;

@@ -1,18 +1,16 @@
 //! Inspects the StatefulSet or Deployment that runs the leaders of a child.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child* and related terms.
 
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::ChildGroup;
+use super::group::ChildGroup;
 use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
 /// The StatefulSet or Deployment that creates the leader pods of a child.
 pub(super) enum Workload<'a> {
-    /// Ordinal identity.
+    /// Ordinal identity, where the StatefulSet controls the leaders directly.
     Ordinal(&'a StatefulSet),
     /// Hash identity, with the ReplicaSets of the Deployment sorted by UID.
     Hash(&'a Deployment, Vec<&'a Arc<ReplicaSet>>),
@@ -24,18 +22,18 @@ impl<'a> Workload<'a> {
         match child.spec.group_identity() {
             GroupIdentity::Ordinal => {
                 let owner = cache.stateful_set(child.key())?;
-                let is_owned = owner.meta.is_controlled_by(&child.meta.uid);
-                is_owned.then_some(Self::Ordinal(owner))
+                if !owner.meta.is_controlled_by(&child.meta.uid) { return None; }
+Some(Self::Ordinal(owner))
             }
             GroupIdentity::Hash => {
                 let deployment = cache.deployment(child.key())?;
+if !deployment.meta.is_controlled_by(&child.meta.uid) { return None; }
                 let mut replica_sets: Vec<_> = cache
                     .replica_sets_of(deployment.key())
                     .filter(|owner| owner.meta.is_controlled_by(&deployment.meta.uid))
                     .collect();
                 replica_sets.sort_by(|a, b| a.meta.uid.cmp(&b.meta.uid));
-                let is_owned = deployment.meta.is_controlled_by(&child.meta.uid);
-                is_owned.then_some(Self::Hash(deployment, replica_sets))
+                Some(Self::Hash(deployment, replica_sets))
             }
         }
     }
@@ -99,6 +97,8 @@ fn owner_index(replica_sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize>
         .ok()
 }
 
+/// Gives up one ready group for each leader that a ReplicaSet has above its replicas. For example,
+/// with 2 replicas and 3 leaders of which 2 are ready, only 1 group is certain to remain ready.
 fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [ChildGroup]) {
     let mut by_owner: Vec<Vec<&mut ChildGroup>> = replica_sets.iter().map(|_| Vec::new()).collect();
     for group in groups {

@@ -1,8 +1,5 @@
 //! Compares a child with a role by content, regardless of its revision label, so that matching
-//! children can be kept (*adopted*). *Upstream* is the Go controller, which names revisions
-//! differently.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
+//! children can be kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +9,7 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::Child;
-use crate::model::{CompactMap, Ds};
+use crate::model::{CompactMap, Ds, state};
 use crate::resources::child_lws::{APP_LABEL, default_app};
 use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
@@ -26,6 +23,11 @@ const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 ///
 /// A label or annotation that only an upstream child has was either added by a webhook or removed
 /// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
+///
+/// For example, the pod template of an upstream child has an annotation that the role lacks. If the
+/// spec is unchanged, upstream accepted that child, so the distance is 1. After an edit, the user
+/// may have removed the annotation, which needs a rollout, so the result is `None`. Another image
+/// always gives `None`.
 pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
     let annotations = role
         .metadata
@@ -44,16 +46,22 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
             drops_app,
         ))
     };
-    let mut current = strip(&child.lws.spec);
+    let (mut desired, mut current) = (strip(spec), strip(&child.lws.spec));
+    // This controller has created or adopted the child, so any difference is an edit of the role.
     if child.content_hash().is_some() {
-        return (strip(spec) == current && has_same_metadata(role, child, &app)).then_some(0);
+        if desired == current && has_same_metadata(role, child, &app) {
+            return Some(0);
+        }
+        return None;
     }
-    let mut desired = strip(spec);
-    if super::is_legacy(ds) && !is_edited {
+
+    if is_legacy(ds) && !is_edited {
+        // Upstream did not roll out changes to other fields, so the child may be behind in them.
         (desired, current) = (template_only(desired), template_only(current));
     } else if !has_metadata(role, child, drops_app) {
         return None;
     }
+    // The pods may have more labels and annotations than the role, but must otherwise be equal.
     let (role_metadata, child_metadata) = (
         take_template_metadata(&mut desired),
         take_template_metadata(&mut current),
@@ -61,6 +69,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
     if normalize(&desired) != normalize(&current) || !role_metadata.is_subset(&child_metadata) {
         return None;
     }
+
     let on_pods: Vec<&str> = child_metadata
         .difference(&role_metadata)
         .map(|(_, key, _)| key.as_str())
@@ -83,15 +92,21 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
     Some(on_pods.len() + on_child.len() + usize::from(restarts_differ))
 }
 
+/// Checks for a *legacy* DisaggregatedSet: one from upstream 0.10 or earlier, whose revisions
+/// covered only role names and `leaderWorkerTemplate`.
+pub(super) fn is_legacy(ds: &Ds) -> bool {
+    !state::has_hash_version(&ds.meta)
+}
+
 /// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
-pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
+pub(super) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
     let app = default_app(&ds.key().name, child.slice, child.role());
     let user_defined = |map: &CompactMap| {
         let map = string_map(
             map.iter()
                 .filter(|(key, value)| !is_managed(key, value, &app)),
         );
-        (!map.is_empty()).then_some(map)
+if map.is_empty() { None } else { Some(map) }
     };
     let metadata = EmbeddedMetadata {
         labels: user_defined(&child.lws.meta.labels),
@@ -111,7 +126,7 @@ pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
     }
     Some(Role {
         name: child.role().to_owned(),
-        metadata: (metadata != EmbeddedMetadata::default()).then_some(metadata),
+        metadata: if metadata == EmbeddedMetadata::default() { None } else { Some(metadata) },
         spec: Some(spec),
         ..Role::default()
     })
@@ -135,8 +150,7 @@ fn is_added_by_kueue(key: &str) -> bool {
 fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
     let role_metadata: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
-    let pairs = meta.labels.iter().chain(meta.annotations.iter());
-    pairs
+    meta.labels.iter().chain(meta.annotations.iter())
         .filter(|pair| !role_metadata.contains(pair))
         .map(|(key, _)| key)
         .filter(|key| {
@@ -160,8 +174,7 @@ fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: 
             });
         }
         for list in ["/spec/containers", "/spec/initContainers"] {
-            let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-            containers.into_iter().flatten().for_each(remove_empty_env);
+            if let Some(Value::Array(containers)) = template.pointer_mut(list) { for container in containers { remove_empty_env(container); } }
         }
     }
     spec
@@ -241,6 +254,5 @@ fn annotations(role: &Role) -> Vec<(&str, &str)> {
 }
 
 fn entries(map: Option<&BTreeMap<String, String>>) -> Vec<(&str, &str)> {
-    let entries = map.into_iter().flatten();
-    entries.map(|(key, value)| (&**key, &**value)).collect()
+    map.into_iter().flatten().map(|(key, value)| (&**key, &**value)).collect()
 }

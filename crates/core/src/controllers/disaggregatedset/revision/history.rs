@@ -3,10 +3,6 @@
 //! A rollout never reads this history, so a failure to write it cannot affect the groups. A
 //! revision that has children but no ControllerRevision, as after an upgrade in the middle of a
 //! rollout, is rebuilt from those children.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
-
-mod undo;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,9 +11,9 @@ use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 use serde_json::Value;
 
-pub use self::undo::{UndoError, undo_patch};
-use super::children::{Child, Children, newest_first};
-use super::revision::{Target, original_role};
+use super::adoption::original_role;
+use super::target::Target;
+use crate::controllers::disaggregatedset::children::{Child, Children, newest_first};
 use crate::model::{Ds, Revision, state};
 use crate::resources::ds_revision;
 use crate::revision::ds_hash;
@@ -41,9 +37,9 @@ pub struct Entry {
     pub object: Option<Arc<Revision>>,
     /// The hash of the roles. It differs from `revision` if existing children were adopted under
     /// their own revision label.
-    pub(super) hash: String,
+    pub(crate) hash: String,
     /// The `data` field of the ControllerRevision.
-    pub(super) data: Arc<Value>,
+    pub(crate) data: Arc<Value>,
 }
 
 impl Entry {
@@ -75,7 +71,7 @@ impl Entry {
     }
 
     /// Checks whether `child` belongs to this revision.
-    fn describes(&self, child: &Child) -> bool {
+    pub(super) fn describes(&self, child: &Child) -> bool {
         child.revision() == self.revision || child.content_hash() == Some(&self.hash)
     }
 }
@@ -84,12 +80,15 @@ impl Entry {
 ///
 /// The numbers are those that the controller assigns, even if it has not written them yet.
 /// `revisions` that `ds` does not control are ignored.
+///
+/// For example, after updates from A to B to C, the history is 1 A, 2 B, 3 C. An undo to A gives
+/// 2 B, 3 C, 4 A, as for a Deployment.
 pub fn list(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> Vec<Entry> {
     entries(ds, children, &Target::resolve(ds, children), revisions)
 }
 
 /// Implements [`list`] for a target that is already resolved.
-pub(super) fn entries(
+pub(crate) fn entries(
     ds: &Ds,
     children: &Children,
     target: &Target,
@@ -101,14 +100,16 @@ pub(super) fn entries(
         .map(Entry::stored)
         .collect();
     entries.sort_by_key(|entry| entry.number);
-    let used: BTreeSet<&str> = children
-        .list
-        .iter()
-        .flat_map(|child| child.content_hash().into_iter().chain([child.revision()]))
-        .collect();
+    let mut used = BTreeSet::new();
+    for child in &children.list {
+        used.insert(child.revision());
+        used.extend(child.content_hash());
+    }
     for entry in &mut entries {
         entry.is_in_use = used.contains(&*entry.revision) || used.contains(&*entry.hash);
     }
+
+    // An adopted revision may have been recorded under another hash, so its label counts too.
     let position = entries
         .iter()
         .rposition(|entry| entry.hash == target.hash)
@@ -123,6 +124,7 @@ pub(super) fn entries(
     };
     (current.is_current, current.is_in_use) = (true, true);
 
+    // Add the old revisions that run but were never recorded, oldest first.
     let old = children
         .list
         .iter()
@@ -147,6 +149,7 @@ pub(super) fn entries(
     entries
 }
 
+/// Adds `entry` at the end, and raises its number if that is needed to keep the order.
 fn append(entries: &mut Vec<Entry>, mut entry: Entry) {
     let next = entries
         .last()

@@ -1,22 +1,23 @@
-//! Determines the target revision, which all slices roll out to.
-//!
-//! A revision is normally named by a hash of the roles. If existing children match the roles but
-//! have another revision label, that revision is *adopted* as the target, so that a migration from
-//! upstream (the Go controller) restarts no pod.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
-
-mod adoption;
+//! Determines the revision that all slices roll out to.
 
 use std::collections::BTreeMap;
 
-pub(super) use self::adoption::original_role;
-use super::children::{Child, Children, newest_first};
-use crate::model::{Ds, state};
+use super::adoption::{self, is_legacy};
+use crate::controllers::disaggregatedset::children::{Child, Children, newest_first};
+use crate::model::Ds;
 use crate::revision::ds_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
-/// The revision that matches the current spec.
+/// The *target*: the revision that matches the current spec. All other revisions are *old*.
+///
+/// A revision is normally named by a hash of the roles. If existing children match the roles but
+/// have another revision label, that revision is *adopted* as the target, so that a migration from
+/// upstream (the Go controller) restarts no pod.
+///
+/// For example, upstream labeled the children `69150551`, and the same roles have the hash
+/// `907fa611` here. The first reconcile finds no child with that hash, compares the specs, and
+/// writes `907fa611` to the children's `content-hash` annotation. Later reconciles find the
+/// annotation, so the target stays `69150551` until the roles change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     /// Value of the revision label, and part of the names of children.
@@ -48,15 +49,9 @@ impl Target {
     }
 }
 
-/// Checks for a DisaggregatedSet from upstream 0.10 or earlier, whose revisions covered only role
-/// names and `leaderWorkerTemplate`.
-fn is_legacy(ds: &Ds) -> bool {
-    !state::has_hash_version(&ds.meta)
-}
-
 /// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
 /// only once it no longer targets an adopted revision.
-pub(super) fn needs_hash_version(ds: &Ds, children: &Children, target: &Target) -> bool {
+pub(crate) fn needs_hash_version(ds: &Ds, children: &Children, target: &Target) -> bool {
     is_legacy(ds)
         && !target.needs_adoption
         && (children.is_empty() || target.revision == target.hash)
@@ -74,14 +69,15 @@ fn child_with_hash<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> 
 
 /// Checks whether an adoption was interrupted before it annotated the siblings of `child`.
 fn is_partially_adopted(child: &Child, children: &Children) -> bool {
-    let mut others = children.list.iter();
     child.content_hash().is_some()
-        && others.any(|other| {
+        && children.list.iter().any(|other| {
             other.revision() == child.revision() && other.content_hash() != child.content_hash()
         })
 }
 
 /// Finds the existing revision that matches the roles most closely. The newest one wins a tie.
+///
+/// Several can match if upstream was in a rollout that changed only labels or annotations.
 fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
     let is_edited = is_edited(ds, children);
     newest_first(&children.list)
@@ -111,16 +107,19 @@ fn distance(ds: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
     for child in children {
         slices.entry(child.slice).or_default().push(child);
     }
-    slices.values().try_fold(0, |worst, children| {
+    let mut worst = 0;
+    for children in slices.values() {
         if children.len() != ds.spec.roles.len() {
             return None;
         }
-        let distances = ds.spec.roles.iter().map(|role| {
+        let mut differences = 0;
+        for role in &ds.spec.roles {
             let child = children.iter().find(|child| child.role() == role.name)?;
-            adoption::distance(ds, role, child, is_edited)
-        });
-        Some(distances.sum::<Option<usize>>()?.max(worst))
-    })
+            differences += adoption::distance(ds, role, child, is_edited)?;
+        }
+        worst = worst.max(differences);
+    }
+    Some(worst)
 }
 
 #[cfg(test)]

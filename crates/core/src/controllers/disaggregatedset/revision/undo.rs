@@ -1,13 +1,12 @@
 //! Restores the roles of an earlier revision.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::names::annotation::CHANGE_CAUSE;
 use serde_json::{Value, json};
 
-use super::Entry;
+use super::history::Entry;
+use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::model::Ds;
 use crate::resources::{ds_revision, int32};
@@ -126,14 +125,14 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
 /// since the revision was recorded.
 fn restore_size(role: &mut Role, child: &Child) {
     let recorded = role.sub_roles.take().unwrap_or_default();
-    if let Some(baseline) = child.sub_role_baseline() {
+    if let Some(baseline) = sub_roles::recorded_baseline(child) {
         let sub_roles = baseline.iter().map(|(name, count)| {
             let known = recorded.iter().find(|sub_role| *sub_role.name == **name);
             let known = known.cloned().unwrap_or_default();
-            let is_static = known.scaling_mode() == ScalingMode::Static;
+            let replicas = match known.scaling_mode() { ScalingMode::Static => i32::try_from(count).ok(), ScalingMode::External => None };
             SubRole {
                 name: name.to_string(),
-                replicas: i32::try_from(count).ok().filter(|_| is_static),
+                replicas,
                 ..known
             }
         });

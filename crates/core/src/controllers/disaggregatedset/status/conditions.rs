@@ -1,131 +1,154 @@
-//! Computes the replica counts and conditions of a DisaggregatedSet and its scalers.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
-
-mod replicas;
+//! Derives the conditions of a DisaggregatedSet from its counts and its children.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus, Role};
-use lws_api::names::{ds_label, label};
-use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+use lws_api::disaggregatedset::{ReplicaStatus, Role};
+use lws_api::progress::RolloutProgress;
 
-use super::children::Child;
-use super::snapshot::Snapshot;
-use super::targets::{DesiredRole, LeafKey, unresolved};
-use super::timing;
-use crate::model::RoleScaler;
+use crate::controllers::disaggregatedset::sub_roles;
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
+use crate::controllers::disaggregatedset::timing;
 use crate::plan::batch::truncate_messages;
-use crate::status::conditions;
 use crate::status::conditions::{
-    ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
+    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
 };
 use crate::status::progress::exceeded;
 
-/// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
-/// and `stalled` why the rollout cannot start.
-pub(super) fn ds_status(
-    snapshot: &Snapshot,
-    desired: &[DesiredRole],
+/// The status and cause of a condition. `None` removes the condition.
+type DesiredCondition = Option<(&'static str, ConditionDetail)>;
+
+/// The reasons for which a DisaggregatedSet differs from its spec.
+///
+/// For example, if a new child exceeds a quota, `pending` names the role that lacks groups and
+/// `failure` repeats the child's `ReplicaFailure`. `Progressing`, `Reconciling` and
+/// `ReplicaFailure` are then True. Once the progress deadline passes, `overdue` and `stalled` are
+/// set as well: `Progressing` becomes False, and `Stalled` replaces `Reconciling`.
+pub(super) struct DsHealth {
+    /// What the rollout waits for. `None` means that it is complete.
+    pending: Option<ConditionDetail>,
+    /// A write of this controller, or of a target child's controller, failed.
     failure: Option<ConditionDetail>,
+    /// The progress deadline has passed.
+    overdue: Option<ConditionDetail>,
+    /// The rollout is not expected to finish without the user's help.
     stalled: Option<ConditionDetail>,
+    /// The next `status.rolloutProgress`.
+    pub progress: Option<RolloutProgress>,
+}
+
+impl DsHealth {
+    /// Combines the counts in `entries` with the conditions of the target's children. This
+    /// controller's own `failure` and `stalled` take precedence over theirs.
+    pub fn assess(
+        snapshot: &Snapshot,
+        entries: &[ReplicaStatus],
+        desired: &[DesiredRole],
+        failure: Option<ConditionDetail>,
+        stalled: Option<ConditionDetail>,
+        now: Timestamp,
+    ) -> Self {
+        let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
+        let child_failure = child_condition(snapshot, REPLICA_FAILURE);
+        // Matching counts do not complete a rollout while it is stalled or a child fails.
+        let pending = pending(entries, desired)
+            .or_else(|| awaiting_min_ready(snapshot, entries))
+            .or_else(|| stalled.clone())
+            .or_else(|| child_failure.clone());
+        let failure = failure.or(child_failure);
+
+        let progress = timing::track(snapshot, pending.is_none(), now);
+        let mut overdue = None;
+        if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)
+            && let Some(cause) = failure.as_ref().or(pending.as_ref())
+        {
+            let message = format!("{}. {}", missed.message, cause.message);
+            overdue = Some(ConditionDetail::new(&missed.reason, message));
+        }
+        Self {
+            stalled: stalled.or_else(|| overdue.clone()),
+            pending,
+            failure,
+            overdue,
+            progress,
+        }
+    }
+
+    fn progressing(&self, stored: &[Condition]) -> DesiredCondition {
+        match (&self.overdue, &self.pending) {
+            (Some(overdue), _) => Some(("False", overdue.clone())),
+            (None, Some(pending)) => Some(("True", pending.clone())),
+            (None, None) => false_if_stored(stored, "Progressing", all_roles_ready()),
+        }
+    }
+
+    fn available(&self, stored: &[Condition]) -> DesiredCondition {
+        match &self.pending {
+            Some(pending) => false_if_stored(stored, "Available", pending.clone()),
+            None => Some(("True", all_roles_ready())),
+        }
+    }
+
+    fn reconciling(&self) -> DesiredCondition {
+        // kstatus, the health check of Flux and Helm, stops at the first of Reconciling and Stalled
+        // that is True, so they are exclusive.
+        if self.stalled.is_some() {
+            return None;
+        }
+        while_true(self.failure.as_ref().or(self.pending.as_ref()))
+    }
+}
+
+/// Returns the stored conditions, updated for `health`.
+pub(super) fn conditions(
+    snapshot: &Snapshot,
+    entries: &[ReplicaStatus],
+    health: &DsHealth,
     now: Timestamp,
-) -> DisaggregatedSetStatus {
+) -> Vec<Condition> {
+    let stored = &snapshot.ds.status.conditions;
     let generation = snapshot.ds.meta.generation;
-    let role_statuses = replicas::role_statuses(snapshot, desired, now);
-    let roles = || role_statuses.iter().map(|role| &role.total);
-    let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
-    let mut status = DisaggregatedSetStatus {
-        observed_generation: generation,
-        desired_replicas: sum(|role| role.desired_replicas.unwrap_or(0)),
-        ready_replicas: sum(|role| role.ready_replicas),
-        updated_replicas: sum(|role| role.updated_replicas),
-        role_summary: roles().map(summarize).collect::<Vec<_>>().join(","),
-        role_statuses,
-        rollout_progress: None,
-        dry_run_failure: None,
-        conditions: snapshot.ds.status.conditions.clone(),
-    };
-    let entries = status.entries();
-    let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
-    let child_failure = child_condition(snapshot, REPLICA_FAILURE);
-    let pending = pending(&entries, desired)
-        .or_else(|| awaiting_min_ready(snapshot, &entries))
-        .or_else(|| stalled.clone())
-        .or_else(|| child_failure.clone());
-    let failure = failure.or(child_failure);
-    status.rollout_progress = timing::track(snapshot, pending.is_none(), now);
-    let overdue = exceeded(
-        status.rollout_progress.as_ref(),
-        timing::deadline(snapshot),
-        now,
-    )
-    .zip(failure.as_ref().or(pending.as_ref()))
-    .map(|(cause, detail)| {
-        ConditionDetail::new(
-            &cause.reason,
-            format!("{}. {}", cause.message, detail.message),
-        )
-    });
-    let stalled = stalled.or_else(|| overdue.clone());
-    // kstatus, the health check of Flux and Helm, stops at the first of Reconciling and Stalled
-    // that is True, so they are exclusive.
-    let reconciling = failure
-        .clone()
-        .or_else(|| pending.clone())
-        .filter(|_| stalled.is_none());
-    let (progressing, available, progress) = match pending {
-        Some(cause) => ("True", "False", cause),
-        None => (
-            "False",
-            "True",
-            ConditionDetail::new(
-                "AllRolesReady",
-                "All roles have reached their desired replica count, ready and updated to the current revision",
-            ),
-        ),
-    };
-    // Like upstream (the Go controller), add Available and Progressing only when they first become
-    // True.
-    let progress = |kind: &str, value: &'static str| {
-        let mut stored = snapshot.ds.status.conditions.iter();
-        (value == "True" || stored.any(|condition| condition.type_ == kind))
-            .then(|| (value, progress.clone()))
-    };
-    let progressing = match overdue {
-        Some(cause) => Some(("False", cause)),
-        None => progress("Progressing", progressing),
-    };
-    let while_true = |cause: Option<ConditionDetail>| cause.map(|cause| ("True", cause));
-    for (kind, state) in [
-        ("Progressing", progressing),
-        ("Available", progress("Available", available)),
+    // The groups of old revisions may still be serving, so all children count.
+    let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
+    let mut conditions = stored.clone();
+    for (kind, desired) in [
+        ("Progressing", health.progressing(stored)),
+        ("Available", health.available(stored)),
         ("SubRolesAssigned", assignment(snapshot)),
-        ("MinimumReplicasAvailable", Some(minimum(&entries))),
-        (RECONCILING, while_true(reconciling)),
-        (STALLED, while_true(stalled)),
-        (REPLICA_FAILURE, while_true(failure)),
-        // The groups of old revisions may still be serving.
-        (
-            NODE_LOST,
-            while_true(first_condition(snapshot.children.list.iter(), NODE_LOST)),
-        ),
+        ("MinimumReplicasAvailable", Some(minimum(entries))),
+        (RECONCILING, health.reconciling()),
+        (STALLED, while_true(health.stalled.as_ref())),
+        (REPLICA_FAILURE, while_true(health.failure.as_ref())),
+        (NODE_LOST, while_true(node_lost.as_ref())),
     ] {
-        let conditions = &mut status.conditions;
-        match state {
-            Some((value, cause)) => put(conditions, kind, value, cause, generation, now),
+        match desired {
+            Some((value, cause)) => put(&mut conditions, kind, value, cause, generation, now),
             None => conditions.retain(|condition| condition.type_ != kind),
         }
     }
-    status
+    conditions
 }
 
-/// Formats a role as `<name>=<ready>/<desired>`.
-fn summarize(role: &ReplicaStatus) -> String {
-    let desired = role
-        .desired_replicas
-        .map_or("?".to_owned(), |count| count.to_string());
-    format!("{}={}/{desired}", role.name, role.ready_replicas)
+fn while_true(cause: Option<&ConditionDetail>) -> DesiredCondition {
+    Some(("True", cause?.clone()))
+}
+
+/// Sets a condition to False only if it exists. Like upstream (the Go controller), this controller
+/// adds `Available` and `Progressing` when they first become True.
+fn false_if_stored(stored: &[Condition], kind: &str, cause: ConditionDetail) -> DesiredCondition {
+    if stored.iter().any(|condition| condition.type_ == kind) {
+        Some(("False", cause))
+    } else {
+        None
+    }
+}
+
+fn all_roles_ready() -> ConditionDetail {
+    ConditionDetail::new(
+        "AllRolesReady",
+        "All roles have reached their desired replica count, ready and updated to the current revision",
+    )
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.
@@ -142,8 +165,8 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Conditi
         let desired = entry.desired_replicas?;
         let (total, ready, updated) =
             (entry.replicas, entry.ready_replicas, entry.updated_replicas);
-        ([total, ready, updated] != [desired; 3])
-            .then(|| format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
+        if [total, ready, updated] == [desired; 3] { return None; }
+Some(format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
     })?;
     Some(ConditionDetail::new(
         "RolloutInProgress",
@@ -157,8 +180,8 @@ fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<
     let roles = list(entries, |entry| {
         let role = snapshot.role(&entry.name)?;
         let (available, ready) = (entry.available_replicas, entry.ready_replicas);
-        (spec.min_ready_seconds_for(role)? > 0 && available < ready)
-            .then(|| format!("{available} of {ready} available"))
+        if spec.min_ready_seconds_for(role)? <= 0 || available >= ready { return None; }
+Some(format!("{available} of {ready} available"))
     })?;
     let message = format!("Waiting for minReadySeconds of {roles}");
     Some(ConditionDetail::new("RolloutInProgress", message))
@@ -168,7 +191,8 @@ fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<
 fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
-        (available < minimum).then(|| format!("{available} of {minimum}"))
+        if available >= minimum { return None; }
+Some(format!("{available} of {minimum}"))
     });
     if let Some(roles) = below {
         let message = format!("Below minimum availability: {roles}");
@@ -203,8 +227,9 @@ fn list(
         .iter()
         .filter_map(|entry| Some(format!("{} ({})", entry.name, describe(entry)?)))
         .collect();
-    truncate_messages(&mut items);
-    (!items.is_empty()).then(|| items.join(", "))
+if items.is_empty() { return None; }
+truncate_messages(&mut items);
+Some(items.join(", "))
 }
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because
@@ -228,41 +253,40 @@ fn first_condition<'a>(
 }
 
 /// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
-fn assignment(snapshot: &Snapshot) -> Option<(&'static str, ConditionDetail)> {
+fn assignment(snapshot: &Snapshot) -> DesiredCondition {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
     }
-    let mut children = snapshot.children.list.iter();
-    Some(
-        if children.all(|child| !snapshot.has_sub_roles(child) || is_assigned(snapshot, child)) {
-            let message = "Every live LWS group has a valid sub-role assignment";
-            ("True", ConditionDetail::new("Assigned", message))
-        } else {
-            let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
-            ("False", ConditionDetail::new("AssignmentPending", message))
-        },
-    )
+    let is_pending = |child: &Child| snapshot.has_sub_roles(child) && !is_assigned(snapshot, child);
+    if snapshot.children.list.iter().any(is_pending) {
+        let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
+        Some(("False", ConditionDetail::new("AssignmentPending", message)))
+    } else {
+        let message = "Every live LWS group has a valid sub-role assignment";
+        Some(("True", ConditionDetail::new("Assigned", message)))
+    }
 }
 
+/// Checks that each active group has a valid sub-role: one of the spec for the target revision, and
+/// one that still has replicas for an old revision.
 fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
-    let recorded = child.sub_role_replicas().unwrap_or_default();
+    let recorded = sub_roles::recorded_replicas(child).unwrap_or_default();
     let is_valid = |label: &str| {
         if !snapshot.is_target(child) {
             return recorded.get(label) > 0;
         }
-        let roles = snapshot.ds.spec.roles.iter();
-        roles
+        snapshot.ds.spec.roles.iter()
             .filter(|role| role.name == child.role())
             .flat_map(Role::sub_roles)
             .any(|sub_role| sub_role.name == label)
     };
     snapshot.observation(child).is_some_and(|observation| {
-        let mut active = observation.groups.iter().filter(|group| group.is_active());
-        active.all(|group| group.sub_role().is_some_and(is_valid))
+        observation.groups.iter().filter(|group| group.is_active()).all(|group| group.sub_role().is_some_and(is_valid))
     })
 }
 
-fn put(
+/// Adds or replaces a condition.
+pub(super) fn put(
     conditions: &mut Vec<Condition>,
     kind: &str,
     status: &str,
@@ -281,40 +305,3 @@ fn put(
     conditions::put(conditions, new);
 }
 
-/// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
-pub(super) fn scaler_status(
-    snapshot: &Snapshot,
-    leaf: &LeafKey,
-    scaler: &RoleScaler,
-    now: Timestamp,
-) -> DisaggregatedSetRoleScalerStatus {
-    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
-    let mut conditions = scaler.status.conditions.clone();
-    let cause = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
-    let generation = scaler.meta.generation;
-    put(&mut conditions, "Ready", "True", cause, generation, now);
-    DisaggregatedSetRoleScalerStatus {
-        replicas: replicas.unwrap_or(scaler.status.replicas),
-        selector: selector(&snapshot.ds.key().name, leaf),
-        observed_generation: generation,
-        conditions,
-    }
-}
-
-/// Selects only leader pods, so that an autoscaler sees one pod per replica.
-fn selector(ds: &str, leaf: &LeafKey) -> String {
-    let mut selector = format!(
-        "{}={ds},{}={},{}=0",
-        ds_label::NAME,
-        ds_label::ROLE,
-        leaf.role,
-        label::WORKER_INDEX
-    );
-    if let Some(sub_role) = &leaf.sub_role {
-        selector.push_str(&format!(",{}={sub_role}", ds_label::SUBROLE));
-    }
-    selector
-}
-
-#[cfg(test)]
-mod tests;

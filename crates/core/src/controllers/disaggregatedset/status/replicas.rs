@@ -1,16 +1,15 @@
 //! Counts the groups of each role and sub-role over all slices and revisions.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use std::collections::BTreeMap;
+use std::iter::zip;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
 
+use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
-use crate::controllers::disaggregatedset::targets;
-use crate::controllers::disaggregatedset::targets::{DesiredRole, RoleTarget};
+use crate::controllers::disaggregatedset::targets::{self, DesiredRole, RoleTarget};
 
 /// Group counts of one child, or of one sub-role in it.
 #[derive(Clone, Copy, Default)]
@@ -22,6 +21,10 @@ struct Counts {
 }
 
 /// Builds the status of every role, in spec order.
+///
+/// A group is available only if its revision can [serve](serving_children). For example, with 2 old
+/// and 1 new ready prefill group and no ready new decode group, prefill has 3 ready groups, of
+/// which 2 are available.
 pub(super) fn role_statuses(
     snapshot: &Snapshot,
     desired: &[DesiredRole],
@@ -51,27 +54,23 @@ pub(super) fn role_statuses(
                 .or_else(|| stored(snapshot, role, sub_role))
                 .unwrap_or_default()
         };
-    let roles = desired.iter().zip(targets_or_zero(snapshot, desired));
-    roles
-        .map(|(role, target)| {
-            let minimums = target
-                .leaves
-                .iter()
-                .map(|leaf| leaf.replicas.saturating_sub(leaf.limits.max_unavailable));
-            let sub_roles =
-                role.leaves
-                    .iter()
-                    .zip(minimums.clone())
-                    .filter_map(|(leaf, minimum)| {
-                        let name = leaf.key.sub_role.as_deref()?;
-                        Some(entry(&role.role, Some(name), leaf.replicas, minimum))
-                    });
-            RoleStatus {
-                total: entry(&role.role, None, role.replicas, minimums.sum()),
-                sub_role_statuses: sub_roles.collect(),
+    let mut statuses = Vec::new();
+    for (role, target) in zip(desired, targets_or_zero(snapshot, desired)) {
+        let mut role_minimum = 0;
+        let mut sub_role_statuses = Vec::new();
+        for (leaf, resolved) in zip(&role.leaves, &target.leaves) {
+            let minimum = resolved.replicas.saturating_sub(resolved.limits.max_unavailable);
+            role_minimum += minimum;
+            if let Some(name) = leaf.key.sub_role.as_deref() {
+                sub_role_statuses.push(entry(&role.role, Some(name), leaf.replicas, minimum));
             }
-        })
-        .collect()
+        }
+        statuses.push(RoleStatus {
+            total: entry(&role.role, None, role.replicas, role_minimum),
+            sub_role_statuses,
+        });
+    }
+    statuses
 }
 
 /// Counts the existing groups of a role or sub-role. Returns `None` if they cannot be observed.
@@ -99,8 +98,8 @@ fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarg
 
 /// Returns the previous status of a role or sub-role, for use while its groups cannot be read.
 fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
-    let mut roles = snapshot.ds.status.role_statuses.iter();
-    let role = roles.find(|entry| entry.total.name == role)?;
+    let roles = &snapshot.ds.status.role_statuses;
+    let role = roles.iter().find(|entry| entry.total.name == role)?;
     match sub_role {
         Some(name) => role
             .sub_role_statuses
@@ -111,7 +110,8 @@ fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<Rep
     }
 }
 
-/// Lists the children whose slice and revision have a ready group of every required role.
+/// Lists the children whose slice and revision have a ready group of every required role. The
+/// target requires the roles of the spec, and an old revision those that it had at its full size.
 fn serving_children<'a>(
     snapshot: &'a Snapshot,
     desired: &[DesiredRole],
@@ -130,14 +130,13 @@ fn serving_children<'a>(
                 .is_some_and(|counts| counts.ready > 0)
         };
         if *revision == snapshot.target.revision {
-            let mut leaves = desired.iter().flat_map(|role| &role.leaves);
-            return leaves.all(|leaf| {
+            return desired.iter().flat_map(|role| &role.leaves).all(|leaf| {
                 leaf.replicas == Some(0) || has_ready(&leaf.key.role, leaf.key.sub_role.as_deref())
             });
         }
         children
             .iter()
-            .all(|child| match child.sub_role_baseline() {
+            .all(|child| match sub_roles::recorded_baseline(child) {
                 Some(baseline) => baseline
                     .iter()
                     .all(|(name, count)| count == 0 || has_ready(child.role(), Some(name))),
@@ -147,6 +146,7 @@ fn serving_children<'a>(
     revisions.into_values().flatten().collect()
 }
 
+/// Adds up the `children` of `role`. Returns `None` if the groups of one cannot be read.
 fn sum<'a>(
     snapshot: &Snapshot,
     children: impl IntoIterator<Item = &'a Child>,
@@ -167,6 +167,7 @@ fn sum<'a>(
     Some(total)
 }
 
+/// Takes the counts from the status of `child`, or from its pods if sub-role labels matter.
 fn count(
     snapshot: &Snapshot,
     child: &Child,

@@ -1,10 +1,9 @@
 //! Replica counts and conditions in the status.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
+use super::scaler::scaler_status;
 use super::*;
 use crate::controllers::disaggregatedset::targets::desired_roles;
 use crate::controllers::disaggregatedset::tests::fixture::{

@@ -11,6 +11,18 @@ use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::planner::{ReplicaCounts, SharedChild, SharedSubRole};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
+/// Returns `spec.replicas` of `child` per sub-role, or `None` if the annotation is missing or
+/// invalid.
+pub fn recorded_replicas(child: &Child) -> Option<SubRoleCounts> {
+    SubRoleCounts::parse(child.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
+}
+
+/// Returns the full size of `child` per sub-role, or `None` if the annotation is missing or
+/// invalid.
+pub fn recorded_baseline(child: &Child) -> Option<SubRoleCounts> {
+    SubRoleCounts::parse(child.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
+}
+
 /// The sub-role counts and group labels of one child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubRoleState {
@@ -22,15 +34,16 @@ pub struct SubRoleState {
     pub current_counts: Option<SubRoleCounts>,
     /// Annotation `initial-subrole-replicas`: each sub-role's full size.
     pub baseline: Option<SubRoleCounts>,
-    /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: the counts after a scale-down
-    /// that is in progress. They are recorded before the scale-down starts.
+    /// The *sub-role plan*: the counts after a scale-down that is in progress. They are recorded
+    /// before it starts, in the annotation `subrole-plan` or the older `subrole-scale-plan`.
     pub plan: Option<SubRoleCounts>,
     /// The *ready floor*: the ready groups that each sub-role keeps under the plan, if the plan
     /// records them.
     pub ready_floor: Option<SubRoleCounts>,
     /// The child has Hash identity, so a ReplicaSet chooses the groups to remove.
     pub is_hash: bool,
-    /// Groups whose leader is marked for removal by its deletion cost.
+    /// Groups whose leader is *marked*: it has the lowest pod deletion cost, so that its ReplicaSet
+    /// removes it first.
     pub marked: BTreeSet<u64>,
     /// Ready groups that a rollout cannot rely on yet, because of `minReadySeconds`.
     pub soaking: BTreeSet<u64>,

@@ -7,11 +7,11 @@ use super::state::SubRoleState;
 use super::sync::{ChildPatch, SyncStep};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::model::{Kind, Pod};
+use crate::model::{Kind, Pod, state};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::{Changes, MetadataPatch};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::{Intent, Purpose, Reason, Step};
 
 /// The deletion cost of a leader that its ReplicaSet should remove first.
 const LOWEST_COST: &str = "-2147483648";
@@ -87,18 +87,21 @@ fn cost_annotations(cost: Option<&str>, original: Option<&str>) -> Changes {
 
 fn patch(pod: &Pod, metadata: &MetadataPatch) -> Step {
     let intent = Intent::patch_unchanged(Kind::Pod, &pod.meta, metadata.body());
-    Step::new(Reason::GroupReassigned, intent)
+    Step::new(Reason::GroupReassigned, intent).purpose(Purpose::DsUpdate)
 }
 
 /// Returns the changed annotations, with `None` for those to remove.
 pub fn annotations(child: &Child, write: &ChildPatch) -> Changes {
-    let initial = write.initial.map(|number| number.to_string());
+    let initial = match write.initial.map(state::encode_initial_replicas) {
+        Some((key, value)) => (key, Some(value)),
+        None => (ds_annotation::INITIAL_REPLICAS, None),
+    };
     let counts = write.current_counts.as_ref().map(SubRoleCounts::to_json);
     let baseline = write.baseline.as_ref().map(SubRoleCounts::to_json);
     let floor = write.ready_floor.as_ref();
     let plan = write.plan.as_ref().map(|plan| plan.to_plan_json(floor));
     let desired = [
-        (ds_annotation::INITIAL_REPLICAS, initial),
+        initial,
         (ds_annotation::SUBROLE_REPLICAS, counts),
         (ds_annotation::INITIAL_SUBROLE_REPLICAS, baseline),
         (ds_annotation::SUBROLE_PLAN, plan),

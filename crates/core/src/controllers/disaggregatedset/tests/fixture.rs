@@ -1,7 +1,5 @@
 //! Builders for DisaggregatedSets, children and scalers. All objects are in namespace `ns` and have
 //! the UID `<name>-uid`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use std::sync::Arc;
 
@@ -10,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::{Child, Children};
-use crate::controllers::disaggregatedset::history::{self, Entry};
+use crate::controllers::disaggregatedset::revision::history::{self, Entry};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::controllers::disaggregatedset::revision::Target;

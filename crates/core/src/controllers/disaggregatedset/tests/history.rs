@@ -1,6 +1,4 @@
 //! The revision history and undo.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *target* and related terms.
 
 use std::sync::Arc;
 
@@ -14,8 +12,8 @@ use super::fixture::{
 use super::reconcile::planned;
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::history::{Entry, list, undo_patch};
-use crate::controllers::disaggregatedset::revision::Target;
+use crate::controllers::disaggregatedset::revision::history::{Entry, list};
+use crate::controllers::disaggregatedset::revision::{Target, undo_patch};
 use crate::model::{Ds, Kind};
 use crate::plan::{Reason, Step};
 use crate::revision::ds_hash::hash;

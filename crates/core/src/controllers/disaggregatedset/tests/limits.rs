@@ -1,7 +1,5 @@
 //! Bounds on the size of a plan. One reconcile creates a limited *batch* of children, however many
 //! slices the spec requests.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *slice* and related terms.
 
 use serde_json::json;
 

@@ -1,6 +1,4 @@
 //! The writes and events of one reconcile.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *scaler* and related terms.
 
 use std::sync::Arc;
 

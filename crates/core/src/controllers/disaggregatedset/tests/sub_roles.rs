@@ -1,6 +1,4 @@
 //! The annotations and pod labels that one reconcile writes for sub-roles.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *sub-role* and related terms.
 
 use std::sync::Arc;
 

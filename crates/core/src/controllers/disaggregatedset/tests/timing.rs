@@ -1,6 +1,4 @@
 //! `minReadySeconds` and `progressDeadlineSeconds`.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child*, *soaking* and related terms.
 
 use std::sync::Arc;
 use std::time::Duration;

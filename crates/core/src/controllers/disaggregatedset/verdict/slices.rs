@@ -26,7 +26,7 @@ use crate::resources::child_lws::{self, ChildLws};
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The decision for one slice in this reconcile.
-pub(super) struct SliceDecision<'a> {
+pub(crate) struct SliceDecision<'a> {
     pub index: u32,
     pub plan: SlicePlan,
     /// The outcome of each [`SliceAction::Create`], by role. Empty if the slice is deferred.
@@ -38,14 +38,14 @@ pub(super) struct SliceDecision<'a> {
 }
 
 /// Whether a missing child can be created.
-pub(super) enum Creation<'a> {
+pub(crate) enum Creation<'a> {
     New(Box<NewChild<'a>>),
     /// Another LeaderWorkerSet has the name.
     NameTaken(&'a Lws),
 }
 
 /// A child that is to be created.
-pub(super) struct NewChild<'a> {
+pub(crate) struct NewChild<'a> {
     pub name: String,
     pub input: ChildLws<'a>,
     /// The object that is built from `input`.
@@ -178,6 +178,7 @@ fn creations<'a>(
 fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> ChildSummary {
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
+    // Stale pods would make a healthy revision look unready, so their counts are withheld.
     let known = observation.filter(|observed| !observed.is_stale);
     let counts = known.map(|observed| ReplicaCounts {
         initial: child.full_size().into(),
@@ -220,7 +221,7 @@ fn sub_role_state(
 }
 
 /// Returns a role of the spec and its desired replicas.
-pub(super) fn role_and_replicas<'a>(
+pub(crate) fn role_and_replicas<'a>(
     snapshot: &'a Snapshot,
     targets: &[RoleTarget],
     name: &str,
@@ -232,7 +233,7 @@ pub(super) fn role_and_replicas<'a>(
 
 /// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
 /// (`None`) gets the defaults.
-pub(super) fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
+pub(crate) fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
     let limits = role.map_or(RoleLimits::DEFAULT, |(role, desired)| {
         RoleLimits::resolve(role.spec.as_ref(), desired)
     });
@@ -242,6 +243,6 @@ pub(super) fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
     )
 }
 
-pub(super) fn saturating_u32(number: u64) -> u32 {
+pub(crate) fn saturating_u32(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use super::slice_decision::SliceDecision;
+use super::slices::SliceDecision;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::plan::Step;
 use crate::status::template_check::{self, Rejection};
 
 /// Whether the templates of the target revision are checked before its children are created.
-pub(super) enum TemplateCheck {
+pub(crate) enum TemplateCheck {
     /// No rollout creates a child, or the user has disabled the check.
     NotNeeded,
     /// Dry runs precede the first creation.

@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
 
-use super::{PlanBuilder, create_owned};
+use super::builder::{DsWrites, create_owned};
 use crate::controllers::disaggregatedset::events;
-use crate::controllers::disaggregatedset::history::{Entry, entries};
-use crate::model::{Kind, Meta, state};
+use crate::controllers::disaggregatedset::revision::history::{Entry, entries};
+use crate::model::{Kind, Meta, Revision, state};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
-use crate::plan::{OnError, Reason, Step};
+use crate::plan::{OnError, Purpose, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 use crate::status::conditions::find_true;
 use crate::status::history::{delete, obsolete, promote};
 
 impl<'a> PlanBuilder<'a> {
     /// Adds the writes that bring the history up to date. If one fails, the others continue.
-    pub(super) fn record_history(&mut self) {
+    pub fn record_history(&mut self) {
         let (ds, snapshot) = (self.ds(), self.snapshot);
         // The spec has a field or enum value that this version does not know. A ControllerRevision
         // would lack it, so an undo could not restore it.
@@ -36,39 +36,47 @@ impl<'a> PlanBuilder<'a> {
             &snapshot.target,
             &snapshot.revisions,
         );
-        let creations: Vec<Step> = entries
+        let missing: Vec<&Entry> = entries
             .iter()
-            .filter_map(|entry| self.create_revision(entry))
+            .filter(|entry| self.needs_creation(entry))
             .take(BATCH_SIZE)
             .collect();
-        let room = BATCH_SIZE.saturating_sub(creations.len());
-        let mut changes = Vec::new();
-        if let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) {
-            let in_use: BTreeSet<_> = entries
-                .iter()
-                .filter(|entry| entry.is_in_use)
-                .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
-                .collect();
-            changes.extend(promote(&snapshot.revisions, current, &ds.meta));
-            // An undo needs the last good revision until a rollout has completed.
-            let is_complete = find_true(&ds.status.conditions, "Available")
-                .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
-            if is_complete {
-                let revisions = obsolete(
-                    &snapshot.revisions,
-                    &ds.meta.uid,
-                    ds.spec.effective_history_limit(),
-                    |revision| in_use.contains(&revision.meta.key),
-                );
-                changes.extend(revisions.into_iter().map(delete));
-            }
+        for entry in &missing {
+            self.push_creation(history_step(self.create_revision(entry)));
         }
-        for step in creations {
-            self.push_creation(step.on_error(OnError::Continue));
+
+        // Nothing is renumbered or pruned until the current revision is stored.
+        let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) else {
+            return;
+        };
+        let renumbering = promote(&snapshot.revisions, current, &ds.meta);
+        let deletions = self.obsolete_revisions(&entries).into_iter().map(delete);
+        let room = BATCH_SIZE.saturating_sub(missing.len());
+        for step in renumbering.into_iter().chain(deletions).take(room) {
+            self.push_change(history_step(step));
         }
-        for step in changes.into_iter().take(room) {
-            self.push_change(step.on_error(OnError::Continue));
+    }
+
+    /// Returns the unused ControllerRevisions beyond `revisionHistoryLimit`.
+    fn obsolete_revisions(&self, entries: &[Entry]) -> Vec<&'a Revision> {
+        let ds = self.ds();
+        // An undo needs the last good revision until a rollout has completed.
+        let is_complete = find_true(&ds.status.conditions, "Available")
+            .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
+        if !is_complete {
+            return Vec::new();
         }
+        let in_use: BTreeSet<_> = entries
+            .iter()
+            .filter(|entry| entry.is_in_use)
+            .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
+            .collect();
+        obsolete(
+            &self.snapshot.revisions,
+            &ds.meta.uid,
+            ds.spec.effective_history_limit(),
+            |revision| in_use.contains(&revision.meta.key),
+        )
     }
 
     /// Returns the ControllerRevisions that have no owner and whose names match their hashes.
@@ -92,23 +100,24 @@ impl<'a> PlanBuilder<'a> {
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for orphan in orphans.iter().take(BATCH_SIZE) {
             let step = adopt(Kind::ControllerRevision, orphan, vec![owner.clone()]);
-            self.push_guarded(step.on_error(OnError::Continue));
+            self.push_guarded(history_step(step));
         }
     }
 
-    fn create_revision(&self, entry: &Entry) -> Option<Step> {
-        let ds = self.ds();
-        let name = ds_revision::name(ds, &entry.hash);
+    fn needs_creation(&self, entry: &Entry) -> bool {
+        if entry.object.is_some() {
+            return false;
+        }
         // A deleted DisaggregatedSet of the same name may have left a ControllerRevision, which
         // holds the name until it is garbage collected.
-        let is_name_taken = self
-            .snapshot
-            .revisions
-            .iter()
-            .any(|other| *other.meta.key.name == name);
-        if entry.object.is_some() || is_name_taken {
-            return None;
-        }
+        let name = ds_revision::name(self.ds(), &entry.hash);
+        let revisions = &self.snapshot.revisions;
+        !revisions.iter().any(|other| *other.meta.key.name == name)
+    }
+
+    fn create_revision(&self, entry: &Entry) -> Step {
+        let ds = self.ds();
+        let name = ds_revision::name(ds, &entry.hash);
         let change_cause = if entry.is_current {
             ds.meta.annotations.get(CHANGE_CAUSE)
         } else {
@@ -125,6 +134,10 @@ impl<'a> PlanBuilder<'a> {
         let body = revision.build(ds);
         let intent = create_owned(ds, Kind::ControllerRevision, &name, body, foreign);
         let failed = events::revision_not_created(ds, &name);
-        Some(Step::new(Reason::RevisionMissing, intent).event_on_failure(failed))
+        Step::new(Reason::RevisionMissing, intent).event_on_failure(failed)
     }
+}
+
+fn history_step(step: Step) -> Step {
+    step.purpose(Purpose::DsHistory).on_error(OnError::Continue)
 }

@@ -1,7 +1,5 @@
 //! Combines all changes to a child into one patch. A second patch would fail its `resourceVersion`
 //! precondition.
-//!
-//! See `docs/design/disaggregatedset.md#terms` for *child* and related terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +9,7 @@ use serde_json::{Value, json};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::Kind;
 use crate::plan::events::Event;
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// Pending patches, in the order in which the children were first changed.
 #[derive(Default)]
@@ -47,20 +45,28 @@ impl<'a> Patches<'a> {
         }
     }
 
-    /// Returns whether no child is patched.
-    pub fn is_empty(&self) -> bool {
-        self.order.is_empty()
+    /// Returns whether any child has a change.
+    pub fn changes_a_child(&self) -> bool {
+        !self.order.is_empty()
     }
 
-    /// Returns one step per patched child.
-    pub fn into_steps(mut self) -> Vec<Step> {
-        let steps = self.order.into_iter().filter_map(|child| {
-            let patch = self.by_name.remove(child.name())?;
+    /// Returns one step per changed child, as part of `batch`.
+    pub fn into_steps(mut self, batch: u32, on_error: OnError) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for child in self.order {
+            let Some(patch) = self.by_name.remove(child.name()) else {
+                continue;
+            };
             let intent =
                 Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, patch.body);
-            Some(Step::new(patch.reason, intent).events_on_success(patch.events))
-        });
-        steps.collect()
+            let step = Step::new(patch.reason, intent)
+                .purpose(Purpose::DsUpdate)
+                .events_on_success(patch.events)
+                .in_batch(batch)
+                .on_error(on_error);
+            steps.push(step);
+        }
+        steps
     }
 }
 

@@ -2,37 +2,35 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::disaggregatedset::Role;
-use lws_api::leaderworkerset::{
-    GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerTemplate, RestartBackoff,
-};
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, PodTerminationPolicy};
 use lws_api::names::ds_annotation;
-use serde_json::{Map, Value, json};
 
+use super::builder::{DsWrites, StaleSpecRisk, create_owned};
+use super::in_place;
 use super::patches::Patches;
-use super::slice_decision::{
-    Creation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
-};
-use super::template_check::TemplateCheck;
-use super::{PlanBuilder, StaleSpecRisk, create_owned, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::model::{Kind, state};
+use crate::controllers::disaggregatedset::verdict::{Creation, NewChild, SliceDecision, TemplateCheck, resolve_limits, role_and_replicas, saturating_u32};
+use crate::model::{Kind, Lws, Target, state};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{OnError, PlanError, Reason, Step};
+use crate::plan::{Intent, OnError, PlanError, Precondition, Propagation, Purpose, Reason, Step};
 use crate::resources::child_lws::budget_patch;
-use crate::resources::{int32, spec_patch, to_json};
+use crate::resources::{int32, spec_patch};
+
+/// The retry delay while another object has the name of a child.
+const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
 impl<'a> PlanBuilder<'a> {
     /// Adds the writes of each slice as one batch, so that a failed write does not affect other
     /// slices.
-    pub(super) fn plan_slices(
+    pub fn reconcile_slices(
         &mut self,
         slices: Vec<SliceDecision<'a>>,
         targets: &[RoleTarget],
@@ -60,10 +58,22 @@ impl<'a> PlanBuilder<'a> {
                 self.add_action(action, templates, &mut dry_runs, &mut slice);
             }
             self.sync_in_place_fields(&mut slice);
-            if slice.is_destructive || !slice.patches.is_empty() {
+            if slice.is_destructive || slice.patches.changes_a_child() {
                 self.record_risk(StaleSpecRisk::Destructive);
             }
             self.plan.steps.extend(slice.into_steps());
+        }
+    }
+
+    /// Deletes the children of removed slices without draining them.
+    pub fn remove_slices(&mut self) {
+        let snapshot = self.snapshot;
+        for child in &snapshot.children.list {
+            let is_removed = child.slice >= snapshot.slices() && !child.is_terminating();
+            if is_removed && !snapshot.claims.block_deletion(child) {
+                let event = events::deleted_with_slice(self.ds(), child);
+                self.push_change(delete(child, Reason::SliceRemoved, event));
+            }
         }
     }
 
@@ -159,10 +169,7 @@ impl<'a> PlanBuilder<'a> {
                 }
             }
             SliceAction::Delete { child } => {
-                if let Some(child) = slice
-                    .by_name
-                    .get(&child)
-                    .filter(|child| !self.snapshot.claims.block_deletion(child))
+if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_deletion(child)
                 {
                     let event = events::deleted_drained(self.ds(), child);
                     slice.push(delete(child, Reason::RevisionDrained, event));
@@ -204,8 +211,22 @@ impl<'a> PlanBuilder<'a> {
         let (ds, name) = (self.ds(), &child.name);
         let foreign = events::foreign_child(ds, name);
         let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body, foreign);
-        Step::new(Reason::ChildMissing, intent)
+        Step::new(Reason::ChildMissing, intent).purpose(Purpose::DsCreate)
             .event_on_failure(events::child_not_created(ds, name))
+    }
+
+    /// Reports that `other` has the name of a child that must be created.
+    fn report_child_conflict(&mut self, other: &Lws) {
+        let ds = self.ds();
+        let message = if other.meta.is_controlled_by(&ds.meta.uid) {
+            events::mislabeled_child(&other.key().name)
+        } else {
+            events::foreign_child(ds, &other.key().name)
+        };
+        self.report_name_conflict(events::child_conflict(ds, message.clone()), message.clone());
+        self.plan
+            .errors
+            .push(PlanError::with_retry_after(message, CONFLICT_RETRY));
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
@@ -238,29 +259,9 @@ impl<'a> PlanBuilder<'a> {
             if child.is_terminating() {
                 continue;
             }
-            let role = self.snapshot.role(child.role());
-            if let Some(spec) = role.and_then(|role| role.spec.as_ref())
-                && let Some(body) = in_place_patch(spec, &child.lws.spec)
-            {
-                slice.patches.merge(child, &body, Reason::ChildDiffers);
-            }
-            let min_ready = |min_ready_seconds| LeaderWorkerSetSpec {
-                min_ready_seconds,
-                ..Default::default()
-            };
-            let current = min_ready(child.lws.spec.min_ready_seconds);
-            if let Some(seconds) = role.map(|role| self.ds().spec.min_ready_seconds_for(role))
-                && let Some(body) = spec_diff(&current, &min_ready(seconds))
-            {
-                slice.patches.merge(child, &body, Reason::ChildDiffers);
-            }
-            if self.snapshot.is_target(child)
-                && let Some((role, desired)) =
-                    role_and_replicas(self.snapshot, slice.targets, child.role())
-                && let Some(body) = limits_patch_if_changed(role, desired, &child.lws.spec)
-            {
-                slice.patches.merge(child, &body, Reason::ChildDiffers);
-            }
+for body in in_place::patches(self.snapshot, slice.targets, child) {
+slice.patches.merge(child, &body, Reason::ChildDiffers);
+}
         }
     }
 }
@@ -292,13 +293,10 @@ impl SliceWrites<'_, '_> {
             .push(step.in_batch(self.batch).on_error(self.on_error));
     }
 
-    fn into_steps(self) -> impl Iterator<Item = Step> {
-        let (batch, on_error) = (self.batch, self.on_error);
-        self.patches
-            .into_steps()
-            .into_iter()
-            .map(move |step| step.in_batch(batch).on_error(on_error))
-            .chain(self.others)
+    fn into_steps(self) -> Vec<Step> {
+        let mut steps = self.patches.into_steps(self.batch, self.on_error);
+        steps.extend(self.others);
+        steps
     }
 }
 
@@ -310,102 +308,24 @@ fn patch_reason(replicas: Option<Scale>) -> Reason {
     }
 }
 
-/// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
-/// written as integers, which are valid at any size of the child.
-fn limits_patch_if_changed(
-    role: &Role,
-    desired: u64,
-    child: &LeaderWorkerSetSpec,
-) -> Option<Value> {
-    let limits = |spec: &LeaderWorkerSetSpec| [spec.max_surge(), spec.max_unavailable()];
-    let resolved = resolve_limits(Some((role, desired)));
-    let integers = [resolved.0, resolved.1].map(|limit| IntOrString::Int(int32(limit)));
-    let is_current = [limits(role.spec.as_ref()?), integers].contains(&limits(child));
-    if is_current {
-        return None;
-    }
-    Some(budget_patch(resolved))
-}
-
 fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
     [spec.max_surge(), spec.max_unavailable()]
         .iter()
         .any(|limit| matches!(limit, IntOrString::String(_)))
 }
 
-/// Returns the patch for the fields that take effect without a rollout, if they differ.
-fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
-    // Admission rejects restart settings on an old child whose policy never recreates groups.
-    let syncs_restarts = child.leader_worker_template.recreates_groups();
-    let syncs_failure = syncs_restarts || !role.leader_worker_template.recreates_groups();
-    let syncs_disruption =
-        role.disruption_policy != child.disruption_policy && !changes_leader_gate(child, role);
-    let syncs_replacement = child.group_identity() == GroupIdentity::Hash
-        && role.group_replacement_policy() != child.group_replacement_policy();
-    let with_defaults = |backoff: &RestartBackoff| RestartBackoff {
-        base_seconds: Some(backoff.base_seconds()),
-        cap_seconds: Some(backoff.cap_seconds()),
+/// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
+/// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
+fn delete(child: &Child, reason: Reason, event: Event) -> Step {
+    // Foreground deletion stops all pods concurrently. With background deletion, the workers are
+    // collected only after their leader has finished its requests and exited.
+    let propagation = if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
+        Propagation::Foreground
+    } else {
+        Propagation::Background
     };
-    let [mut current, desired] = [child, role].map(|spec| {
-        let template = &spec.leader_worker_template;
-        let mut synced = LeaderWorkerSetSpec::default();
-        if syncs_restarts {
-            synced.leader_worker_template = LeaderWorkerTemplate {
-                max_group_restarts: template.max_group_restarts,
-                restart_backoff: template.restart_backoff.as_ref().map(with_defaults),
-                ..Default::default()
-            };
-        }
-        if syncs_failure {
-            synced.failure_policy.clone_from(&spec.failure_policy);
-        }
-        if syncs_disruption {
-            synced.disruption_policy.clone_from(&spec.disruption_policy);
-        }
-        if syncs_replacement {
-            synced.group_replacement_policy = spec.group_replacement_policy;
-        }
-        synced
-    });
-    // Write both fields of a changed backoff, because the stored one may lack the defaults.
-    let backoff = &desired.leader_worker_template.restart_backoff;
-    if backoff.is_some() && *backoff != current.leader_worker_template.restart_backoff {
-        current.leader_worker_template.restart_backoff = None;
-    }
-    spec_diff(&current, &desired)
-}
-
-/// Returns whether the role's disruption policy would add or remove the readiness gate on the
-/// leader pods of an old child, which would start a rollout within that child.
-fn changes_leader_gate(child: &LeaderWorkerSetSpec, role: &LeaderWorkerSetSpec) -> bool {
-    let synced = LeaderWorkerSetSpec {
-        disruption_policy: role.disruption_policy.clone(),
-        ..child.clone()
-    };
-    synced.adds_leader_gate() != child.adds_leader_gate()
-}
-
-/// Returns the merge patch that turns the spec `current` into `desired`, if they differ.
-fn spec_diff(current: &LeaderWorkerSetSpec, desired: &LeaderWorkerSetSpec) -> Option<Value> {
-    if current == desired {
-        return None;
-    }
-    Some(json!({"spec": merge_diff(&to_json(current), &to_json(desired))}))
-}
-
-/// Returns the merge patch that turns the object `current` into the object `desired`.
-fn merge_diff(current: &Value, desired: &Value) -> Map<String, Value> {
-    let objects = [current, desired].into_iter().filter_map(Value::as_object);
-    let mut patch = Map::new();
-    for name in objects.flat_map(Map::keys) {
-        let value = match (current.get(name), desired.get(name)) {
-            (old, new) if old == new => continue,
-            (Some(old), Some(new)) if old.is_object() && new.is_object() => {
-                Value::Object(merge_diff(old, new))
-            }
-            (_, new) => new.cloned().unwrap_or_default(),
-        };
-        patch.insert(name.clone(), value);
-    }
-    patch
+    let meta = &child.lws.meta;
+    let target = Target::of(Kind::LeaderWorkerSet, meta);
+    let intent = Intent::delete(target, Precondition::unchanged(meta), propagation);
+    Step::new(reason, intent).event_on_success(event)
 }

@@ -1,0 +1,67 @@
+//! One group of a child, as a rollout sees it.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::names::ds_label;
+
+use crate::model::availability::available_at;
+use crate::model::{GroupView, Pod};
+
+/// One group of a child, with its pods.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ChildGroup {
+    /// The leader pod, which may be terminating.
+    pub leader: Arc<Pod>,
+    /// The workers that the group [owns](GroupView::owns_worker), ordered by name.
+    pub workers: Vec<Arc<Pod>>,
+    /// Position of a group with Ordinal identity, from the leader's name.
+    pub ordinal: Option<u32>,
+    /// See [`GroupView::are_all_pods_ready`].
+    pub is_ready: bool,
+    /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
+    pub will_remain: bool,
+}
+
+impl ChildGroup {
+    /// Lists the leader and the workers.
+    pub fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
+        std::iter::once(&self.leader).chain(&self.workers)
+    }
+
+    /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
+    /// [`Self::is_available`] to also require that no pod is missing.
+    pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
+        available_at(self.pods().map(Arc::as_ref), min_ready_seconds)
+    }
+
+    /// Checks whether the group has been ready for `min_ready_seconds`.
+    pub fn is_available(&self, min_ready_seconds: Option<i32>, now: Timestamp) -> bool {
+        if !self.is_ready { return false; }
+min_ready_seconds.is_none() || self.available_at(min_ready_seconds).is_some_and(|time| time <= now)
+    }
+
+    /// Returns whether the group is [active](GroupView::is_active).
+    pub fn is_active(&self) -> bool {
+        self.view().is_active()
+    }
+
+    /// Checks whether all pods have the same sub-role label, or all have none.
+    pub fn has_consistent_labels(&self) -> bool {
+        let label = self.leader.meta.label(ds_label::SUBROLE);
+        self.pods()
+            .all(|pod| pod.meta.label(ds_label::SUBROLE) == label)
+    }
+
+    /// Returns the sub-role label if all pods agree on it.
+    pub fn sub_role(&self) -> Option<&str> {
+        let label = self.leader.meta.label(ds_label::SUBROLE);
+        if label.is_empty() || !self.has_consistent_labels() { return None; }
+Some(label)
+    }
+
+    pub(super) fn view(&self) -> GroupView<'_> {
+        GroupView::of_leader(&self.leader)
+    }
+}
+

@@ -1,0 +1,14 @@
+//! Identifies the revisions of a DisaggregatedSet and keeps their history.
+//!
+//! A *revision* is one version of the fields of all roles that cannot change without a rollout.
+//! [`TargetRevision`] names the one to roll out to. The [`history`] records earlier ones, and
+//! [`undo_patch`] restores one of them.
+
+mod adoption;
+pub mod history;
+mod target;
+mod undo;
+
+pub use self::target::TargetRevision;
+pub(super) use self::target::needs_hash_version;
+pub use self::undo::{UndoError, undo_patch};

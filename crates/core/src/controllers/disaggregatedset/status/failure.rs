@@ -1,0 +1,58 @@
+//! Explains why a reconcile could not create or change an object.
+
+use crate::controllers::disaggregatedset::output::{DsPlan, StatusInput};
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::model::Target;
+use crate::plan::Purpose;
+use crate::plan::outcome::{ErrorKind, Outcome};
+use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
+
+/// Returns the cause of the `ReplicaFailure` condition.
+pub(super) fn replica_failure(
+    snapshot: &Snapshot,
+    plan: &DsPlan,
+    status_input: &StatusInput,
+    outcome: &Outcome,
+) -> Option<ConditionDetail> {
+    if let Some(conflict) = &status_input.name_conflict {
+        return Some(ConditionDetail::new("FailedCreate", conflict));
+    }
+    if let Some(cause) = failed_write(snapshot, plan, outcome) {
+        return Some(cause);
+    }
+    let invalid = status_input.invalid_children.as_ref()?;
+    Some(ConditionDetail::new("InvalidChildren", invalid))
+}
+
+/// Explains why the write of a child or scaler failed.
+fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<ConditionDetail> {
+    let failure = outcome.failure.as_ref()?;
+    let step = outcome.first_failed(&plan.plan.steps)?;
+    // The groups do not depend on the history, so this failure must not show in the conditions that
+    // deployment tools wait for.
+    if step.purpose == Some(Purpose::DsHistory) {
+        return None;
+    }
+    let is_transient = matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Throttled);
+    let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
+    // The message of a transient error can differ on each retry, and each status write would
+    // trigger the next retry.
+    if is_transient && let Some(stored) = stored {
+        return Some(ConditionDetail::new(&stored.reason, &stored.message));
+    }
+    let (reason, verb) = match step.purpose {
+Some(Purpose::DsCreate) => ("FailedCreate", "create"),
+// The object exists, so only an error that a retry cannot fix is worth reporting.
+Some(Purpose::DsUpdate | Purpose::DsAnnotations) if !is_transient => ("FailedUpdate", "update"),
+        _ => return None,
+    };
+    let Target { kind, key } = step.intent.target();
+    let message = format!(
+        "Failed to {verb} {} {}: {}",
+        kind.name(),
+        key.name,
+        failure.message
+    );
+    Some(ConditionDetail::new(reason, message))
+}
+

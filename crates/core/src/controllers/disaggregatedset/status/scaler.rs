@@ -1,0 +1,67 @@
+//! Computes the status of a DisaggregatedSetRoleScaler, which an autoscaler reads through `/scale`.
+
+use jiff::Timestamp;
+use lws_api::names::{ds_label, label};
+use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+
+use super::conditions::put;
+use super::replicas;
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::targets::LeafKey;
+use crate::model::{Kind, RoleScaler, Target};
+use crate::plan::{Intent, OnError, Precondition, Reason, Step};
+use crate::status::conditions::ConditionDetail;
+use crate::status::patch::scaler_status_patch;
+
+/// Returns the patch of the scaler's status, if that has changed.
+pub(super) fn status_step(snapshot: &Snapshot, leaf: &LeafKey, scaler: &RoleScaler, now: Timestamp) -> Option<Step> {
+    let mut status = scaler_status(snapshot, leaf, scaler, now);
+    let event = scaler.unsupported.report(scaler, scaler.meta.generation, &mut status.conditions, now);
+    if status == scaler.status {
+        return None;
+    }
+    // A concurrent write to /scale must not delay the status that the autoscaler reads.
+    let precondition = Precondition::same_object(&scaler.meta);
+    let target = Target::of(Kind::RoleScaler, &scaler.meta);
+    let intent = Intent::patch_status(target, precondition, scaler_status_patch(&status));
+    let step = Step::new(Reason::StatusDiffers, intent)
+        .events_on_success(event)
+        .on_error(OnError::Continue);
+    Some(step)
+}
+
+/// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
+pub(super) fn scaler_status(
+    snapshot: &Snapshot,
+    leaf: &LeafKey,
+    scaler: &RoleScaler,
+    now: Timestamp,
+) -> DisaggregatedSetRoleScalerStatus {
+    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
+    let mut conditions = scaler.status.conditions.clone();
+    let cause = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
+    let generation = scaler.meta.generation;
+    put(&mut conditions, "Ready", "True", cause, generation, now);
+    DisaggregatedSetRoleScalerStatus {
+        replicas: replicas.unwrap_or(scaler.status.replicas),
+        selector: selector(&snapshot.ds.key().name, leaf),
+        observed_generation: generation,
+        conditions,
+    }
+}
+
+/// Selects only leader pods, so that an autoscaler sees one pod per replica.
+fn selector(ds: &str, leaf: &LeafKey) -> String {
+    let mut selector = format!(
+        "{}={ds},{}={},{}=0",
+        ds_label::NAME,
+        ds_label::ROLE,
+        leaf.role,
+        label::WORKER_INDEX
+    );
+    if let Some(sub_role) = &leaf.sub_role {
+        selector.push_str(&format!(",{}={sub_role}", ds_label::SUBROLE));
+    }
+    selector
+}
+

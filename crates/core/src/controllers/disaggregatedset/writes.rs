@@ -1,0 +1,188 @@
+//! Turns the decisions of a reconcile into API writes and events.
+//!
+//! Each public method of [`DsWrites`] adds the writes for one kind of object. Those for slices and
+//! for the history are in the submodules.
+
+mod builder;
+mod history;
+mod in_place;
+mod patches;
+mod slices;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+
+pub(super) use self::builder::DsWrites;
+use self::builder::create_owned;
+use super::max_unavailable::MaxUnavailable;
+use super::scalers::Scalers;
+use super::targets::{DesiredRole, LeafKey, RoleTarget};
+use super::verdict::{MissingScaler, Orphans};
+use super::{events, revision, scalers};
+use crate::controllers::disruption::BudgetWrite;
+use crate::model::{Kind, Meta, RoleScaler, state};
+use crate::plan::events::{Action, Event};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::ownership::{adopt, check_owner, controller_reference};
+use crate::plan::{Intent, OnError, PlanError, Purpose, Reason, Step};
+use crate::resources;
+
+impl DsWrites<'_> {
+    /// Makes the DisaggregatedSet the controller of `orphans`.
+    pub fn adopt_orphans(&mut self, orphans: &Orphans<'_>) {
+        let ds = self.ds();
+        let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
+        self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
+        for child in &orphans.children {
+            // Children do not block the foreground deletion of their DisaggregatedSet.
+            let owner = OwnerReference {
+                block_owner_deletion: None,
+                ..owner.clone()
+            };
+            self.adopt_orphan(Kind::LeaderWorkerSet, &child.lws.meta, owner);
+        }
+        for scaler in &orphans.scalers {
+            self.adopt_orphan(Kind::RoleScaler, &scaler.meta, owner.clone());
+        }
+    }
+
+    fn adopt_orphan(&mut self, kind: Kind, orphan: &Meta, owner: OwnerReference) {
+        let message = format!("Failed to adopt {} {}", kind.name(), orphan.key.name);
+        let failed = Event::warning(self.ds(), "FailedUpdate", Action::Update, message);
+        self.push_guarded(adopt(kind, orphan, vec![owner]).event_on_failure(failed));
+    }
+
+    /// Emits a warning whenever the list of ignored children changes.
+    pub fn report_ignored_children(&mut self) {
+        let names = &self.snapshot.children.without_slice;
+        if *names == self.snapshot.reported_children {
+            return;
+        }
+        self.ignored_children = Some(names.clone());
+        if !names.is_empty() {
+            self.plan
+                .events
+                .push(events::children_ignored(self.ds(), names));
+        }
+    }
+
+    /// Fails the reconcile, after its writes, for each child whose groups cannot be read.
+    pub fn report_observation_errors(&mut self) {
+        for observation in self.snapshot.observations.values() {
+            if let Err(message) = observation {
+                self.plan.errors.push(PlanError::new(message.clone()));
+            }
+        }
+    }
+
+    /// Records the spec's hash on children that match the spec but have another revision label.
+    pub fn adopt_revision(&mut self) {
+        let target = &self.snapshot.target;
+        let patch = MetadataPatch::annotations([state::encode_content_hash(&target.hash)]);
+        for child in &self.snapshot.children.list {
+            if self.snapshot.is_target(child) && child.content_hash() != Some(&target.hash) {
+                let meta = &child.lws.meta;
+                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, meta, patch.body());
+                self.push_change(Step::new(Reason::ChildAdopted, intent));
+            }
+        }
+    }
+
+    /// Applies the retention policy to the claims whose child is gone.
+    pub fn reconcile_claims(&mut self) {
+        let ds = self.ds();
+        let writes = self.snapshot.claims.writes(ds);
+        if writes.is_empty() {
+            return;
+        }
+        // A deleted claim cannot be restored, so the cached policy must be current.
+        self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
+        for write in writes {
+            self.push_guarded(write.step());
+        }
+    }
+
+    /// Updates the DisaggregatedSet's annotations in one patch.
+    pub fn annotate(&mut self, roles: Option<&[RoleTarget]>) {
+        let snapshot = self.snapshot;
+        let ds = self.ds();
+        let mut annotations = Vec::new();
+        if revision::needs_hash_version(ds, &snapshot.children, &snapshot.target) {
+            annotations.push(state::encode_hash_version());
+        }
+        if let Some(roles) = roles
+            && let Some(entry) = MaxUnavailable::update(ds, roles, &snapshot.children)
+        {
+            annotations.push(entry);
+        }
+        if annotations.is_empty() {
+            return;
+        }
+        let body = MetadataPatch::annotations(annotations).body();
+        let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
+        self.push_guarded(
+            Step::new(Reason::AnnotationsOutdated, intent).purpose(Purpose::DsAnnotations),
+        );
+    }
+
+    /// Sizes the PodDisruptionBudgets for the `desired` replicas.
+    pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {
+        let replicas = |name: &str| {
+            let role = desired.iter().find(|role| *role.role == *name)?;
+            u32::try_from(role.replicas?).ok()
+        };
+        let Some(budgets) = &self.snapshot.budgets else {
+            return;
+        };
+        for write in budgets.writes(replicas) {
+            match write {
+BudgetWrite::CheckOwner => self.push_guarded(budgets.step(write)),
+BudgetWrite::Create(..) => self.push_creation(budgets.step(write).purpose(Purpose::DsCreate)),
+BudgetWrite::Adopt(_) => self.push_guarded(budgets.step(write).purpose(Purpose::DsUpdate)),
+BudgetWrite::Update(..) => self.push_change(budgets.step(write).purpose(Purpose::DsUpdate)),
+BudgetWrite::Delete(_) => self.push_change(budgets.step(write)),
+            }
+        }
+    }
+
+    /// Deletes the obsolete scalers and creates the `missing` ones.
+    pub fn reconcile_scalers(&mut self, scalers: &Scalers, missing: &[MissingScaler]) {
+        for scaler in scalers.obsolete() {
+            self.push_change(self.remove_scaler(scaler));
+        }
+        for scaler in missing {
+            match scaler {
+                MissingScaler::Create { leaf, name } => {
+                    self.push_creation(self.create_scaler(leaf, name))
+                }
+                MissingScaler::AwaitsDeletion => {}
+                MissingScaler::NameTaken(name) => {
+                    let message = events::foreign_scaler(self.ds(), name);
+                    self.report_name_conflict(events::scaler_conflict(self.ds(), name), message);
+                }
+            }
+        }
+    }
+
+    fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
+        let leaf = scalers::leaf_key(scaler);
+        let intent = Intent::delete_unchanged(Kind::RoleScaler, &scaler.meta);
+        let event = events::scaler_deleted(self.ds(), &scaler.key().name, &leaf);
+        Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
+    }
+
+    fn create_scaler(&self, leaf: &LeafKey, name: &str) -> Step {
+        let (ds, snapshot) = (self.ds(), self.snapshot);
+        let replicas =
+            scalers::initial_replicas(ds, &snapshot.children, &snapshot.target.revision, leaf);
+        let body =
+            resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
+        let foreign = events::foreign_scaler(ds, name);
+        let intent = create_owned(ds, Kind::RoleScaler, name, body, foreign);
+        Step::new(Reason::ScalerMissing, intent).purpose(Purpose::DsCreate)
+            .event_on_success(events::scaler_created(ds, name, leaf))
+            .event_on_failure(events::scaler_not_created(ds, name))
+            .on_error(OnError::SkipToStatus)
+    }
+
+}
+
