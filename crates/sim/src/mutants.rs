@@ -198,7 +198,7 @@ impl Mutation {
         }
     }
 
-    pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut disaggregatedset::Snapshot) {
+    pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut disaggregatedset::DsSnapshot) {
         match self.0 {
             Some(IgnoresTermination) => {
                 Arc::make_mut(&mut snapshot.ds).meta.deletion_timestamp = None
@@ -229,7 +229,7 @@ impl Mutation {
 
     pub(crate) fn mutate_ds_plan(
         self,
-        snapshot: &disaggregatedset::Snapshot,
+        snapshot: &disaggregatedset::DsSnapshot,
         steps: &[Step],
     ) -> Vec<Step> {
         let mut steps = self.mutate_plan(steps);

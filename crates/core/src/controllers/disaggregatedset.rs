@@ -48,7 +48,7 @@ mod writes;
 
 pub use output::DsPlan;
 pub use reconcile::plan;
-pub use snapshot::{Snapshot, observe};
+pub use snapshot::{DsSnapshot, observe};
 pub(crate) use snapshot::{capture, resolve_target};
 pub use status::plan_status;
 

@@ -10,10 +10,10 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_annotation::SUBROLE_REPLICAS;
 
 use super::slice::{SliceSimulation, simulate};
-use crate::controllers::disaggregatedset::children::{Child, Children};
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
-use crate::controllers::disaggregatedset::revision::Target;
+use crate::controllers::disaggregatedset::revision::TargetRevision;
 use crate::controllers::disaggregatedset::slice::{ChildSummary, Slice, planner_input};
 use crate::controllers::disaggregatedset::sub_roles::SubRoleState;
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
@@ -84,10 +84,10 @@ pub enum SliceOutcome {
 /// groups.
 pub fn preview(
     ds: &Ds,
-    children: &Children,
+    children: &DsChildren,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
-    let revision = Target::resolve(ds, children).revision;
+    let revision = TargetRevision::resolve(ds, children).revision;
     let initial =
         |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
     let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| initial(leaf)))?;
@@ -98,7 +98,7 @@ pub fn preview(
         ds,
         if children.is_empty() { &[] } else { &roles },
     ))?;
-    let groups = |child: &Child| {
+    let groups = |child: &DsChild| {
         child
             .sub_role_replicas()
             .map_or(child.replicas().into(), |counts| counts.sum())
@@ -124,10 +124,10 @@ pub fn preview_from_steady_state(
     old: &Ds,
     new: &Ds,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
-    let current = Target::resolve(old, &Children::default()).revision;
+    let current = TargetRevision::resolve(old, &DsChildren::default()).revision;
     let before = resolved(old, |_| Some(1))?;
     let running = first_slice(old, &current, &before);
-    let target = Target::resolve(new, &running).revision;
+    let target = TargetRevision::resolve(new, &running).revision;
     let after = resolved(new, |leaf| {
         i32::try_from(scalers::initial_replicas(new, &running, &target, leaf)).ok()
     })?;
@@ -168,7 +168,7 @@ fn check_size(groups: u64) -> Result<(), SlicePreviewError> {
 
 /// Builds the children of slice 0 as they exist outside a rollout. The controller's own functions
 /// can then tell whether a new spec keeps them, and at which size a new scaler starts.
-fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> Children {
+fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> DsChildren {
     let children = ds
         .spec
         .roles
@@ -194,9 +194,9 @@ fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> Children {
                     target.sub_role_counts().to_json(),
                 );
             }
-            Child::from_lws(&Arc::new(Lws::from(lws)))
+            DsChild::from_lws(&Arc::new(Lws::from(lws)))
         });
-    Children {
+    DsChildren {
         list: children.collect(),
         without_slice: Vec::new(),
     }
@@ -223,7 +223,7 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSumma
 }
 
 /// Summarizes a child from its status and annotations.
-fn summarize(child: &Child) -> Result<ChildSummary, SlicePreviewError> {
+fn summarize(child: &DsChild) -> Result<ChildSummary, SlicePreviewError> {
     let mut summary = ChildSummary::new(child);
     let ready = u64::try_from(child.lws.status.ready_replicas)
         .unwrap_or_default()
@@ -352,7 +352,7 @@ mod tests {
     }
 
     /// Returns an old revision with one ready `prefill` group and the given `decode` child.
-    fn old_children(decode: Value) -> Children {
+    fn old_children(decode: Value) -> DsChildren {
         let prefill = json!({"spec": {"replicas": 1}, "status": {"readyReplicas": 1}});
         let old = |role: &str, patch: Value| child("nginx-disagg", 0, "old", role, patch);
         owned(vec![old("prefill", prefill), old("decode", decode)])
@@ -415,7 +415,7 @@ mod tests {
     #[test]
     fn previews_against_existing_children() {
         let ds = nginx(json!({}), json!({}));
-        let created = preview(&ds, &Children::default(), |_| None).unwrap();
+        let created = preview(&ds, &DsChildren::default(), |_| None).unwrap();
         assert_eq!(created[0].outcome, SliceOutcome::Created(vec![1, 2]));
         let decode = json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 1}});
         let previews = preview(&ds, &old_children(decode), |_| None).unwrap();
@@ -427,12 +427,12 @@ mod tests {
         let mut ds = nginx(json!({}), json!({}));
         let external = json!({"mode": "External"});
         ds.spec.roles[0].scaling = serde_json::from_value(external).unwrap();
-        let result = preview(&ds, &Children::default(), |_| Some(-1));
+        let result = preview(&ds, &DsChildren::default(), |_| Some(-1));
         assert_eq!(
             result,
             Err(SlicePreviewError::Unresolved("prefill".to_owned()))
         );
-        assert!(preview(&ds, &Children::default(), |_| Some(4)).is_ok());
+        assert!(preview(&ds, &DsChildren::default(), |_| Some(4)).is_ok());
     }
 
     #[test]
@@ -528,7 +528,7 @@ mod tests {
             preview_from_steady_state(&old, &new),
             Err(SlicePreviewError::TooLarge)
         );
-        let mut children = Children::default();
+        let mut children = DsChildren::default();
         assert_eq!(preview(&new, &children, |_| None).unwrap().len(), 50);
         assert_eq!(
             preview(&huge(i32::MAX, "a"), &children, |_| None),

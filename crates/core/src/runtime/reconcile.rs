@@ -23,7 +23,7 @@ pub enum Snapshot {
     /// A leader pod and its workers.
     Group(Arc<group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
-    DisaggregatedSet(Arc<disaggregatedset::Snapshot>),
+    DisaggregatedSet(Arc<disaggregatedset::DsSnapshot>),
 }
 
 /// A [`Snapshot`] that lacks the parts which are too slow to compute while the cache is locked.
@@ -52,7 +52,7 @@ pub enum Planned {
     Group(Arc<group::GroupSnapshot>, Box<group::GroupPlan>),
     /// A plan for a DisaggregatedSet.
     DisaggregatedSet(
-        Arc<disaggregatedset::Snapshot>,
+        Arc<disaggregatedset::DsSnapshot>,
         Box<disaggregatedset::DsPlan>,
     ),
 }

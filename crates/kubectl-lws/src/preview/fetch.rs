@@ -13,7 +13,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change};
-use lws_core::controllers::disaggregatedset::children::Children;
+use lws_core::controllers::disaggregatedset::children::DsChildren;
 use lws_core::controllers::disaggregatedset::targets::LeafKey;
 use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
 use lws_core::model::decode::Lenient;
@@ -47,7 +47,7 @@ pub enum Running {
     Groups(Box<LwsSnapshot>),
     /// The LeaderWorkerSets in all slices of a DisaggregatedSet.
     Slices {
-        children: Children,
+        children: DsChildren,
         /// The replicas in each DisaggregatedSetRoleScaler, by the role or sub-role that it scales.
         scalers: BTreeMap<LeafKey, i32>,
     },
@@ -197,7 +197,7 @@ async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
         .into_iter()
         .map(|object| Arc::new(object.into()))
         .collect();
-    let children = Children::owned_by(&Uid::from(uid), labeled.iter());
+    let children = DsChildren::owned_by(&Uid::from(uid), labeled.iter());
     let mut scalers = BTreeMap::new();
     for scaler in cluster
         .list::<DisaggregatedSetRoleScaler>(&selector)

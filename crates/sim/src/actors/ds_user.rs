@@ -6,8 +6,8 @@ use k8s_openapi::api::apps::v1::ControllerRevision;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_annotation;
-use lws_core::controllers::disaggregatedset::children::Children;
-use lws_core::controllers::disaggregatedset::history;
+use lws_core::controllers::disaggregatedset::children::DsChildren;
+use lws_core::controllers::disaggregatedset::revision::{history, undo_patch};
 use lws_core::model::Ds;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -227,10 +227,10 @@ fn undo_patch(store: &Store) -> Option<Value> {
     }
     let ds = list::<DisaggregatedSet, Ds>(store, Kind::DisaggregatedSet).pop()?;
     let children = list::<LeaderWorkerSet, _>(store, Kind::LeaderWorkerSet);
-    let children = Children::owned_by(&ds.meta.uid, children.iter());
+    let children = DsChildren::owned_by(&ds.meta.uid, children.iter());
     let revisions = list::<ControllerRevision, _>(store, Kind::ControllerRevision);
     let entries = history::list(&ds, &children, &revisions);
-    history::undo_patch(
+    undo_patch(
         &ds,
         &children,
         entries.iter().rfind(|entry| !entry.is_current)?,

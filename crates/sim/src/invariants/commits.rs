@@ -37,7 +37,7 @@ pub struct WriteContext {
     /// The version of the pod watch when the snapshot was taken.
     pub pod_watch_version: u64,
     /// The snapshot, if a DisaggregatedSet was reconciled.
-    pub ds_snapshot: Option<Arc<lws_core::controllers::disaggregatedset::Snapshot>>,
+    pub ds_snapshot: Option<Arc<lws_core::controllers::disaggregatedset::DsSnapshot>>,
 }
 
 /// Records a write in the history and checks it.

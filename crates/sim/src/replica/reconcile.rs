@@ -85,7 +85,7 @@ impl RunningReconcile {
     }
 
     /// Returns the snapshot, if this reconciles a DisaggregatedSet.
-    pub fn ds_snapshot(&self) -> Option<&Arc<disaggregatedset::Snapshot>> {
+    pub fn ds_snapshot(&self) -> Option<&Arc<disaggregatedset::DsSnapshot>> {
         match &self.snapshot {
             Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
             Snapshot::LeaderWorkerSet(_) | Snapshot::Group(_) => None,
@@ -126,7 +126,7 @@ pub enum Decision<'a> {
     Group(&'a group::GroupSnapshot, &'a [Step]),
     /// A plan or the status writes of a DisaggregatedSet, with the events of the plan.
     Ds(
-        &'a disaggregatedset::Snapshot,
+        &'a disaggregatedset::DsSnapshot,
         &'a [Step],
         &'a [Event],
         Timestamp,

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{ds_annotation, ds_label};
-use lws_core::controllers::disaggregatedset::children::Children;
-use lws_core::controllers::disaggregatedset::revision::Target;
+use lws_core::controllers::disaggregatedset::children::DsChildren;
+use lws_core::controllers::disaggregatedset::revision::TargetRevision;
 use lws_core::model::Ds;
 use serde::Deserialize;
 
@@ -256,7 +256,7 @@ fn revision(spec: &DsSpec) -> String {
     let mut object = spec.manifest();
     object["metadata"] = json!({"name": ds_user::NAME, "namespace": "default", "uid": "none"});
     let read = lws_api::disaggregatedset::DisaggregatedSet::deserialize(&object);
-    read.map(|ds| Target::resolve(&Ds::from(ds), &Children::default()).revision)
+    read.map(|ds| TargetRevision::resolve(&Ds::from(ds), &DsChildren::default()).revision)
         .unwrap_or_default()
 }
 

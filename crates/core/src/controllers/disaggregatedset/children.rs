@@ -20,14 +20,14 @@ const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
 
 /// A *child*: the LeaderWorkerSet of one role, revision and slice of a DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Child {
+pub struct DsChild {
     /// The LeaderWorkerSet, whose labels name the role and the revision.
     pub lws: Arc<Lws>,
     /// The index from the slice label. It is not below `spec.slices` if the slice was removed.
     pub slice: u32,
 }
 
-impl Child {
+impl DsChild {
     /// Wraps `lws`. Returns `None` if it has no valid slice label.
     pub fn from_lws(lws: &Arc<Lws>) -> Option<Self> {
         let label = lws.meta.label(ds_label::SLICE);
@@ -96,7 +96,9 @@ impl Child {
 
     /// Checks whether any sub-role annotation is present.
     pub fn has_sub_role_state(&self) -> bool {
-        SUB_ROLE_ANNOTATIONS.iter().any(|key| self.annotation(key).is_some())
+        SUB_ROLE_ANNOTATIONS
+            .iter()
+            .any(|key| self.annotation(key).is_some())
     }
 
     /// Checks whether the child has a deletion timestamp.
@@ -107,19 +109,19 @@ impl Child {
 
 /// The LeaderWorkerSets that a DisaggregatedSet controls.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Children {
+pub struct DsChildren {
     /// Children with a valid slice label, sorted by name.
-    pub list: Vec<Child>,
+    pub list: Vec<DsChild>,
     /// Names of the others, which are ignored. Upstream created them before it had slices.
     pub without_slice: Vec<Arc<str>>,
 }
 
-impl Children {
+impl DsChildren {
     /// Selects the objects whose controller has the UID `owner`.
     pub fn owned_by<'a>(owner: &Uid, found: impl Iterator<Item = &'a Arc<Lws>>) -> Self {
         let mut children = Self::default();
         for lws in found.filter(|lws| lws.meta.is_controlled_by(owner)) {
-            match Child::from_lws(lws) {
+            match DsChild::from_lws(lws) {
                 Some(child) => children.list.push(child),
                 None => children.without_slice.push(lws.key().name.clone()),
             }
@@ -128,14 +130,19 @@ impl Children {
     }
 
     /// Lists the children of one slice.
-    pub fn in_slice(&self, slice: u32) -> impl Iterator<Item = &Child> {
+    pub fn in_slice(&self, slice: u32) -> impl Iterator<Item = &DsChild> {
         self.list.iter().filter(move |child| child.slice == slice)
     }
 
     /// Returns the indexes below `desired` of all slices that have children, and of up to
     /// `BATCH_SIZE` slices that have none yet.
     pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
-        let existing: BTreeSet<u32> = self.list.iter().map(|child| child.slice).filter(|slice| *slice < desired).collect();
+        let existing: BTreeSet<u32> = self
+            .list
+            .iter()
+            .map(|child| child.slice)
+            .filter(|slice| *slice < desired)
+            .collect();
         let empty = (0..desired).filter(|slice| !existing.contains(slice));
         empty
             .take(BATCH_SIZE)
@@ -151,14 +158,14 @@ impl Children {
 
 /// Groups children by revision, ordered by each revision's newest child and then by name.
 pub fn newest_first<'a>(
-    children: impl IntoIterator<Item = &'a Child>,
-) -> Vec<(&'a str, Vec<&'a Child>)> {
-    let mut revisions: BTreeMap<&str, Vec<&Child>> = BTreeMap::new();
+    children: impl IntoIterator<Item = &'a DsChild>,
+) -> Vec<(&'a str, Vec<&'a DsChild>)> {
+    let mut revisions: BTreeMap<&str, Vec<&DsChild>> = BTreeMap::new();
     for child in children {
         revisions.entry(child.revision()).or_default().push(child);
     }
     let mut list: Vec<_> = revisions.into_iter().collect();
-    let newest = |children: &[&Child]| {
+    let newest = |children: &[&DsChild]| {
         children
             .iter()
             .filter_map(|child| child.lws.meta.creation_timestamp)
@@ -194,7 +201,7 @@ mod tests {
                 json!({"metadata": {"labels": {ds_label::SLICE: label}}}),
             );
             assert_eq!(
-                Child::from_lws(&object).map(|child| child.slice),
+                DsChild::from_lws(&object).map(|child| child.slice),
                 slice,
                 "{label}"
             );
@@ -225,7 +232,7 @@ mod tests {
             ("c", json!({"labels": {ds_label::SLICE: null}})),
         ]
         .map(|(role, metadata)| child("pd", 0, "r", role, json!({"metadata": metadata})));
-        let children = Children::owned_by(
+        let children = DsChildren::owned_by(
             &"pd-uid".into(),
             [&owned.lws, &foreign.lws, &without_slice.lws].into_iter(),
         );

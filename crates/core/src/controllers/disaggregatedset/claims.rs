@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label};
 
-use super::children::{Child, Children};
+use super::children::{DsChild, DsChildren};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::RetentionPolicy;
 use crate::controllers::leaderworkerset::claims::is_deleted_with;
@@ -20,15 +20,15 @@ use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// The observed claims of a DisaggregatedSet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Claims {
+pub struct DsClaims {
     /// Claims whose LeaderWorkerSet no longer exists.
     retained: Vec<Arc<VolumeClaim>>,
     /// Children that still own a claim, directly or through a StatefulSet.
     owners: BTreeSet<Arc<str>>,
 }
 
-impl Claims {
-    pub(super) fn observe(ds: &Ds, children: &Children, cache: &Cache) -> Self {
+impl DsClaims {
+    pub(super) fn observe(ds: &Ds, children: &DsChildren, cache: &Cache) -> Self {
         let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {
             let child = claim.meta.lws_key();
             !claim.meta.is_terminating()
@@ -49,7 +49,7 @@ impl Claims {
     /// Returns whether the garbage collector would delete a claim with `child`. This is the case
     /// after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
     /// claim's owner.
-    pub(super) fn block_deletion(&self, child: &Child) -> bool {
+    pub(super) fn block_deletion(&self, child: &DsChild) -> bool {
         self.owners.contains(child.name())
     }
 
@@ -101,9 +101,18 @@ impl RetainedClaimWrite<'_> {
             Step::new(Reason::ClaimDiffers, intent).purpose(Purpose::DsUpdate)
         };
         let step = match self {
-            Self::Delete(claim) => Step::new(Reason::ClaimScaledDown, Intent::delete_unchanged(kind, &claim.meta)),
-            Self::RemoveOwner(claim) => patch(claim, MetadataPatch::OwnerReferences(claim.other_owners.clone())),
-            Self::KeepWhenScaled(claim) => patch(claim, MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None)),
+            Self::Delete(claim) => Step::new(
+                Reason::ClaimScaledDown,
+                Intent::delete_unchanged(kind, &claim.meta),
+            ),
+            Self::RemoveOwner(claim) => patch(
+                claim,
+                MetadataPatch::OwnerReferences(claim.other_owners.clone()),
+            ),
+            Self::KeepWhenScaled(claim) => patch(
+                claim,
+                MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None),
+            ),
         };
         step.on_error(OnError::Continue)
     }
@@ -163,9 +172,18 @@ mod tests {
             let plan = plan(&observe(ds.key(), cache).unwrap(), Timestamp::UNIX_EPOCH).plan;
             Vec::from_iter(plan.steps.iter().map(|step| step.reason))
         };
-        assert_eq!(reasons(&cache)[..2], [Reason::OwnerCheck, Reason::ClaimDiffers]);
+        assert_eq!(
+            reasons(&cache)[..2],
+            [Reason::OwnerCheck, Reason::ClaimDiffers]
+        );
         cache.put(&child.lws);
-        assert!(observe(ds.key(), &cache).unwrap().claims.writes(&ds).is_empty());
+        assert!(
+            observe(ds.key(), &cache)
+                .unwrap()
+                .claims
+                .writes(&ds)
+                .is_empty()
+        );
     }
 
     #[test]
@@ -222,7 +240,7 @@ mod tests {
                 .annotation(annotation::DELETE_WHEN_SCALED, uid);
             let mut cache = Cache::default();
             cache.put(claim.metadata(patch.clone()));
-            let claims = Claims::observe(&ds, &Children::default(), &cache);
+            let claims = DsClaims::observe(&ds, &DsChildren::default(), &cache);
             assert_eq!(
                 claims.writes(&ds).pop().map(|write| write.step().reason),
                 expected,

@@ -3,7 +3,7 @@
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};
 
-use super::children::Child;
+use super::children::DsChild;
 use super::targets::LeafKey;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
@@ -37,7 +37,7 @@ pub(super) fn rollout_completed(ds: &Ds, slice: u32, revision: &str) -> Event {
     Event::normal(ds, "RollingUpdateCompleted", Action::Update, message)
 }
 
-pub(super) fn scaling(ds: &Ds, child: &Child, replicas: u64) -> Event {
+pub(super) fn scaling(ds: &Ds, child: &DsChild, replicas: u64) -> Event {
     let from = u64::from(child.replicas());
     let (reason, direction) = if replicas > from {
         ("ScalingUp", "up")
@@ -94,7 +94,7 @@ pub(super) fn initial_replicas_missing(
     Event::warning(ds, "InitialReplicasMissing", Action::Recover, message)
 }
 
-pub(super) fn deleted_with_slice(ds: &Ds, child: &Child) -> Event {
+pub(super) fn deleted_with_slice(ds: &Ds, child: &DsChild) -> Event {
     let message = format!(
         "Deleted LeaderWorkerSet {} of removed slice {}",
         child.name(),
@@ -103,7 +103,7 @@ pub(super) fn deleted_with_slice(ds: &Ds, child: &Child) -> Event {
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn deleted_drained(ds: &Ds, child: &Child) -> Event {
+pub(super) fn deleted_drained(ds: &Ds, child: &DsChild) -> Event {
     let message = format!("Deleted drained LeaderWorkerSet {}", child.name());
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
@@ -181,8 +181,10 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
             .iter()
             .find(|condition| condition.reason == DEADLINE_EXCEEDED)
     });
-    if old.is_some() { return None; }
-let message = new?.message.clone();
+    if old.is_some() {
+        return None;
+    }
+    let message = new?.message.clone();
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 

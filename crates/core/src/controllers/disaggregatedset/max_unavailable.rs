@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::children::{Child, Children};
+use super::children::{DsChild, DsChildren};
 use super::sub_roles;
 use super::targets::{LeafKey, RoleLimits, RoleTarget};
 use crate::model::{Ds, state};
@@ -39,7 +39,11 @@ impl MaxUnavailable {
     }
 
     /// Returns the annotation's next value, if it differs from the stored one.
-    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<state::Annotation> {
+    pub fn update(
+        ds: &Ds,
+        roles: &[RoleTarget],
+        children: &DsChildren,
+    ) -> Option<state::Annotation> {
         let in_use: BTreeSet<String> = children.list.iter().flat_map(keys).collect();
         let Self(mut next) = Self::recorded(ds);
         next.retain(|key, _| in_use.contains(key));
@@ -53,7 +57,7 @@ impl MaxUnavailable {
 }
 
 /// Returns the annotation keys of a child: one per sub-role, or else its role.
-fn keys(child: &Child) -> Vec<String> {
+fn keys(child: &DsChild) -> Vec<String> {
     let role = child.role();
     match sub_roles::recorded_replicas(child) {
         Some(counts) => counts

@@ -15,14 +15,14 @@ pub struct DsPlan {
     /// The indexes of the slices whose rollout has no safe step.
     pub blocked: Vec<u32>,
     /// `None` if this reconcile writes no status.
-    pub(super) status_input: Option<StatusInput>,
+    pub(super) status_input: Option<DsStatusInput>,
     /// The new value of the snapshot's `reported_children`, if it changed.
     pub ignored_children: Option<Vec<Arc<str>>>,
 }
 
 /// Results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct StatusInput {
+pub(super) struct DsStatusInput {
     /// Desired replicas of each role.
     pub desired: Vec<DesiredRole>,
     /// The scalers of externally scaled roles.
@@ -36,4 +36,3 @@ pub(super) struct StatusInput {
     /// The reason why the existing children of a slice cannot be planned.
     pub invalid_children: Option<String>,
 }
-

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
 pub use self::group::ChildGroup;
-use self::workload::Workload;
+use self::workload::ChildWorkload;
 use crate::cache::Cache;
 use crate::model::{Lws, Phase, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
@@ -81,13 +81,19 @@ impl Observation {
             return 0;
         }
         let kept = match identity {
-            GroupIdentity::Ordinal => self.groups.iter()
+            GroupIdentity::Ordinal => self
+                .groups
+                .iter()
                 .filter(|group| group.is_ready)
                 .filter_map(|group| group.ordinal)
                 .filter(|ordinal| *ordinal < self.replicas)
                 .max()
                 .map_or(0, |highest| highest + 1),
-            GroupIdentity::Hash => count(self.groups.iter().filter(|group| group.view().has_ready_leader())),
+            GroupIdentity::Hash => count(
+                self.groups
+                    .iter()
+                    .filter(|group| group.view().has_ready_leader()),
+            ),
         };
         self.replicas.saturating_sub(kept)
     }
@@ -115,7 +121,7 @@ fn count<T>(items: impl Iterator<Item = T>) -> u32 {
 /// Fails if a leader pod has no valid size annotation.
 pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let replicas = u32::try_from(child.spec.replicas()).unwrap_or_default();
-    let Some(workload) = Workload::find(child, cache) else {
+    let Some(workload) = ChildWorkload::find(child, cache) else {
         return Ok(Observation {
             replicas,
             is_stale: min_ready_from_status(child) > 0,
@@ -189,8 +195,10 @@ fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
 }
 
 fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {
-if pod.phase != Phase::Pending || pod.meta.is_terminating() { return None; }
-pod.unschedulable_since
+    if pod.phase != Phase::Pending || pod.meta.is_terminating() {
+        return None;
+    }
+    pod.unschedulable_since
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::output::{DsPlan, StatusInput};
-use super::snapshot::Snapshot;
+use super::output::{DsPlan, DsStatusInput};
+use super::snapshot::DsSnapshot;
 use super::timing;
-use super::verdict::{self, Decisions, TemplateCheck, Verdict};
+use super::verdict::{self, DsDecisions, DsTemplateCheck, DsVerdict};
 use super::writes::DsWrites;
 use crate::plan::Plan;
 
@@ -15,22 +15,22 @@ use crate::plan::Plan;
 const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);
 
 /// Plans the writes of one reconcile, except those of the status.
-pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
+pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
     match verdict::assess(snapshot, now) {
-        Verdict::Terminating => DsPlan::default(),
-        Verdict::AdoptOrphans(orphans) => {
-let mut writes = DsWrites::new(snapshot);
+        DsVerdict::Terminating => DsPlan::default(),
+        DsVerdict::AdoptOrphans(orphans) => {
+            let mut writes = DsWrites::new(snapshot);
             writes.adopt_orphans(&orphans);
             writes.into_adoption()
         }
-        Verdict::AdoptRevision => {
-let mut writes = DsWrites::new(snapshot);
+        DsVerdict::AdoptRevision => {
+            let mut writes = DsWrites::new(snapshot);
             writes.report_ignored_children();
             writes.report_observation_errors();
             writes.adopt_revision();
             writes.into_adoption()
         }
-        Verdict::StatusOnly(decisions) => DsPlan {
+        DsVerdict::StatusOnly(decisions) => DsPlan {
             plan: Plan {
                 requeue_after: timing::requeue_after(snapshot, now),
                 ..Plan::default()
@@ -39,12 +39,12 @@ let mut writes = DsWrites::new(snapshot);
             status_input: Some(status_input(&decisions)),
             ignored_children: None,
         },
-        Verdict::Reconcile(decisions) => reconcile(snapshot, decisions, now),
+        DsVerdict::Reconcile(decisions) => reconcile(snapshot, decisions, now),
     }
 }
 
-fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestamp) -> DsPlan {
-    let templates = TemplateCheck::decide(snapshot, &decisions.slices);
+fn reconcile<'a>(snapshot: &'a DsSnapshot, decisions: DsDecisions<'a>, now: Timestamp) -> DsPlan {
+    let templates = DsTemplateCheck::decide(snapshot, &decisions.slices);
     let requeue_after = requeue_after(snapshot, &decisions, &templates, now);
     let blocked = decisions.blocked_slices();
     let status_input = status_input(&decisions);
@@ -67,7 +67,7 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
 
     DsPlan {
         blocked,
-        status_input: Some(StatusInput {
+        status_input: Some(DsStatusInput {
             rejection: templates.rejection().cloned(),
             name_conflict: writes.name_conflict.take(),
             ..status_input
@@ -78,8 +78,8 @@ fn reconcile<'a>(snapshot: &'a Snapshot, decisions: Decisions<'a>, now: Timestam
 }
 
 /// Returns the input of the status that does not depend on any write.
-fn status_input(decisions: &Decisions<'_>) -> StatusInput {
-    StatusInput {
+fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
+    DsStatusInput {
         desired: decisions.desired.clone(),
         scalers: decisions.scalers.clone(),
         awaits_scalers: decisions.awaits_scalers(),
@@ -90,9 +90,9 @@ fn status_input(decisions: &Decisions<'_>) -> StatusInput {
 }
 
 fn requeue_after(
-    snapshot: &Snapshot,
-    decisions: &Decisions<'_>,
-    templates: &TemplateCheck,
+    snapshot: &DsSnapshot,
+    decisions: &DsDecisions<'_>,
+    templates: &DsTemplateCheck,
     now: Timestamp,
 ) -> Option<Duration> {
     let timer = timing::requeue_after(snapshot, now);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use lws_api::disaggregatedset::{Role, ScalingMode};
 
-use super::children::{Child, Children};
+use super::children::{DsChild, DsChildren};
 use super::sub_roles::{self, SubRoleCounts, distribute};
 use super::targets::{LeafKey, external_leaves};
 use crate::model::{Ds, RoleScaler};
@@ -80,16 +80,18 @@ impl Scalers {
 /// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
 /// `External`. The scaler of `generate` starts at 6. If the same edit also adds another role, the
 /// rename is ambiguous, and the scaler starts at 1.
-pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
+pub fn initial_replicas(ds: &Ds, children: &DsChildren, revision: &str, leaf: &LeafKey) -> u32 {
     // Older revisions may still have the names from before an earlier rename.
-    let newest = newest(&children.list).map(Child::revision);
-    let running = children.list.iter()
+    let newest = newest(&children.list).map(DsChild::revision);
+    let running = children
+        .list
+        .iter()
         .filter(|child| Some(child.revision()) == newest || child.role() == &*leaf.role)
-        .map(Child::role)
+        .map(DsChild::role)
         .collect();
     let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
     let name = name_before_rename(&leaf.role, &running, &desired);
-    let role_children: Vec<&Child> = children
+    let role_children: Vec<&DsChild> = children
         .list
         .iter()
         .filter(|child| child.role() == name)
@@ -122,7 +124,7 @@ fn name_before_rename<'a>(
     }
 }
 
-fn newest<'a>(children: impl IntoIterator<Item = &'a Child>) -> Option<&'a Child> {
+fn newest<'a>(children: impl IntoIterator<Item = &'a DsChild>) -> Option<&'a DsChild> {
     children
         .into_iter()
         .max_by_key(|child| child.lws.meta.creation_timestamp)
@@ -132,7 +134,7 @@ fn newest<'a>(children: impl IntoIterator<Item = &'a Child>) -> Option<&'a Child
 ///
 /// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
 /// `spec.replicas` is the last resort, because a rollout surges above and drains below the size.
-fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
+fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     let newest = newest(role_children.iter().copied())?;
     let intended = |revision| {
         let baselines: Vec<u32> = role_children
@@ -154,7 +156,7 @@ fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
 /// HorizontalPodAutoscaler does not scale up from 0.
 fn initial_sub_role_replicas(
     role: &Role,
-    role_children: &[&Child],
+    role_children: &[&DsChild],
     revision: &str,
     sub_role: &str,
 ) -> u32 {
@@ -186,7 +188,9 @@ fn recorded_size(role: &Role, recorded: &[SubRoleCounts], sub_role: &str) -> u32
     let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
     // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
     // added again, so it does not count as running.
-    let running = recorded.iter().flat_map(SubRoleCounts::iter)
+    let running = recorded
+        .iter()
+        .flat_map(SubRoleCounts::iter)
         .map(|(name, count)| (&**name, count))
         .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
         .map(|(name, _)| name)
@@ -219,7 +223,10 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
 
 /// Returns the role and sub-role in a scaler's labels.
 pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
-    match scaler.target() { (role, "") => LeafKey::new(role, None), (role, sub_role) => LeafKey::new(role, Some(sub_role)), }
+    match scaler.target() {
+        (role, "") => LeafKey::new(role, None),
+        (role, sub_role) => LeafKey::new(role, Some(sub_role)),
+    }
 }
 
 /// Adds up replicas, to at most the largest `int32`.
@@ -283,13 +290,13 @@ mod tests {
     }
 
     /// Builds a child with this `initial-replicas` annotation and `spec.replicas`.
-    fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {
+    fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> DsChild {
         let mut patch = annotated(ds_annotation::INITIAL_REPLICAS, initial);
         patch["spec"] = json!({"replicas": replicas});
         child("pd", 0, revision, role, patch)
     }
 
-    fn initial(children: Vec<Child>, role: &str, sub_role: Option<&str>) -> u32 {
+    fn initial(children: Vec<DsChild>, role: &str, sub_role: Option<&str>) -> u32 {
         let leaf = LeafKey::new(role, sub_role);
         initial_replicas(&sample_ds(), &owned(children), "new", &leaf)
     }

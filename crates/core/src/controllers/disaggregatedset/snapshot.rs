@@ -6,10 +6,10 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
-use super::children::{Child, Children};
-use super::claims::Claims;
+use super::children::{DsChild, DsChildren};
+use super::claims::DsClaims;
 use super::readiness::{self, Observation};
-use super::revision::Target;
+use super::revision::TargetRevision;
 use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
@@ -18,15 +18,15 @@ use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Snapshot {
+pub struct DsSnapshot {
     /// The DisaggregatedSet to reconcile. The cached spec may be older than that of its children.
     pub ds: Arc<Ds>,
     /// The LeaderWorkerSets that it controls, of all slices and revisions.
-    pub children: Children,
+    pub children: DsChildren,
     /// The PersistentVolumeClaims that outlived a child or would be deleted with one.
-    pub claims: Claims,
+    pub claims: DsClaims,
     /// The revision that matches the spec.
-    pub target: Target,
+    pub target: TargetRevision,
     /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
@@ -46,34 +46,41 @@ pub struct Snapshot {
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
 
-impl Snapshot {
+impl DsSnapshot {
     /// Finds a role in the spec.
     pub(super) fn role(&self, name: &str) -> Option<&Role> {
         self.ds.spec.roles.iter().find(|role| role.name == name)
     }
 
     /// Checks whether a child belongs to the target revision.
-    pub(super) fn is_target(&self, child: &Child) -> bool {
+    pub(super) fn is_target(&self, child: &DsChild) -> bool {
         child.revision() == self.target.revision
     }
 
     /// Lists the children of the target revision, except those of removed slices.
-    pub(super) fn target_children(&self) -> impl Iterator<Item = &Child> {
-        self.children.list.iter().filter(move |child| self.is_target(child) && child.slice < self.slices())
+    pub(super) fn target_children(&self) -> impl Iterator<Item = &DsChild> {
+        self.children
+            .list
+            .iter()
+            .filter(move |child| self.is_target(child) && child.slice < self.slices())
     }
 
     /// Returns the groups of a child, if they were read successfully.
-    pub(super) fn observation(&self, child: &Child) -> Option<&Observation> {
+    pub(super) fn observation(&self, child: &DsChild) -> Option<&Observation> {
         self.observations.get(child.name())?.as_ref().ok()
     }
 
     /// Returns whether the groups of a child belong to sub-roles. Only the target revision follows
     /// the spec; an old revision keeps the sub-roles recorded on it.
-    pub(super) fn has_sub_roles(&self, child: &Child) -> bool {
+    pub(super) fn has_sub_roles(&self, child: &DsChild) -> bool {
         if !self.is_target(child) {
             return child.has_sub_role_state();
         }
-        self.ds.spec.roles.iter().any(|role| role.name == child.role() && role.has_sub_roles())
+        self.ds
+            .spec
+            .roles
+            .iter()
+            .any(|role| role.name == child.role() && role.has_sub_roles())
     }
 
     /// Returns the desired number of slices.
@@ -83,7 +90,7 @@ impl Snapshot {
 }
 
 /// Takes a snapshot. Returns `None` if the DisaggregatedSet is not in the cache.
-pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     let mut snapshot = capture(key, cache)?;
     resolve_target(&mut snapshot);
     Some(snapshot)
@@ -91,23 +98,23 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
 
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
 /// releasing the cache.
-pub(crate) fn resolve_target(snapshot: &mut Snapshot) {
-    snapshot.target = Target::resolve(&snapshot.ds, &snapshot.children);
+pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
+    snapshot.target = TargetRevision::resolve(&snapshot.ds, &snapshot.children);
     snapshot.name_conflicts = name_conflicts(snapshot);
 }
 
 /// Reads the cache. Until [`resolve_target`], `target` is empty and `name_conflicts` holds every
 /// LeaderWorkerSet whose name starts like that of a child.
-pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     let ds = cache.disaggregated_set(key)?.clone();
-    let children = Children::owned_by(&ds.meta.uid, cache.children_of(key));
-    let target = Target::default();
+    let children = DsChildren::owned_by(&ds.meta.uid, cache.children_of(key));
+    let target = TargetRevision::default();
     let observations = children_to_observe(&ds, &children)
         .into_iter()
         .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
         .collect();
-    Some(Snapshot {
-        claims: Claims::observe(&ds, &children, cache),
+    Some(DsSnapshot {
+        claims: DsClaims::observe(&ds, &children, cache),
         name_conflicts: cache
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))
@@ -131,7 +138,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
 
 /// Lists the children whose pods must be read: those in a rollout and those with sub-roles. For the
 /// others, the child's status is sufficient.
-fn children_to_observe<'a>(ds: &Ds, children: &'a Children) -> Vec<&'a Child> {
+fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild> {
     let mut revisions: BTreeMap<u32, BTreeSet<&str>> = BTreeMap::new();
     for child in &children.list {
         revisions
@@ -143,7 +150,7 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a Children) -> Vec<&'a Child> {
         let role = ds.spec.roles.iter().find(|role| role.name == name);
         role.is_some_and(|role| role.has_sub_roles())
     };
-    let is_needed = |child: &&Child| {
+    let is_needed = |child: &&DsChild| {
         let is_rolling = revisions
             .get(&child.slice)
             .is_some_and(|revisions| revisions.len() > 1);
@@ -154,7 +161,7 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a Children) -> Vec<&'a Child> {
 
 /// Finds name conflicts. An owned LeaderWorkerSet with edited labels is one too, because it is no
 /// longer recognized as the child of that name.
-fn name_conflicts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
+fn name_conflicts(snapshot: &DsSnapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
     let (ds, children, target) = (&snapshot.ds, &snapshot.children, &snapshot.target);
     let key = ds.key();
     children
@@ -170,8 +177,10 @@ fn name_conflicts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
                 && label(ds_label::SLICE) == slice.to_string()
                 && label(ds_label::REVISION) == target.revision
                 && label(ds_label::ROLE) == role.name;
-            if is_child { return None; }
-Some((lws.key().name.clone(), lws.clone()))
+            if is_child {
+                return None;
+            }
+            Some((lws.key().name.clone(), lws.clone()))
         })
         .collect()
 }

@@ -13,7 +13,7 @@ use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
 use self::conditions::DsHealth;
 use super::events;
 use super::output::DsPlan;
-use super::snapshot::Snapshot;
+use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
 use crate::controllers::disruption;
 use crate::model::{Kind, Target};
@@ -25,7 +25,7 @@ use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     plan: &DsPlan,
     outcome: &Outcome,
     now: Timestamp,
@@ -67,7 +67,7 @@ pub fn plan_status(
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
 /// and `stalled` why the rollout cannot start.
 fn ds_status(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     desired: &[DesiredRole],
     failure: Option<ConditionDetail>,
     stalled: Option<ConditionDetail>,
@@ -112,7 +112,7 @@ fn patched_version<'a>(plan: &'a DsPlan, outcome: &'a Outcome) -> Option<&'a str
 }
 
 fn ds_status_step(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     precondition: Precondition,
     mut status: DisaggregatedSetStatus,
     now: Timestamp,

@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 
-use super::children::Child;
+use super::children::DsChild;
 use super::readiness::ChildGroup;
-use super::snapshot::Snapshot;
+use super::snapshot::DsSnapshot;
 use crate::model::availability::until_next;
 use crate::status::progress::{ObservedRollout, time_left};
 
@@ -21,8 +21,8 @@ use crate::status::progress::{ObservedRollout, time_left};
 /// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
 /// drained all at once, or one that crashes repeatedly would block its own replacement.
 pub(super) fn is_soaking(
-    snapshot: &Snapshot,
-    child: &Child,
+    snapshot: &DsSnapshot,
+    child: &DsChild,
     group: &ChildGroup,
     now: Timestamp,
 ) -> bool {
@@ -32,7 +32,7 @@ pub(super) fn is_soaking(
 }
 
 /// Checks whether all new groups of a slice are ready and some are soaking.
-pub(super) fn is_slice_soaking(snapshot: &Snapshot, slice: u32, now: Timestamp) -> bool {
+pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
     let mut has_soaking = false;
     for child in snapshot
         .target_children()
@@ -54,12 +54,12 @@ pub(super) fn is_slice_soaking(snapshot: &Snapshot, slice: u32, now: Timestamp) 
 
 /// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline.
 pub(super) fn track(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     is_complete: bool,
     now: Timestamp,
 ) -> Option<RolloutProgress> {
     let ds = &snapshot.ds;
-    let sum_target = |count: fn(&Child) -> i32| {
+    let sum_target = |count: fn(&DsChild) -> i32| {
         snapshot
             .target_children()
             .map(|child| unsigned(count(child)).min(child.replicas()))
@@ -69,15 +69,18 @@ pub(super) fn track(
         target: snapshot.target.revision.clone(),
         replicas: snapshot
             .target_children()
-            .map(Child::full_size)
+            .map(DsChild::full_size)
             .fold(0, u32::saturating_add),
-        outdated: snapshot.children.list.iter()
+        outdated: snapshot
+            .children
+            .list
+            .iter()
             .filter(|child| !snapshot.is_target(child))
             .map(|child| unsigned(child.lws.status.replicas).max(child.replicas()))
             .fold(0, u32::saturating_add),
         updated: sum_target(|child| child.lws.status.replicas),
         ready: sum_target(|child| child.lws.status.ready_replicas),
-        available: sum_target(Child::available_replicas),
+        available: sum_target(DsChild::available_replicas),
         is_complete,
     };
     let any_deadline = ds
@@ -90,7 +93,7 @@ pub(super) fn track(
 
 /// Returns the deadline in seconds: the longest of the roles whose new groups are not available,
 /// or of all roles while the rollout waits for something else.
-pub(super) fn deadline(snapshot: &Snapshot) -> Option<i32> {
+pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
     let spec = &snapshot.ds.spec;
     let is_awaited = |role: &Role| {
         snapshot.target_children().any(|child| {
@@ -107,7 +110,7 @@ pub(super) fn deadline(snapshot: &Snapshot) -> Option<i32> {
 
 /// Returns the delay until the deadline passes or an observed group becomes available. For the
 /// other groups, the status of their child triggers a reconcile.
-pub(super) fn requeue_after(snapshot: &Snapshot, now: Timestamp) -> Option<Duration> {
+pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Duration> {
     let mut times = Vec::new();
     for child in &snapshot.children.list {
         let Some(observation) = snapshot.observation(child) else {
@@ -119,7 +122,10 @@ pub(super) fn requeue_after(snapshot: &Snapshot, now: Timestamp) -> Option<Durat
     }
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let until_deadline = time_left(progress, deadline(snapshot), now);
-[until_next(times.into_iter(), now), until_deadline].into_iter().flatten().min()
+    [until_next(times.into_iter(), now), until_deadline]
+        .into_iter()
+        .flatten()
+        .min()
 }
 
 fn unsigned(count: i32) -> u32 {

@@ -6,31 +6,33 @@ mod template_check;
 
 use jiff::Timestamp;
 
-pub(super) use self::orphans::Orphans;
-pub(super) use self::slices::{Creation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32};
-pub(super) use self::template_check::TemplateCheck;
+pub(super) use self::orphans::DsOrphans;
+pub(super) use self::slices::{
+    ChildCreation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
+};
+pub(super) use self::template_check::DsTemplateCheck;
 use super::scalers::Scalers;
-use super::snapshot::Snapshot;
+use super::snapshot::DsSnapshot;
 use super::targets::{self, DesiredRole, LeafKey, RoleTarget};
 
 /// The action to take on a DisaggregatedSet in this reconcile.
-pub(super) enum Verdict<'a> {
+pub(super) enum DsVerdict<'a> {
     /// Nothing is written, because recreating children would work against a foreground deletion.
     Terminating,
     /// Nothing else is planned until the orphans are adopted, because the snapshot ignores the
     /// groups of such a child and the replicas of such a scaler.
-    AdoptOrphans(Orphans<'a>),
+    AdoptOrphans(DsOrphans<'a>),
     /// Children match the spec under another revision label. That is recorded before other writes,
     /// because their revision would no longer match the spec once one of them is deleted.
     AdoptRevision,
     /// This version does not understand a spec well enough to act on it.
-    StatusOnly(Decisions<'a>),
+    StatusOnly(DsDecisions<'a>),
     /// The decisions are carried out.
-    Reconcile(Decisions<'a>),
+    Reconcile(DsDecisions<'a>),
 }
 
 /// The desired state of the roles, and what the scalers and slices need to reach it.
-pub(super) struct Decisions<'a> {
+pub(super) struct DsDecisions<'a> {
     pub scalers: Scalers,
     pub missing_scalers: Vec<MissingScaler>,
     pub desired: Vec<DesiredRole>,
@@ -53,29 +55,29 @@ pub(super) enum MissingScaler {
 }
 
 /// Chooses the action for this reconcile. The first rule that applies wins.
-pub(super) fn assess(snapshot: &Snapshot, now: Timestamp) -> Verdict<'_> {
+pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
     if snapshot.ds.meta.is_terminating() {
-        return Verdict::Terminating;
+        return DsVerdict::Terminating;
     }
     // Not even an adoption is safe, because it compares specs.
     if has_undecodable_spec(snapshot) {
-        return Verdict::StatusOnly(Decisions::new(snapshot, now));
+        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
     }
-    let orphans = Orphans::find(snapshot);
+    let orphans = DsOrphans::find(snapshot);
     if !orphans.is_empty() {
-        return Verdict::AdoptOrphans(orphans);
+        return DsVerdict::AdoptOrphans(orphans);
     }
     if snapshot.target.needs_adoption {
-        return Verdict::AdoptRevision;
+        return DsVerdict::AdoptRevision;
     }
     if allows_only_status(snapshot) {
-        return Verdict::StatusOnly(Decisions::new(snapshot, now));
+        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
     }
-    Verdict::Reconcile(Decisions::new(snapshot, now))
+    DsVerdict::Reconcile(DsDecisions::new(snapshot, now))
 }
 
-impl<'a> Decisions<'a> {
-    fn new(snapshot: &'a Snapshot, now: Timestamp) -> Self {
+impl<'a> DsDecisions<'a> {
+    fn new(snapshot: &'a DsSnapshot, now: Timestamp) -> Self {
         let ds = &snapshot.ds;
         let scalers = Scalers::new(ds, &snapshot.scalers);
         let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
@@ -124,7 +126,7 @@ impl<'a> Decisions<'a> {
     }
 }
 
-fn missing_scalers(snapshot: &Snapshot, scalers: &Scalers) -> Vec<MissingScaler> {
+fn missing_scalers(snapshot: &DsSnapshot, scalers: &Scalers) -> Vec<MissingScaler> {
     // No scaler is created, so the status must not wait for one.
     if allows_only_status(snapshot) {
         return Vec::new();
@@ -143,7 +145,7 @@ fn missing_scalers(snapshot: &Snapshot, scalers: &Scalers) -> Vec<MissingScaler>
 }
 
 /// Checks whether decoding dropped a spec field of the DisaggregatedSet, a child or a scaler.
-fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
+fn has_undecodable_spec(snapshot: &DsSnapshot) -> bool {
     let ds = &snapshot.ds;
     ds.unsupported.is_undecodable()
         || snapshot
@@ -161,7 +163,7 @@ fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
 /// Returns whether only the status may be written. That is the case if the spec has a field or enum
 /// value that this version does not know, and its default would end up in a replica count or in a
 /// new child.
-fn allows_only_status(snapshot: &Snapshot) -> bool {
+fn allows_only_status(snapshot: &DsSnapshot) -> bool {
     let ds = &snapshot.ds;
     let has_children = |slice| {
         ds.spec.roles.iter().all(|role| {

@@ -16,7 +16,7 @@ use self::builder::create_owned;
 use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
-use super::verdict::{MissingScaler, Orphans};
+use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
 use crate::controllers::disruption::BudgetWrite;
 use crate::model::{Kind, Meta, RoleScaler, state};
@@ -28,7 +28,7 @@ use crate::resources;
 
 impl DsWrites<'_> {
     /// Makes the DisaggregatedSet the controller of `orphans`.
-    pub fn adopt_orphans(&mut self, orphans: &Orphans<'_>) {
+    pub fn adopt_orphans(&mut self, orphans: &DsOrphans<'_>) {
         let ds = self.ds();
         let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
@@ -135,11 +135,17 @@ impl DsWrites<'_> {
         };
         for write in budgets.writes(replicas) {
             match write {
-BudgetWrite::CheckOwner => self.push_guarded(budgets.step(write)),
-BudgetWrite::Create(..) => self.push_creation(budgets.step(write).purpose(Purpose::DsCreate)),
-BudgetWrite::Adopt(_) => self.push_guarded(budgets.step(write).purpose(Purpose::DsUpdate)),
-BudgetWrite::Update(..) => self.push_change(budgets.step(write).purpose(Purpose::DsUpdate)),
-BudgetWrite::Delete(_) => self.push_change(budgets.step(write)),
+                BudgetWrite::CheckOwner => self.push_guarded(budgets.step(write)),
+                BudgetWrite::Create(..) => {
+                    self.push_creation(budgets.step(write).purpose(Purpose::DsCreate))
+                }
+                BudgetWrite::Adopt(_) => {
+                    self.push_guarded(budgets.step(write).purpose(Purpose::DsUpdate))
+                }
+                BudgetWrite::Update(..) => {
+                    self.push_change(budgets.step(write).purpose(Purpose::DsUpdate))
+                }
+                BudgetWrite::Delete(_) => self.push_change(budgets.step(write)),
             }
         }
     }
@@ -178,11 +184,10 @@ BudgetWrite::Delete(_) => self.push_change(budgets.step(write)),
             resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
         let foreign = events::foreign_scaler(ds, name);
         let intent = create_owned(ds, Kind::RoleScaler, name, body, foreign);
-        Step::new(Reason::ScalerMissing, intent).purpose(Purpose::DsCreate)
+        Step::new(Reason::ScalerMissing, intent)
+            .purpose(Purpose::DsCreate)
             .event_on_success(events::scaler_created(ds, name, leaf))
             .event_on_failure(events::scaler_not_created(ds, name))
             .on_error(OnError::SkipToStatus)
     }
-
 }
-

@@ -8,8 +8,8 @@ use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::label;
-use lws_core::controllers::disaggregatedset::children::Children;
-use lws_core::controllers::disaggregatedset::history as ds_history;
+use lws_core::controllers::disaggregatedset::children::DsChildren;
+use lws_core::controllers::disaggregatedset::revision::{history as ds_history, undo_patch};
 use lws_core::controllers::leaderworkerset::history as lws_history;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Ds, Lws, Pod, Revision, wire};
@@ -38,7 +38,7 @@ pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<History> {
             let children = to_model::<LeaderWorkerSet, Lws>(cluster.list(&selector).await?);
             let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
             let ds = Ds::from(objects::with_complete_spec(ds)?);
-            let children = Children::owned_by(&ds.meta.uid, children.iter());
+            let children = DsChildren::owned_by(&ds.meta.uid, children.iter());
             Ok(from_ds(&ds, &children, &revisions))
         }
     }
@@ -78,7 +78,7 @@ fn templates(spec: &LeaderWorkerSetSpec) -> Value {
     data
 }
 
-fn from_ds(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> History {
+fn from_ds(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> History {
     let stored = ds_history::list(ds, children, revisions);
     let current = stored.iter().find(|entry| entry.is_current);
     let entries = stored.iter().map(|entry| Entry {
@@ -92,7 +92,7 @@ fn from_ds(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> History
             .and_then(Revision::change_cause)
             .map(str::to_owned),
         templates: entry.templates().map_err(|error| error.to_string()),
-        undo: ds_history::undo_patch(ds, children, entry)
+        undo: undo_patch(ds, children, entry)
             .map(Patch::Merge)
             .map_err(|error| error.to_string()),
     });

@@ -6,7 +6,7 @@
 //! slices, sub-roles and scalers.
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
-use lws_core::controllers::disaggregatedset::Snapshot;
+use lws_core::controllers::disaggregatedset::DsSnapshot;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
@@ -148,7 +148,7 @@ fn check_ds(history: &mut History, commit: &Commit, by_manager: bool) -> Result<
 
 /// Checks that the manager writes only to owned objects, with the planned UID.
 fn check_ownership(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
@@ -190,7 +190,7 @@ fn check_creation(
     store: &Store,
     history: &mut History,
     commit: &Commit,
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
 ) -> Result<(), Violation> {
     let (child, ds) = (&commit.object, &snapshot.ds);
     let [slice_label, role] = [labels::SLICE, labels::ROLE].map(|name| label(child, name));
@@ -220,7 +220,7 @@ fn check_creation(
 fn check_revision(
     history: &mut History,
     child: &Value,
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
 ) -> Result<(), Violation> {
     let (name, role) = (revision(child), label(child, labels::ROLE));
     let (ds_uid, target) = (snapshot.ds.meta.uid.as_str().to_owned(), &snapshot.target);
@@ -263,7 +263,7 @@ fn check_deletion(
     history: &History,
     before: &Value,
     context: &WriteContext,
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
 ) -> Result<(), Violation> {
     let name = str_at(before, "/metadata/name").unwrap_or_default();
     match context.reason {
@@ -295,7 +295,7 @@ fn check_update(
     history: &History,
     commit: &Commit,
     before: &Value,
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
 ) -> Result<(), Violation> {
     let (key, child) = (&commit.key, &*commit.object);
     if immutable_fields(before) != immutable_fields(child) {
@@ -367,7 +367,7 @@ fn check_initial_replicas(
     key: &Key,
     before: &Value,
     child: &Value,
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
 ) -> Result<(), Violation> {
     let size = |child: &Value| {
         let value = annotation(child, annotations::INITIAL_REPLICAS);
@@ -417,7 +417,7 @@ fn check_sub_role_sum(key: &Key, child: &Value) -> Result<(), Violation> {
 }
 
 /// Checks `maxUnavailable` against the stored pods instead of the snapshot.
-fn check_ready_groups(store: &Store, snapshot: &Snapshot) -> Result<(), Violation> {
+fn check_ready_groups(store: &Store, snapshot: &DsSnapshot) -> Result<(), Violation> {
     for role in &snapshot.ds.spec.roles {
         let desired = read::desired(snapshot, role).unwrap_or(0);
         let (_, unavailable) = read::limits(role, desired);

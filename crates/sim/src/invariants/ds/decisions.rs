@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
-use lws_core::controllers::disaggregatedset::Snapshot;
-use lws_core::controllers::disaggregatedset::children::Child;
+use lws_core::controllers::disaggregatedset::DsSnapshot;
+use lws_core::controllers::disaggregatedset::children::DsChild;
 use lws_core::model::Kind;
 use lws_core::plan::events::Event;
 use lws_core::plan::{Intent, Reason, Step, Subresource};
@@ -23,7 +23,7 @@ use crate::invariants::{Invariant, Violation};
 /// # Errors
 /// The first broken promise.
 pub fn check_decision(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     steps: &[Step],
     events: &[Event],
     now: Timestamp,
@@ -58,7 +58,7 @@ pub fn check_decision(
 
 /// A DisaggregatedSet that is being deleted causes no writes.
 fn nothing_is_written_while_terminating(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     steps: &[Step],
 ) -> Result<(), Violation> {
     if snapshot.ds.meta.is_terminating() && !steps.is_empty() {
@@ -69,7 +69,7 @@ fn nothing_is_written_while_terminating(
 }
 
 /// The steps of a slice affect only its own children, and only surplus slices are removed.
-fn slices_are_independent(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+fn slices_are_independent(snapshot: &DsSnapshot, steps: &[Step]) -> Result<(), Violation> {
     let slices = slices(snapshot);
     for step in steps {
         let Some(child) = child_of(snapshot, step) else {
@@ -87,7 +87,10 @@ fn slices_are_independent(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Vio
 }
 
 /// No child is created, scaled or drained while a role's scaler is missing.
-fn children_wait_for_missing_scalers(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+fn children_wait_for_missing_scalers(
+    snapshot: &DsSnapshot,
+    steps: &[Step],
+) -> Result<(), Violation> {
     let roles = &snapshot.ds.spec.roles;
     if roles
         .iter()
@@ -111,13 +114,13 @@ fn children_wait_for_missing_scalers(snapshot: &Snapshot, steps: &[Step]) -> Res
 
 /// The planned steps of one slice.
 struct SlicePlan<'a> {
-    snapshot: &'a Snapshot,
+    snapshot: &'a DsSnapshot,
     slice: u32,
     steps: Vec<&'a Step>,
 }
 
 impl<'a> SlicePlan<'a> {
-    fn new(snapshot: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
+    fn new(snapshot: &'a DsSnapshot, slice: u32, steps: &'a [Step]) -> Self {
         let steps = steps.iter().filter(|step| slice_of(step) == Some(slice));
         Self {
             snapshot,
@@ -222,17 +225,17 @@ impl<'a> SlicePlan<'a> {
     }
 
     /// Lists the children that the plan scales, with their new replicas.
-    fn scaled(&self) -> impl Iterator<Item = (&'a Child, i64)> {
+    fn scaled(&self) -> impl Iterator<Item = (&'a DsChild, i64)> {
         self.steps
             .iter()
             .filter_map(|step| child_of(self.snapshot, step).zip(patched_replicas(step)))
     }
 
-    fn old_children(&self) -> impl Iterator<Item = &'a Child> {
+    fn old_children(&self) -> impl Iterator<Item = &'a DsChild> {
         read::children(self.snapshot, self.slice).filter(|child| read::is_old(self.snapshot, child))
     }
 
-    fn deletes(&self, child: &Child) -> bool {
+    fn deletes(&self, child: &DsChild) -> bool {
         self.steps.iter().any(|step| {
             step.reason == Reason::RevisionDrained && step.intent.target().key.name == *child.name()
         })
@@ -240,13 +243,13 @@ impl<'a> SlicePlan<'a> {
 
     fn has_sub_roles(&self) -> bool {
         self.snapshot.ds.spec.roles.iter().any(Role::has_sub_roles)
-            || read::children(self.snapshot, self.slice).any(Child::has_sub_role_state)
+            || read::children(self.snapshot, self.slice).any(DsChild::has_sub_role_state)
     }
 }
 
 /// The status of a role without sub-roles adds up its children over all slices.
 fn status_counts_the_groups_of_each_role(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     body: &Value,
 ) -> Result<(), Violation> {
     for role in roles_without_sub_roles(snapshot) {
@@ -274,7 +277,7 @@ fn status_counts_the_groups_of_each_role(
 /// `Available` is true exactly if every role has its desired groups and no others, all of them are
 /// updated and available, and no child reports a failure.
 fn available_means_that_all_groups_are_updated_and_ready(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     body: &Value,
 ) -> Result<(), Violation> {
     let unfinished = roles_without_sub_roles(snapshot)
@@ -324,7 +327,7 @@ struct RoleTotals {
 }
 
 impl RoleTotals {
-    fn new(snapshot: &Snapshot, role: &Role) -> Self {
+    fn new(snapshot: &DsSnapshot, role: &Role) -> Self {
         let spec = &snapshot.ds.spec;
         let mut totals = Self {
             desired: read::desired(snapshot, role).map(|groups| groups * i64::from(spec.slices())),
@@ -354,13 +357,13 @@ impl RoleTotals {
     }
 }
 
-fn is_failing(child: &Child) -> bool {
+fn is_failing(child: &DsChild) -> bool {
     child.lws.status.conditions.iter().any(|condition| {
         matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
     })
 }
 
-fn roles_without_sub_roles(snapshot: &Snapshot) -> impl Iterator<Item = &Role> {
+fn roles_without_sub_roles(snapshot: &DsSnapshot) -> impl Iterator<Item = &Role> {
     snapshot
         .ds
         .spec
@@ -369,7 +372,7 @@ fn roles_without_sub_roles(snapshot: &Snapshot) -> impl Iterator<Item = &Role> {
         .filter(|role| !role.has_sub_roles())
 }
 
-fn slices(snapshot: &Snapshot) -> u32 {
+fn slices(snapshot: &DsSnapshot) -> u32 {
     u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default()
 }
 
@@ -378,7 +381,7 @@ fn slice_of(step: &Step) -> Option<u32> {
     step.batch.checked_sub(1)
 }
 
-fn child_of<'a>(snapshot: &'a Snapshot, step: &Step) -> Option<&'a Child> {
+fn child_of<'a>(snapshot: &'a DsSnapshot, step: &Step) -> Option<&'a DsChild> {
     let name = &step.intent.target().key.name;
     snapshot
         .children

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_core::controllers::disaggregatedset::Snapshot;
+use lws_core::controllers::disaggregatedset::DsSnapshot;
 use serde_json::{Value, json};
 
 use crate::actors::{number, uid};
@@ -58,7 +58,7 @@ impl History {
     }
 
     /// Records the replica counts in a snapshot.
-    pub fn record_snapshot(&mut self, snapshot: &Snapshot) {
+    pub fn record_snapshot(&mut self, snapshot: &DsSnapshot) {
         let children = snapshot.children.list.iter();
         let counts: ReplicaCounts = children
             .map(|child| {

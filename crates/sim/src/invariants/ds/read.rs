@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_annotation;
-use lws_core::controllers::disaggregatedset::Snapshot;
-use lws_core::controllers::disaggregatedset::children::Child;
+use lws_core::controllers::disaggregatedset::DsSnapshot;
+use lws_core::controllers::disaggregatedset::children::DsChild;
 use lws_core::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use lws_core::plan::events::{Event, EventType};
 use serde_json::Value;
@@ -20,7 +20,7 @@ use super::rollout_step::{self, Count, Groups, Revision, RolloutStep};
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
-pub fn desired(snapshot: &Snapshot, role: &Role) -> Option<i64> {
+pub fn desired(snapshot: &DsSnapshot, role: &Role) -> Option<i64> {
     if role.has_sub_roles() {
         let children = role.sub_roles().iter();
         let counts = children.map(|child| match child.scaling_mode() {
@@ -35,7 +35,7 @@ pub fn desired(snapshot: &Snapshot, role: &Role) -> Option<i64> {
     }
 }
 
-fn scaler_replicas(snapshot: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
+fn scaler_replicas(snapshot: &DsSnapshot, role: &str, sub_role: &str) -> Option<i64> {
     let scaler = snapshot.scalers.iter().find(|scaler| {
         scaler.meta.is_controlled_by(&snapshot.ds.meta.uid)
             && !scaler.meta.is_terminating()
@@ -74,7 +74,7 @@ pub fn limits(role: &Role, replicas: i64) -> (i64, i64) {
 }
 
 /// Lists the non-terminating children of a slice.
-pub fn children(snapshot: &Snapshot, slice: u32) -> impl Iterator<Item = &Child> {
+pub fn children(snapshot: &DsSnapshot, slice: u32) -> impl Iterator<Item = &DsChild> {
     snapshot
         .children
         .in_slice(slice)
@@ -82,17 +82,17 @@ pub fn children(snapshot: &Snapshot, slice: u32) -> impl Iterator<Item = &Child>
 }
 
 /// Returns whether a child belongs to another revision than that of the current spec.
-pub fn is_old(snapshot: &Snapshot, child: &Child) -> bool {
+pub fn is_old(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     child.revision() != snapshot.target.revision
 }
 
 /// Returns whether a slice has children of an old revision.
-pub fn is_rolling(snapshot: &Snapshot, slice: u32) -> bool {
+pub fn is_rolling(snapshot: &DsSnapshot, slice: u32) -> bool {
     children(snapshot, slice).any(|child| is_old(snapshot, child))
 }
 
 /// Returns the observed groups of a child, or `None` if the cache lacks some of them.
-pub fn observation<'a>(snapshot: &'a Snapshot, child: &Child) -> Option<&'a Observation> {
+pub fn observation<'a>(snapshot: &'a DsSnapshot, child: &DsChild) -> Option<&'a Observation> {
     let observation = snapshot.observations.get(child.name())?.as_ref().ok()?;
     // A pending scale-down may already have removed groups that the status still counts.
     let (status, replicas) = (&child.lws.status, i64::from(child.replicas()));
@@ -108,7 +108,7 @@ pub fn observation<'a>(snapshot: &'a Snapshot, child: &Child) -> Option<&'a Obse
 ///
 /// Returns `None` if the cache lacks a scaler or some groups.
 pub fn rollout_step(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     slice: u32,
     replicas: &BTreeMap<&str, i64>,
     events: &[Event],
@@ -160,7 +160,7 @@ pub fn rollout_step(
 /// Counts the ready groups that are sure to remain if a child has `replicas`.
 fn ready_at(
     replicas: i64,
-    child: &Child,
+    child: &DsChild,
     observation: &Observation,
     min_ready_seconds: Option<i32>,
     now: Timestamp,
@@ -197,7 +197,7 @@ fn ready_at(
 }
 
 fn current_roles(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     old: &[Revision],
     new: &Revision,
 ) -> Option<Vec<rollout_step::Role>> {
@@ -223,7 +223,7 @@ fn current_roles(
 }
 
 /// Lists the roles that only old revisions have, with the `maxUnavailable` that they last had.
-fn removed_roles(snapshot: &Snapshot, old: &[Revision]) -> Vec<rollout_step::Role> {
+fn removed_roles(snapshot: &DsSnapshot, old: &[Revision]) -> Vec<rollout_step::Role> {
     let recorded = snapshot.ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
     let recorded: Value = serde_json::from_str(recorded).unwrap_or_default();
     let names: BTreeSet<&String> = old.iter().flat_map(|old| old.0.keys()).collect();

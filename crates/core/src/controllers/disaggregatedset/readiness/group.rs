@@ -37,8 +37,13 @@ impl ChildGroup {
 
     /// Checks whether the group has been ready for `min_ready_seconds`.
     pub fn is_available(&self, min_ready_seconds: Option<i32>, now: Timestamp) -> bool {
-        if !self.is_ready { return false; }
-min_ready_seconds.is_none() || self.available_at(min_ready_seconds).is_some_and(|time| time <= now)
+        if !self.is_ready {
+            return false;
+        }
+        min_ready_seconds.is_none()
+            || self
+                .available_at(min_ready_seconds)
+                .is_some_and(|time| time <= now)
     }
 
     /// Returns whether the group is [active](GroupView::is_active).
@@ -56,12 +61,13 @@ min_ready_seconds.is_none() || self.available_at(min_ready_seconds).is_some_and(
     /// Returns the sub-role label if all pods agree on it.
     pub fn sub_role(&self) -> Option<&str> {
         let label = self.leader.meta.label(ds_label::SUBROLE);
-        if label.is_empty() || !self.has_consistent_labels() { return None; }
-Some(label)
+        if label.is_empty() || !self.has_consistent_labels() {
+            return None;
+        }
+        Some(label)
     }
 
     pub(super) fn view(&self) -> GroupView<'_> {
         GroupView::of_leader(&self.leader)
     }
 }
-

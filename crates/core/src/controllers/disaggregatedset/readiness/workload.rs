@@ -9,25 +9,29 @@ use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
 /// The StatefulSet or Deployment that creates the leader pods of a child.
-pub(super) enum Workload<'a> {
+pub(super) enum ChildWorkload<'a> {
     /// Ordinal identity, where the StatefulSet controls the leaders directly.
     Ordinal(&'a StatefulSet),
     /// Hash identity, with the ReplicaSets of the Deployment sorted by UID.
     Hash(&'a Deployment, Vec<&'a Arc<ReplicaSet>>),
 }
 
-impl<'a> Workload<'a> {
+impl<'a> ChildWorkload<'a> {
     /// Finds the workload. Returns `None` if it is missing or not controlled by `child`.
     pub fn find(child: &Lws, cache: &'a Cache) -> Option<Self> {
         match child.spec.group_identity() {
             GroupIdentity::Ordinal => {
                 let owner = cache.stateful_set(child.key())?;
-                if !owner.meta.is_controlled_by(&child.meta.uid) { return None; }
-Some(Self::Ordinal(owner))
+                if !owner.meta.is_controlled_by(&child.meta.uid) {
+                    return None;
+                }
+                Some(Self::Ordinal(owner))
             }
             GroupIdentity::Hash => {
                 let deployment = cache.deployment(child.key())?;
-if !deployment.meta.is_controlled_by(&child.meta.uid) { return None; }
+                if !deployment.meta.is_controlled_by(&child.meta.uid) {
+                    return None;
+                }
                 let mut replica_sets: Vec<_> = cache
                     .replica_sets_of(deployment.key())
                     .filter(|owner| owner.meta.is_controlled_by(&deployment.meta.uid))

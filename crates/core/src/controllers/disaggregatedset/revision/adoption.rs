@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::model::{CompactMap, Ds, state};
 use crate::resources::child_lws::{APP_LABEL, default_app};
 use crate::resources::{affinity, int32, string_map, to_json};
@@ -28,7 +28,7 @@ const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 /// spec is unchanged, upstream accepted that child, so the distance is 1. After an edit, the user
 /// may have removed the annotation, which needs a rollout, so the result is `None`. Another image
 /// always gives `None`.
-pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
+pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -> Option<usize> {
     let annotations = role
         .metadata
         .as_ref()
@@ -99,14 +99,14 @@ pub(super) fn is_legacy(ds: &Ds) -> bool {
 }
 
 /// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
-pub(super) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
+pub(super) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     let app = default_app(&ds.key().name, child.slice, child.role());
     let user_defined = |map: &CompactMap| {
         let map = string_map(
             map.iter()
                 .filter(|(key, value)| !is_managed(key, value, &app)),
         );
-if map.is_empty() { None } else { Some(map) }
+        if map.is_empty() { None } else { Some(map) }
     };
     let metadata = EmbeddedMetadata {
         labels: user_defined(&child.lws.meta.labels),
@@ -126,7 +126,11 @@ if map.is_empty() { None } else { Some(map) }
     }
     Some(Role {
         name: child.role().to_owned(),
-        metadata: if metadata == EmbeddedMetadata::default() { None } else { Some(metadata) },
+        metadata: if metadata == EmbeddedMetadata::default() {
+            None
+        } else {
+            Some(metadata)
+        },
         spec: Some(spec),
         ..Role::default()
     })
@@ -147,10 +151,12 @@ fn is_added_by_kueue(key: &str) -> bool {
 }
 
 /// Lists the label and annotation keys of a child that come from neither its role nor a controller.
-fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
+fn extra_metadata<'a>(role: &Role, child: &'a DsChild) -> Vec<&'a str> {
     let role_metadata: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
-    meta.labels.iter().chain(meta.annotations.iter())
+    meta.labels
+        .iter()
+        .chain(meta.annotations.iter())
         .filter(|pair| !role_metadata.contains(pair))
         .map(|(key, _)| key)
         .filter(|key| {
@@ -174,7 +180,11 @@ fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: 
             });
         }
         for list in ["/spec/containers", "/spec/initContainers"] {
-            if let Some(Value::Array(containers)) = template.pointer_mut(list) { for container in containers { remove_empty_env(container); } }
+            if let Some(Value::Array(containers)) = template.pointer_mut(list) {
+                for container in containers {
+                    remove_empty_env(container);
+                }
+            }
         }
     }
     spec
@@ -214,7 +224,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 }
 
 /// Checks that the role and the child have equal labels and annotations, except managed ones.
-fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
+fn has_same_metadata(role: &Role, child: &DsChild, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
         !is_managed(key, value, app)
             // Placement is compared in the spec, whether it comes from a field or an annotation.
@@ -233,7 +243,7 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
 }
 
 /// Checks that the child has all of the role's labels and annotations, except managed ones.
-fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
+fn has_metadata(role: &Role, child: &DsChild, drops_app: bool) -> bool {
     let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
         desired.into_iter().all(|(key, value)| {
             key.starts_with(MANAGED_PREFIX)
@@ -254,5 +264,8 @@ fn annotations(role: &Role) -> Vec<(&str, &str)> {
 }
 
 fn entries(map: Option<&BTreeMap<String, String>>) -> Vec<(&str, &str)> {
-    map.into_iter().flatten().map(|(key, value)| (&**key, &**value)).collect()
+    map.into_iter()
+        .flatten()
+        .map(|(key, value)| (&**key, &**value))
+        .collect()
 }

@@ -12,8 +12,8 @@ use lws_api::names::ds_label;
 use serde_json::Value;
 
 use super::adoption::original_role;
-use super::target::Target;
-use crate::controllers::disaggregatedset::children::{Child, Children, newest_first};
+use super::target::TargetRevision;
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
 use crate::model::{Ds, Revision, state};
 use crate::resources::ds_revision;
 use crate::revision::ds_hash;
@@ -24,7 +24,7 @@ const MAX_REBUILT: usize = 16;
 
 /// One revision of a DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct DsHistoryEntry {
     /// The position in the history. A rollback gives its revision the next free number.
     pub number: i64,
     /// The revision label of the children at the time when the revision was recorded.
@@ -42,7 +42,7 @@ pub struct Entry {
     pub(crate) data: Arc<Value>,
 }
 
-impl Entry {
+impl DsHistoryEntry {
     fn stored(object: &Arc<Revision>) -> Self {
         Self {
             number: object.number,
@@ -71,7 +71,7 @@ impl Entry {
     }
 
     /// Checks whether `child` belongs to this revision.
-    pub(super) fn describes(&self, child: &Child) -> bool {
+    pub(super) fn describes(&self, child: &DsChild) -> bool {
         child.revision() == self.revision || child.content_hash() == Some(&self.hash)
     }
 }
@@ -83,21 +83,26 @@ impl Entry {
 ///
 /// For example, after updates from A to B to C, the history is 1 A, 2 B, 3 C. An undo to A gives
 /// 2 B, 3 C, 4 A, as for a Deployment.
-pub fn list(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> Vec<Entry> {
-    entries(ds, children, &Target::resolve(ds, children), revisions)
+pub fn list(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Vec<DsHistoryEntry> {
+    entries(
+        ds,
+        children,
+        &TargetRevision::resolve(ds, children),
+        revisions,
+    )
 }
 
 /// Implements [`list`] for a target that is already resolved.
 pub(crate) fn entries(
     ds: &Ds,
-    children: &Children,
-    target: &Target,
+    children: &DsChildren,
+    target: &TargetRevision,
     revisions: &[Arc<Revision>],
-) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = revisions
+) -> Vec<DsHistoryEntry> {
+    let mut entries: Vec<DsHistoryEntry> = revisions
         .iter()
         .filter(|object| object.meta.is_controlled_by(&ds.meta.uid))
-        .map(Entry::stored)
+        .map(DsHistoryEntry::stored)
         .collect();
     entries.sort_by_key(|entry| entry.number);
     let mut used = BTreeSet::new();
@@ -120,7 +125,7 @@ pub(crate) fn entries(
         });
     let mut current = match position {
         Some(position) => entries.remove(position),
-        None => Entry::unrecorded(&target.revision, &ds.spec.roles),
+        None => DsHistoryEntry::unrecorded(&target.revision, &ds.spec.roles),
     };
     (current.is_current, current.is_in_use) = (true, true);
 
@@ -150,7 +155,7 @@ pub(crate) fn entries(
 }
 
 /// Adds `entry` at the end, and raises its number if that is needed to keep the order.
-fn append(entries: &mut Vec<Entry>, mut entry: Entry) {
+fn append(entries: &mut Vec<DsHistoryEntry>, mut entry: DsHistoryEntry) {
     let next = entries
         .last()
         .map_or(1, |last| last.number.saturating_add(1));
@@ -159,7 +164,7 @@ fn append(entries: &mut Vec<Entry>, mut entry: Entry) {
 }
 
 /// Derives a revision from its children, unless all are terminating or one is not fully decoded.
-fn rebuild(ds: &Ds, revision: &str, mut children: Vec<&Child>) -> Option<Entry> {
+fn rebuild(ds: &Ds, revision: &str, mut children: Vec<&DsChild>) -> Option<DsHistoryEntry> {
     if children.iter().all(|child| child.is_terminating())
         || children
             .iter()
@@ -173,5 +178,5 @@ fn rebuild(ds: &Ds, revision: &str, mut children: Vec<&Child>) -> Option<Entry> 
         .into_iter()
         .map(|child| original_role(ds, child))
         .collect::<Option<_>>()?;
-    Some(Entry::unrecorded(revision, &roles))
+    Some(DsHistoryEntry::unrecorded(revision, &roles))
 }

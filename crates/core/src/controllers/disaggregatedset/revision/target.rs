@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::adoption::{self, is_legacy};
-use crate::controllers::disaggregatedset::children::{Child, Children, newest_first};
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
 use crate::model::Ds;
 use crate::revision::ds_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
@@ -19,7 +19,7 @@ use crate::status::conditions::{RECONCILING, STALLED, find_true};
 /// writes `907fa611` to the children's `content-hash` annotation. Later reconciles find the
 /// annotation, so the target stays `69150551` until the roles change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Target {
+pub struct TargetRevision {
     /// Value of the revision label, and part of the names of children.
     pub revision: String,
     /// The hash of the current roles. It differs from `revision` after an adoption.
@@ -28,10 +28,10 @@ pub struct Target {
     pub needs_adoption: bool,
 }
 
-impl Target {
+impl TargetRevision {
     /// Picks the revision whose children record the current hash. Without one, picks a revision
     /// that matches the roles, or else a new revision.
-    pub fn resolve(ds: &Ds, children: &Children) -> Self {
+    pub fn resolve(ds: &Ds, children: &DsChildren) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
         if let Some(child) = child_with_hash(&hash, children) {
             return Self {
@@ -51,15 +51,15 @@ impl Target {
 
 /// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
 /// only once it no longer targets an adopted revision.
-pub(crate) fn needs_hash_version(ds: &Ds, children: &Children, target: &Target) -> bool {
+pub(crate) fn needs_hash_version(ds: &Ds, children: &DsChildren, target: &TargetRevision) -> bool {
     is_legacy(ds)
         && !target.needs_adoption
         && (children.is_empty() || target.revision == target.hash)
 }
 
 /// Finds the newest child that was created or adopted for `hash`.
-fn child_with_hash<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
-    let has_hash = |child: &&Child| child.content_hash().unwrap_or(child.revision()) == hash;
+fn child_with_hash<'a>(hash: &str, children: &'a DsChildren) -> Option<&'a DsChild> {
+    let has_hash = |child: &&DsChild| child.content_hash().unwrap_or(child.revision()) == hash;
     children
         .list
         .iter()
@@ -68,7 +68,7 @@ fn child_with_hash<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> 
 }
 
 /// Checks whether an adoption was interrupted before it annotated the siblings of `child`.
-fn is_partially_adopted(child: &Child, children: &Children) -> bool {
+fn is_partially_adopted(child: &DsChild, children: &DsChildren) -> bool {
     child.content_hash().is_some()
         && children.list.iter().any(|other| {
             other.revision() == child.revision() && other.content_hash() != child.content_hash()
@@ -78,7 +78,7 @@ fn is_partially_adopted(child: &Child, children: &Children) -> bool {
 /// Finds the existing revision that matches the roles most closely. The newest one wins a tie.
 ///
 /// Several can match if upstream was in a rollout that changed only labels or annotations.
-fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
+fn adoptable<'a>(ds: &Ds, children: &'a DsChildren) -> Option<&'a str> {
     let is_edited = is_edited(ds, children);
     newest_first(&children.list)
         .into_iter()
@@ -88,7 +88,7 @@ fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
 }
 
 /// Returns whether the spec may be newer than the last one that upstream created children for.
-fn is_edited(ds: &Ds, children: &Children) -> bool {
+fn is_edited(ds: &Ds, children: &DsChildren) -> bool {
     let status = &ds.status;
     // Upstream writes neither the content hash nor these conditions.
     let has_reconciled_before = children
@@ -102,8 +102,8 @@ fn is_edited(ds: &Ds, children: &Children) -> bool {
 
 /// Counts the tolerated differences between a revision and the roles in each slice, and returns the
 /// highest count. Returns `None` unless each slice has exactly one matching child per role.
-fn distance(ds: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
-    let mut slices: BTreeMap<u32, Vec<&Child>> = BTreeMap::new();
+fn distance(ds: &Ds, children: &[&DsChild], is_edited: bool) -> Option<usize> {
+    let mut slices: BTreeMap<u32, Vec<&DsChild>> = BTreeMap::new();
     for child in children {
         slices.entry(child.slice).or_default().push(child);
     }
@@ -139,8 +139,8 @@ mod tests {
     const HASH: &str = "907fa611";
 
     /// Returns the name of the target revision, and whether it needs adoption.
-    fn target(ds: &Ds, children: Vec<Child>) -> (String, bool) {
-        let target = Target::resolve(ds, &owned(children));
+    fn target(ds: &Ds, children: Vec<DsChild>) -> (String, bool) {
+        let target = TargetRevision::resolve(ds, &owned(children));
         (target.revision, target.needs_adoption)
     }
 
@@ -153,7 +153,7 @@ mod tests {
         nginx(json!({}), json!({}))
     }
 
-    fn upstream_children(ds: &Ds, revision: &str) -> Vec<Child> {
+    fn upstream_children(ds: &Ds, revision: &str) -> Vec<DsChild> {
         ["prefill", "decode"]
             .map(|role| upstream_child(ds, 0, revision, role))
             .to_vec()
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(target(&ds, vec![child]), (UPSTREAM_HASH.to_owned(), false));
     }
 
-    fn set_content_hash(child: &mut Child, hash: &str) {
+    fn set_content_hash(child: &mut DsChild, hash: &str) {
         let patch = annotated(ds_annotation::CONTENT_HASH, hash);
         *child = patched(child, patch);
     }
@@ -234,7 +234,7 @@ mod tests {
                 "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
             }}},
         });
-        let children: Vec<Child> = upstream_children(&base, UPSTREAM_HASH)
+        let children: Vec<DsChild> = upstream_children(&base, UPSTREAM_HASH)
             .iter()
             .map(|child| patched(child, added.clone()))
             .collect();
@@ -406,7 +406,10 @@ mod tests {
                 "spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": label}}}}});
             patched(&upstream_child(&ds, 0, UPSTREAM_HASH, role), patch)
         };
-        assert!(Target::resolve(&ds, &owned(vec![app("prefill"), app("decode")])).needs_adoption);
+        assert!(
+            TargetRevision::resolve(&ds, &owned(vec![app("prefill"), app("decode")]))
+                .needs_adoption
+        );
     }
 
     #[test]
@@ -420,9 +423,9 @@ mod tests {
     #[test]
     fn hash_version_is_added_unless_the_target_was_adopted() {
         let mut ds = default_ds();
-        let needs_version = |ds: &Ds, children: Vec<Child>| {
+        let needs_version = |ds: &Ds, children: Vec<DsChild>| {
             let children = owned(children);
-            needs_hash_version(ds, &children, &Target::resolve(ds, &children))
+            needs_hash_version(ds, &children, &TargetRevision::resolve(ds, &children))
         };
         assert!(!needs_version(&ds, vec![]), "already annotated");
         ds.meta.annotations = Default::default();

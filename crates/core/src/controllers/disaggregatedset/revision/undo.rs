@@ -5,9 +5,9 @@ use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::names::annotation::CHANGE_CAUSE;
 use serde_json::{Value, json};
 
-use super::history::Entry;
+use super::history::DsHistoryEntry;
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::sub_roles;
-use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::model::Ds;
 use crate::resources::{ds_revision, int32};
 use crate::revision::ds_hash::canonical_spec;
@@ -20,7 +20,7 @@ pub struct UndoError {
     source: serde_json::Error,
 }
 
-impl Entry {
+impl DsHistoryEntry {
     /// Returns the fields that define the revision, as `{<role>: {metadata, spec}}`.
     ///
     /// # Errors
@@ -49,10 +49,14 @@ impl Entry {
 ///
 /// # Errors
 /// Fails if the stored roles cannot be decoded.
-pub fn undo_patch(ds: &Ds, children: &Children, entry: &Entry) -> Result<Value, UndoError> {
+pub fn undo_patch(
+    ds: &Ds,
+    children: &DsChildren,
+    entry: &DsHistoryEntry,
+) -> Result<Value, UndoError> {
     let mut roles = entry.roles()?;
     for role in &mut roles {
-        let is_child = |child: &&Child| entry.describes(child) && child.role() == role.name;
+        let is_child = |child: &&DsChild| entry.describes(child) && child.role() == role.name;
         if let Some(live) = ds.spec.roles.iter().find(|live| live.name == role.name) {
             role.scaling.clone_from(&live.scaling);
             role.sub_roles.clone_from(&live.sub_roles);
@@ -123,13 +127,16 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
 
 /// Gives a removed role the size that it had before it began to drain. It may have been scaled
 /// since the revision was recorded.
-fn restore_size(role: &mut Role, child: &Child) {
+fn restore_size(role: &mut Role, child: &DsChild) {
     let recorded = role.sub_roles.take().unwrap_or_default();
     if let Some(baseline) = sub_roles::recorded_baseline(child) {
         let sub_roles = baseline.iter().map(|(name, count)| {
             let known = recorded.iter().find(|sub_role| *sub_role.name == **name);
             let known = known.cloned().unwrap_or_default();
-            let replicas = match known.scaling_mode() { ScalingMode::Static => i32::try_from(count).ok(), ScalingMode::External => None };
+            let replicas = match known.scaling_mode() {
+                ScalingMode::Static => i32::try_from(count).ok(),
+                ScalingMode::External => None,
+            };
             SubRole {
                 name: name.to_string(),
                 replicas,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::sub_roles::{
@@ -28,7 +28,7 @@ pub struct Slice {
     pub children: Vec<ChildSummary>,
 }
 
-/// The names and counts of one [`Child`].
+/// The names and counts of one [`DsChild`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChildSummary {
     /// The name of the LeaderWorkerSet.
@@ -57,7 +57,7 @@ pub struct ChildSummary {
 
 impl ChildSummary {
     /// Summarizes the object. The caller adds what it knows about the pods.
-    pub fn new(child: &Child) -> Self {
+    pub fn new(child: &DsChild) -> Self {
         Self {
             name: child.name().clone(),
             role: child.role().into(),

@@ -5,9 +5,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::disaggregatedset::{ReplicaStatus, Role};
 use lws_api::progress::RolloutProgress;
 
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
 use crate::plan::batch::truncate_messages;
@@ -42,7 +42,7 @@ impl DsHealth {
     /// Combines the counts in `entries` with the conditions of the target's children. This
     /// controller's own `failure` and `stalled` take precedence over theirs.
     pub fn assess(
-        snapshot: &Snapshot,
+        snapshot: &DsSnapshot,
         entries: &[ReplicaStatus],
         desired: &[DesiredRole],
         failure: Option<ConditionDetail>,
@@ -102,7 +102,7 @@ impl DsHealth {
 
 /// Returns the stored conditions, updated for `health`.
 pub(super) fn conditions(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     entries: &[ReplicaStatus],
     health: &DsHealth,
     now: Timestamp,
@@ -165,8 +165,12 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Conditi
         let desired = entry.desired_replicas?;
         let (total, ready, updated) =
             (entry.replicas, entry.ready_replicas, entry.updated_replicas);
-        if [total, ready, updated] == [desired; 3] { return None; }
-Some(format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
+        if [total, ready, updated] == [desired; 3] {
+            return None;
+        }
+        Some(format!(
+            "{desired} desired, {total} total, {ready} ready, {updated} updated"
+        ))
     })?;
     Some(ConditionDetail::new(
         "RolloutInProgress",
@@ -175,13 +179,15 @@ Some(format!("{desired} desired, {total} total, {ready} ready, {updated} updated
 }
 
 /// Names the roles whose groups have not all been ready for `minReadySeconds`.
-fn awaiting_min_ready(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<ConditionDetail> {
+fn awaiting_min_ready(snapshot: &DsSnapshot, entries: &[ReplicaStatus]) -> Option<ConditionDetail> {
     let spec = &snapshot.ds.spec;
     let roles = list(entries, |entry| {
         let role = snapshot.role(&entry.name)?;
         let (available, ready) = (entry.available_replicas, entry.ready_replicas);
-        if spec.min_ready_seconds_for(role)? <= 0 || available >= ready { return None; }
-Some(format!("{available} of {ready} available"))
+        if spec.min_ready_seconds_for(role)? <= 0 || available >= ready {
+            return None;
+        }
+        Some(format!("{available} of {ready} available"))
     })?;
     let message = format!("Waiting for minReadySeconds of {roles}");
     Some(ConditionDetail::new("RolloutInProgress", message))
@@ -191,8 +197,10 @@ Some(format!("{available} of {ready} available"))
 fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
-        if available >= minimum { return None; }
-Some(format!("{available} of {minimum}"))
+        if available >= minimum {
+            return None;
+        }
+        Some(format!("{available} of {minimum}"))
     });
     if let Some(roles) = below {
         let message = format!("Below minimum availability: {roles}");
@@ -227,14 +235,16 @@ fn list(
         .iter()
         .filter_map(|entry| Some(format!("{} ({})", entry.name, describe(entry)?)))
         .collect();
-if items.is_empty() { return None; }
-truncate_messages(&mut items);
-Some(items.join(", "))
+    if items.is_empty() {
+        return None;
+    }
+    truncate_messages(&mut items);
+    Some(items.join(", "))
 }
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because
 /// their failure must not be reported for the rollout that fixes it.
-fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<ConditionDetail> {
+fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail> {
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
@@ -242,7 +252,7 @@ fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<ConditionDetail> {
 }
 
 fn first_condition<'a>(
-    mut children: impl Iterator<Item = &'a Child>,
+    mut children: impl Iterator<Item = &'a DsChild>,
     kind: &str,
 ) -> Option<ConditionDetail> {
     children.find_map(|child| {
@@ -253,11 +263,12 @@ fn first_condition<'a>(
 }
 
 /// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
-fn assignment(snapshot: &Snapshot) -> DesiredCondition {
+fn assignment(snapshot: &DsSnapshot) -> DesiredCondition {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
     }
-    let is_pending = |child: &Child| snapshot.has_sub_roles(child) && !is_assigned(snapshot, child);
+    let is_pending =
+        |child: &DsChild| snapshot.has_sub_roles(child) && !is_assigned(snapshot, child);
     if snapshot.children.list.iter().any(is_pending) {
         let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
         Some(("False", ConditionDetail::new("AssignmentPending", message)))
@@ -269,19 +280,27 @@ fn assignment(snapshot: &Snapshot) -> DesiredCondition {
 
 /// Checks that each active group has a valid sub-role: one of the spec for the target revision, and
 /// one that still has replicas for an old revision.
-fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
+fn is_assigned(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let recorded = sub_roles::recorded_replicas(child).unwrap_or_default();
     let is_valid = |label: &str| {
         if !snapshot.is_target(child) {
             return recorded.get(label) > 0;
         }
-        snapshot.ds.spec.roles.iter()
+        snapshot
+            .ds
+            .spec
+            .roles
+            .iter()
             .filter(|role| role.name == child.role())
             .flat_map(Role::sub_roles)
             .any(|sub_role| sub_role.name == label)
     };
     snapshot.observation(child).is_some_and(|observation| {
-        observation.groups.iter().filter(|group| group.is_active()).all(|group| group.sub_role().is_some_and(is_valid))
+        observation
+            .groups
+            .iter()
+            .filter(|group| group.is_active())
+            .all(|group| group.sub_role().is_some_and(is_valid))
     })
 }
 
@@ -304,4 +323,3 @@ pub(super) fn put(
     };
     conditions::put(conditions, new);
 }
-

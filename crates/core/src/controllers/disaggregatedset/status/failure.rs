@@ -1,7 +1,7 @@
 //! Explains why a reconcile could not create or change an object.
 
-use crate::controllers::disaggregatedset::output::{DsPlan, StatusInput};
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::output::{DsPlan, DsStatusInput};
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::Target;
 use crate::plan::Purpose;
 use crate::plan::outcome::{ErrorKind, Outcome};
@@ -9,9 +9,9 @@ use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
 
 /// Returns the cause of the `ReplicaFailure` condition.
 pub(super) fn replica_failure(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     plan: &DsPlan,
-    status_input: &StatusInput,
+    status_input: &DsStatusInput,
     outcome: &Outcome,
 ) -> Option<ConditionDetail> {
     if let Some(conflict) = &status_input.name_conflict {
@@ -25,7 +25,11 @@ pub(super) fn replica_failure(
 }
 
 /// Explains why the write of a child or scaler failed.
-fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<ConditionDetail> {
+fn failed_write(
+    snapshot: &DsSnapshot,
+    plan: &DsPlan,
+    outcome: &Outcome,
+) -> Option<ConditionDetail> {
     let failure = outcome.failure.as_ref()?;
     let step = outcome.first_failed(&plan.plan.steps)?;
     // The groups do not depend on the history, so this failure must not show in the conditions that
@@ -41,9 +45,11 @@ fn failed_write(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option
         return Some(ConditionDetail::new(&stored.reason, &stored.message));
     }
     let (reason, verb) = match step.purpose {
-Some(Purpose::DsCreate) => ("FailedCreate", "create"),
-// The object exists, so only an error that a retry cannot fix is worth reporting.
-Some(Purpose::DsUpdate | Purpose::DsAnnotations) if !is_transient => ("FailedUpdate", "update"),
+        Some(Purpose::DsCreate) => ("FailedCreate", "create"),
+        // The object exists, so only an error that a retry cannot fix is worth reporting.
+        Some(Purpose::DsUpdate | Purpose::DsAnnotations) if !is_transient => {
+            ("FailedUpdate", "update")
+        }
         _ => return None,
     };
     let Target { kind, key } = step.intent.target();
@@ -55,4 +61,3 @@ Some(Purpose::DsUpdate | Purpose::DsAnnotations) if !is_transient => ("FailedUpd
     );
     Some(ConditionDetail::new(reason, message))
 }
-

@@ -6,14 +6,14 @@ use std::iter::zip;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
 
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::controllers::disaggregatedset::targets::{self, DesiredRole, RoleTarget};
 
 /// Group counts of one child, or of one sub-role in it.
 #[derive(Clone, Copy, Default)]
-struct Counts {
+struct ReportedCounts {
     replicas: i32,
     ready: i32,
     available: i32,
@@ -26,7 +26,7 @@ struct Counts {
 /// and 1 new ready prefill group and no ready new decode group, prefill has 3 ready groups, of
 /// which 2 are available.
 pub(super) fn role_statuses(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     desired: &[DesiredRole],
     now: Timestamp,
 ) -> Vec<RoleStatus> {
@@ -59,7 +59,9 @@ pub(super) fn role_statuses(
         let mut role_minimum = 0;
         let mut sub_role_statuses = Vec::new();
         for (leaf, resolved) in zip(&role.leaves, &target.leaves) {
-            let minimum = resolved.replicas.saturating_sub(resolved.limits.max_unavailable);
+            let minimum = resolved
+                .replicas
+                .saturating_sub(resolved.limits.max_unavailable);
             role_minimum += minimum;
             if let Some(name) = leaf.key.sub_role.as_deref() {
                 sub_role_statuses.push(entry(&role.role, Some(name), leaf.replicas, minimum));
@@ -75,7 +77,7 @@ pub(super) fn role_statuses(
 
 /// Counts the existing groups of a role or sub-role. Returns `None` if they cannot be observed.
 pub(super) fn existing(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     role: &str,
     sub_role: Option<&str>,
     now: Timestamp,
@@ -85,7 +87,7 @@ pub(super) fn existing(
 
 /// Resolves the rollout limits, with 0 in place of unknown replica counts, so that the minimums of
 /// the other roles can still be reported.
-fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarget> {
+fn targets_or_zero(snapshot: &DsSnapshot, desired: &[DesiredRole]) -> Vec<RoleTarget> {
     let mut desired = desired.to_vec();
     for role in &mut desired {
         role.replicas.get_or_insert(0);
@@ -97,7 +99,7 @@ fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarg
 }
 
 /// Returns the previous status of a role or sub-role, for use while its groups cannot be read.
-fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
+fn stored(snapshot: &DsSnapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
     let roles = &snapshot.ds.status.role_statuses;
     let role = roles.iter().find(|entry| entry.total.name == role)?;
     match sub_role {
@@ -113,11 +115,11 @@ fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<Rep
 /// Lists the children whose slice and revision have a ready group of every required role. The
 /// target requires the roles of the spec, and an old revision those that it had at its full size.
 fn serving_children<'a>(
-    snapshot: &'a Snapshot,
+    snapshot: &'a DsSnapshot,
     desired: &[DesiredRole],
     now: Timestamp,
-) -> Vec<&'a Child> {
-    let mut revisions: BTreeMap<_, Vec<&Child>> = BTreeMap::new();
+) -> Vec<&'a DsChild> {
+    let mut revisions: BTreeMap<_, Vec<&DsChild>> = BTreeMap::new();
     for child in &snapshot.children.list {
         revisions
             .entry((child.slice, child.revision()))
@@ -148,13 +150,13 @@ fn serving_children<'a>(
 
 /// Adds up the `children` of `role`. Returns `None` if the groups of one cannot be read.
 fn sum<'a>(
-    snapshot: &Snapshot,
-    children: impl IntoIterator<Item = &'a Child>,
+    snapshot: &DsSnapshot,
+    children: impl IntoIterator<Item = &'a DsChild>,
     role: &str,
     sub_role: Option<&str>,
     now: Timestamp,
-) -> Option<Counts> {
-    let mut total = Counts::default();
+) -> Option<ReportedCounts> {
+    let mut total = ReportedCounts::default();
     for child in children.into_iter().filter(|child| child.role() == role) {
         let counts = count(snapshot, child, sub_role, now)?;
         total.replicas = total.replicas.saturating_add(counts.replicas);
@@ -169,24 +171,24 @@ fn sum<'a>(
 
 /// Takes the counts from the status of `child`, or from its pods if sub-role labels matter.
 fn count(
-    snapshot: &Snapshot,
-    child: &Child,
+    snapshot: &DsSnapshot,
+    child: &DsChild,
     sub_role: Option<&str>,
     now: Timestamp,
-) -> Option<Counts> {
+) -> Option<ReportedCounts> {
     // Groups of an old revision lose their sub-role label before they stop, but still count for the
     // role.
     let is_old = !snapshot.is_target(child);
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;
-        return Some(Counts {
+        return Some(ReportedCounts {
             replicas: status.replicas,
             ready: status.ready_replicas,
             available: child.available_replicas(),
             updated: status.updated_replicas,
         });
     }
-    let mut counts = Counts::default();
+    let mut counts = ReportedCounts::default();
     for group in &snapshot.observation(child)?.groups {
         // A ReplicaSet has already replaced a leader that is terminating or finished.
         let is_replaced = group.leader.is_hash() && !group.is_active();

@@ -6,7 +6,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 
 use super::conditions::put;
 use super::replicas;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::LeafKey;
 use crate::model::{Kind, RoleScaler, Target};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
@@ -14,9 +14,17 @@ use crate::status::conditions::ConditionDetail;
 use crate::status::patch::scaler_status_patch;
 
 /// Returns the patch of the scaler's status, if that has changed.
-pub(super) fn status_step(snapshot: &Snapshot, leaf: &LeafKey, scaler: &RoleScaler, now: Timestamp) -> Option<Step> {
+pub(super) fn status_step(
+    snapshot: &DsSnapshot,
+    leaf: &LeafKey,
+    scaler: &RoleScaler,
+    now: Timestamp,
+) -> Option<Step> {
     let mut status = scaler_status(snapshot, leaf, scaler, now);
-    let event = scaler.unsupported.report(scaler, scaler.meta.generation, &mut status.conditions, now);
+    let event =
+        scaler
+            .unsupported
+            .report(scaler, scaler.meta.generation, &mut status.conditions, now);
     if status == scaler.status {
         return None;
     }
@@ -32,7 +40,7 @@ pub(super) fn status_step(snapshot: &Snapshot, leaf: &LeafKey, scaler: &RoleScal
 
 /// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
 pub(super) fn scaler_status(
-    snapshot: &Snapshot,
+    snapshot: &DsSnapshot,
     leaf: &LeafKey,
     scaler: &RoleScaler,
     now: Timestamp,
@@ -64,4 +72,3 @@ fn selector(ds: &str, leaf: &LeafKey) -> String {
     }
     selector
 }
-

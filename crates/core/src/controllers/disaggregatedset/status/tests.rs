@@ -38,7 +38,7 @@ impl ChildCounts {
     }
 }
 
-fn sized(slice: u32, revision: &str, role: &str, groups: ChildCounts) -> Child {
+fn sized(slice: u32, revision: &str, role: &str, groups: ChildCounts) -> DsChild {
     let ChildCounts {
         replicas,
         ready,
@@ -52,7 +52,7 @@ fn sized(slice: u32, revision: &str, role: &str, groups: ChildCounts) -> Child {
 }
 
 /// Builds a child in slice 0 whose groups are all ready and updated.
-fn ready(revision: &str, role: &str, count: i32) -> Child {
+fn ready(revision: &str, role: &str, count: i32) -> DsChild {
     sized(0, revision, role, ChildCounts::all(count))
 }
 
@@ -63,7 +63,7 @@ fn role(name: &str, patch: Value) -> Value {
 }
 
 /// Computes the status with `new` as the target revision.
-fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetStatus {
+fn status(spec: Value, before: Value, children: Vec<DsChild>) -> DisaggregatedSetStatus {
     let ds = ds_with(
         "pd",
         spec,

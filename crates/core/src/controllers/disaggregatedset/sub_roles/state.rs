@@ -7,19 +7,19 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::counts::{SubRoleCounts, SubRoleCountsError};
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::planner::{ReplicaCounts, SharedChild, SharedSubRole};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
 /// Returns `spec.replicas` of `child` per sub-role, or `None` if the annotation is missing or
 /// invalid.
-pub fn recorded_replicas(child: &Child) -> Option<SubRoleCounts> {
+pub fn recorded_replicas(child: &DsChild) -> Option<SubRoleCounts> {
     SubRoleCounts::parse(child.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
 }
 
 /// Returns the full size of `child` per sub-role, or `None` if the annotation is missing or
 /// invalid.
-pub fn recorded_baseline(child: &Child) -> Option<SubRoleCounts> {
+pub fn recorded_baseline(child: &DsChild) -> Option<SubRoleCounts> {
     SubRoleCounts::parse(child.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
 }
 
@@ -73,7 +73,7 @@ impl SubRoleState {
     ///
     /// # Errors
     /// Fails if a sub-role annotation is invalid.
-    pub fn new(child: &Child, observation: &Observation) -> Result<Self, SubRoleCountsError> {
+    pub fn new(child: &DsChild, observation: &Observation) -> Result<Self, SubRoleCountsError> {
         let annotations = &child.lws.meta.annotations;
         let counts = |key| annotations.get(key).map(SubRoleCounts::parse).transpose();
         let plan = annotations
@@ -124,7 +124,7 @@ impl SubRoleState {
 
     /// Pairs each group with its key: the ordinal, or with Hash identity its position in the list.
     pub fn keyed<'a>(
-        child: &'a Child,
+        child: &'a DsChild,
         observation: &'a Observation,
     ) -> impl Iterator<Item = (u64, &'a ChildGroup)> {
         (0..)
@@ -332,7 +332,7 @@ mod tests {
         child, current_observation, labeled_group,
     };
 
-    fn with_sub_roles(annotations: Value) -> Child {
+    fn with_sub_roles(annotations: Value) -> DsChild {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 3}});
         child("pd", 0, "r", "a", patch)
     }

@@ -5,7 +5,7 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 use super::counts::SubRoleCounts;
 use super::state::SubRoleState;
 use super::sync::{ChildPatch, SyncStep};
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::model::{Kind, Pod, state};
 use crate::plan::batch::BATCH_SIZE;
@@ -17,7 +17,7 @@ use crate::plan::{Intent, Purpose, Reason, Step};
 const LOWEST_COST: &str = "-2147483648";
 
 /// Returns the pod patches of `step`, for at most `BATCH_SIZE` groups.
-pub fn pod_patches(child: &Child, observation: &Observation, step: &SyncStep) -> Vec<Step> {
+pub fn pod_patches(child: &DsChild, observation: &Observation, step: &SyncStep) -> Vec<Step> {
     let changed = SubRoleState::keyed(child, observation)
         .filter(|(key, _)| step.relabeled.contains_key(key) || step.marks.contains_key(key));
     let mut patches = Vec::new();
@@ -91,7 +91,7 @@ fn patch(pod: &Pod, metadata: &MetadataPatch) -> Step {
 }
 
 /// Returns the changed annotations, with `None` for those to remove.
-pub fn annotations(child: &Child, write: &ChildPatch) -> Changes {
+pub fn annotations(child: &DsChild, write: &ChildPatch) -> Changes {
     let initial = match write.initial.map(state::encode_initial_replicas) {
         Some((key, value)) => (key, Some(value)),
         None => (ds_annotation::INITIAL_REPLICAS, None),

@@ -7,8 +7,8 @@ use serde_json::json;
 use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstream_child};
 use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
 use crate::cache::Cache;
-use crate::controllers::disaggregatedset::Snapshot;
-use crate::controllers::disaggregatedset::claims::Claims;
+use crate::controllers::disaggregatedset::DsSnapshot;
+use crate::controllers::disaggregatedset::claims::DsClaims;
 use crate::model::Ds;
 use crate::model::unsupported::Unsupported;
 use crate::plan::{Intent, Propagation, Reason};
@@ -19,7 +19,7 @@ fn default_ds() -> Ds {
 }
 
 /// Builds a snapshot with these `(revision, role)` children, and a child of a removed slice.
-fn with_removed_slice(ds: Ds, children: &[(&str, &str)]) -> Snapshot {
+fn with_removed_slice(ds: Ds, children: &[(&str, &str)]) -> DsSnapshot {
     let mut all = vec![built_child(&ds, 1, HASH, "decode")];
     for (revision, role) in children {
         all.push(child("nginx-disagg", 0, revision, role, json!({})));
@@ -27,7 +27,7 @@ fn with_removed_slice(ds: Ds, children: &[(&str, &str)]) -> Snapshot {
     snapshot(ds, all)
 }
 
-fn count(observed: &Snapshot, reason: Reason) -> usize {
+fn count(observed: &DsSnapshot, reason: Reason) -> usize {
     let steps = planned(observed).plan.steps;
     steps.iter().filter(|step| step.reason == reason).count()
 }
@@ -48,7 +48,7 @@ fn drained_child_is_not_deleted_while_it_owns_a_claim() {
     let claim = leader_claim(name).controlled_by("StatefulSet", name, "leaders");
     let mut cache = Cache::default();
     cache.put(claim);
-    observed.claims = Claims::observe(&observed.ds, &observed.children, &cache);
+    observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
     assert_eq!(count(&observed, Reason::RevisionDrained), 1);
 }
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
-use crate::controllers::disaggregatedset::Snapshot;
-use crate::controllers::disaggregatedset::children::{Child, Children};
-use crate::controllers::disaggregatedset::revision::history::{self, Entry};
+use crate::controllers::disaggregatedset::DsSnapshot;
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::controllers::disaggregatedset::revision::Target;
+use crate::controllers::disaggregatedset::revision::TargetRevision;
+use crate::controllers::disaggregatedset::revision::history::{self, DsHistoryEntry};
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 
 use crate::model::{CompactMap, Ds, Lws, Revision, RoleScaler};
@@ -49,8 +49,8 @@ pub(crate) fn with_template(patch: Value) -> Ds {
 }
 
 /// Wraps children that all have a slice.
-pub(crate) fn owned(list: Vec<Child>) -> Children {
-    Children {
+pub(crate) fn owned(list: Vec<DsChild>) -> DsChildren {
+    DsChildren {
         list,
         without_slice: Vec::new(),
     }
@@ -62,7 +62,7 @@ pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
 }
 
 /// Builds a minimal child with a merge patch.
-pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
+pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> DsChild {
     let lws = testing::lws(&format!("{ds}-{slice}-{revision}-{role}"))
         .label(ds_label::NAME, ds)
         .label(ds_label::SLICE, slice)
@@ -71,11 +71,11 @@ pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Val
         .controlled_by("DisaggregatedSet", ds, &format!("{ds}-uid"))
         .patch(patch)
         .shared();
-    Child { lws, slice }
+    DsChild { lws, slice }
 }
 
 /// Builds a child as the controller creates it.
-pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Child {
+pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> DsChild {
     let role = ds
         .spec
         .roles
@@ -98,14 +98,14 @@ pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Ch
         .as_str()
         .expect("a name")
         .to_owned();
-    Child {
+    DsChild {
         lws: lws(&name, object),
         slice,
     }
 }
 
 /// Builds a child as upstream (the Go controller) creates it, without the content hash.
-pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Child {
+pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> DsChild {
     let child = built_child(ds, slice, revision, role);
     patched(
         &child,
@@ -114,7 +114,7 @@ pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) ->
 }
 
 /// Applies a merge patch to a child.
-pub(crate) fn patched(child: &Child, patch: Value) -> Child {
+pub(crate) fn patched(child: &DsChild, patch: Value) -> DsChild {
     let meta = &child.lws.meta;
     let pairs = |map: &CompactMap| Value::from_iter(map.iter());
     let owner = meta.controller_ref.as_ref().map(|owner| {
@@ -126,7 +126,7 @@ pub(crate) fn patched(child: &Child, patch: Value) -> Child {
         "status": child.lws.status,
     });
     json_patch::merge(&mut object, &patch);
-    Child {
+    DsChild {
         lws: lws(child.name(), object),
         slice: child.slice,
     }
@@ -156,7 +156,7 @@ pub(crate) fn patched_scaler(
 }
 
 /// Adds the annotation with each role's `maxUnavailable`, as the first reconcile would.
-fn with_recorded_max_unavailable(mut ds: Ds, children: &Children) -> Ds {
+fn with_recorded_max_unavailable(mut ds: Ds, children: &DsChildren) -> Ds {
     let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| Some(1))).unwrap_or_default();
     if let Some((_, value)) = MaxUnavailable::update(&ds, &roles, children) {
         let mut annotations = json!({ds_annotation::REVISION_HASH_VERSION: null});
@@ -171,7 +171,7 @@ fn with_recorded_max_unavailable(mut ds: Ds, children: &Children) -> Ds {
 }
 
 /// Builds the ControllerRevision of a history entry.
-pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
+pub(crate) fn stored_revision(ds: &Ds, entry: &DsHistoryEntry) -> Arc<Revision> {
     let revision = DsRevision {
         revision: &entry.revision,
         hash: &entry.hash,
@@ -183,12 +183,12 @@ pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
 }
 
 /// Builds a snapshot with an up-to-date history, and without scalers or pods.
-pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
+pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
     let children = owned(children);
-    let target = Target::resolve(&ds, &children);
+    let target = TargetRevision::resolve(&ds, &children);
     let ds = with_recorded_max_unavailable(ds, &children);
     let entries = history::list(&ds, &children, &[]);
-    Snapshot {
+    DsSnapshot {
         revisions: entries
             .iter()
             .map(|entry| stored_revision(&ds, entry))

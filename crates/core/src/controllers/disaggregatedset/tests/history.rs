@@ -10,10 +10,10 @@ use super::fixture::{
     built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
 };
 use super::reconcile::planned;
-use crate::controllers::disaggregatedset::Snapshot;
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::revision::history::{Entry, list};
-use crate::controllers::disaggregatedset::revision::{Target, undo_patch};
+use crate::controllers::disaggregatedset::DsSnapshot;
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::revision::history::{DsHistoryEntry, list};
+use crate::controllers::disaggregatedset::revision::{TargetRevision, undo_patch};
 use crate::model::{Ds, Kind};
 use crate::plan::{Reason, Step};
 use crate::revision::ds_hash::hash;
@@ -24,7 +24,7 @@ fn version(size: i32) -> Ds {
     with_template(json!({"size": size}))
 }
 
-fn children(ds: &Ds) -> Vec<Child> {
+fn children(ds: &Ds) -> Vec<DsChild> {
     let roles = ds.spec.roles.iter();
     roles
         .map(|role| built_child(ds, 0, &hash(&ds.spec.roles), &role.name))
@@ -32,7 +32,7 @@ fn children(ds: &Ds) -> Vec<Child> {
 }
 
 /// Builds a snapshot in which `versions` were recorded in this order.
-fn recorded(ds: Ds, children: Vec<Child>, versions: &[Ds]) -> Snapshot {
+fn recorded(ds: Ds, children: Vec<DsChild>, versions: &[Ds]) -> DsSnapshot {
     let mut revisions = Vec::new();
     for version in versions {
         let entry = list(version, &Default::default(), &revisions)
@@ -40,17 +40,17 @@ fn recorded(ds: Ds, children: Vec<Child>, versions: &[Ds]) -> Snapshot {
             .unwrap();
         revisions.push(stored_revision(version, &entry));
     }
-    Snapshot {
+    DsSnapshot {
         revisions,
         ..snapshot(ds, children)
     }
 }
 
-fn entries(observed: &Snapshot) -> Vec<Entry> {
+fn entries(observed: &DsSnapshot) -> Vec<DsHistoryEntry> {
     list(&observed.ds, &observed.children, &observed.revisions)
 }
 
-fn writes(observed: &Snapshot) -> Vec<Step> {
+fn writes(observed: &DsSnapshot) -> Vec<Step> {
     let mut steps = planned(observed).plan.steps;
     steps.retain(|step| step.intent.target().kind == Kind::ControllerRevision);
     steps
@@ -65,7 +65,7 @@ fn write(verb: &str, size: i32) -> String {
 }
 
 /// Returns the DisaggregatedSet after an undo to its first revision.
-fn undone(observed: &Snapshot) -> Ds {
+fn undone(observed: &DsSnapshot) -> Ds {
     let mut patch = undo_patch(&observed.ds, &observed.children, &entries(observed)[0]).unwrap();
     let mut ds = Ds::clone(&observed.ds);
     ds.spec.roles = serde_json::from_value(patch["spec"]["roles"].take()).unwrap();
@@ -184,7 +184,7 @@ fn undo_returns_to_children_that_have_no_stored_revision() {
             let ds = undone(&observed);
             assert_eq!(hash(&ds.spec.roles), hash(&old.spec.roles), "{patch}");
             assert_eq!(
-                Target::resolve(&ds, &observed.children).revision,
+                TargetRevision::resolve(&ds, &observed.children).revision,
                 "old",
                 "{patch}"
             );

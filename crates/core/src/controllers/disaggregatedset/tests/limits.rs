@@ -5,15 +5,15 @@ use serde_json::json;
 
 use super::fixture::{built_child, child, huge, lws, snapshot};
 use super::reconcile::{planned, status_steps};
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::plan::{Reason, Step};
 use crate::testing::StepExt;
 
-fn created(steps: &[Step]) -> Vec<Child> {
+fn created(steps: &[Step]) -> Vec<DsChild> {
     steps
         .iter()
         .filter(|step| step.reason == Reason::ChildMissing)
-        .map(|step| Child::from_lws(&lws(&step.intent.target().key.name, step.body())).unwrap())
+        .map(|step| DsChild::from_lws(&lws(&step.intent.target().key.name, step.body())).unwrap())
         .collect()
 }
 

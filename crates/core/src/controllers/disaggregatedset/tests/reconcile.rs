@@ -10,8 +10,8 @@ use super::fixture::{
     patched_scaler, scaler, snapshot, upstream_child, with_template,
 };
 use crate::cache::Cache;
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{DsPlan, Snapshot, observe, plan, plan_status};
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot, observe, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure, Outcome, StepResult};
@@ -25,7 +25,7 @@ use crate::testing::{
 pub(super) const HASH: &str = "907fa611";
 
 /// Plans a reconcile without the checks of the cache, which [`super::stale_spec`] covers.
-pub(super) fn planned(observed: &Snapshot) -> DsPlan {
+pub(super) fn planned(observed: &DsSnapshot) -> DsPlan {
     let mut planned = plan(observed, NOW);
     let steps = &mut planned.plan.steps;
     steps.retain(|step| step.reason != Reason::OwnerCheck);
@@ -33,12 +33,12 @@ pub(super) fn planned(observed: &Snapshot) -> DsPlan {
 }
 
 /// Plans all steps of a reconcile.
-pub(super) fn checked_steps(observed: &Snapshot) -> Vec<Step> {
+pub(super) fn checked_steps(observed: &DsSnapshot) -> Vec<Step> {
     plan(observed, NOW).plan.steps
 }
 
 /// Plans the status writes of a reconcile in which no request fails.
-pub(super) fn status_steps(observed: &Snapshot) -> Vec<Step> {
+pub(super) fn status_steps(observed: &DsSnapshot) -> Vec<Step> {
     plan_status(observed, &planned(observed), &Outcome::default(), NOW)
 }
 
@@ -46,7 +46,7 @@ pub(super) fn reasons(plan: &DsPlan) -> Vec<&'static str> {
     plan.plan.events.iter().map(|event| event.reason).collect()
 }
 
-pub(super) fn children_at(ds: &Ds, revision: &str) -> Vec<Child> {
+pub(super) fn children_at(ds: &Ds, revision: &str) -> Vec<DsChild> {
     ["prefill", "decode"]
         .map(|role| built_child(ds, 0, revision, role))
         .to_vec()
@@ -129,13 +129,13 @@ fn replicas_and_baseline_share_one_patch() {
 #[test]
 fn steady_state_causes_no_requests() {
     let ds = nginx(json!({}), json!({}));
-    let ready = |child: Child, n: i32| {
+    let ready = |child: DsChild, n: i32| {
         patched(
             &child,
             json!({"status": {"replicas": n, "readyReplicas": n, "updatedReplicas": n}}),
         )
     };
-    let children: Vec<Child> = children_at(&ds, HASH)
+    let children: Vec<DsChild> = children_at(&ds, HASH)
         .into_iter()
         .zip([1, 2])
         .map(|(child, n)| ready(child, n))
@@ -345,7 +345,7 @@ pub(super) struct Ready {
 }
 
 /// Builds a rollout of prefill and decode.
-pub(super) fn rolling(ds: &Ds, sizes: [Ready; 2]) -> Snapshot {
+pub(super) fn rolling(ds: &Ds, sizes: [Ready; 2]) -> DsSnapshot {
     let mut children = Vec::new();
     for (role, Ready { old, new }) in ["prefill", "decode"].into_iter().zip(sizes) {
         let sized = |revision: &str, groups: i32| {
@@ -374,7 +374,7 @@ pub(super) fn rolling(ds: &Ds, sizes: [Ready; 2]) -> Snapshot {
 fn stale_cache_blocks_the_rollout() {
     let ds = nginx(json!({}), json!({}));
     let mut observed = rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 2, new: 0 }]);
-    let is_changed = |observed: &Snapshot| {
+    let is_changed = |observed: &DsSnapshot| {
         let steps = planned(observed).plan.steps;
         steps.iter().any(|step| step.reason == Reason::ChildRolled)
     };

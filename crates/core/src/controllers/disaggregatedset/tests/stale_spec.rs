@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::fixture::{built_child, nginx, patched, scaler, snapshot, with_template};
 use super::reconcile::{HASH, Ready, checked_steps, children_at, external, rolling};
-use crate::controllers::disaggregatedset::Snapshot;
+use crate::controllers::disaggregatedset::DsSnapshot;
 use crate::model::{Ds, Kind};
 use crate::plan::Reason;
 use crate::testing::{annotated, assert_requires_current, executed};
@@ -18,7 +18,7 @@ fn cached() -> Ds {
 
 /// Also checks a reconcile that patches the annotations of the DisaggregatedSet.
 #[track_caller]
-fn assert_requires_current_spec(mut observed: Snapshot, reason: Reason) {
+fn assert_requires_current_spec(mut observed: DsSnapshot, reason: Reason) {
     let kind = Kind::DisaggregatedSet;
     assert_requires_current(kind, &checked_steps(&observed), reason);
     Arc::make_mut(&mut observed.ds).meta.annotations = Default::default();
@@ -26,7 +26,7 @@ fn assert_requires_current_spec(mut observed: Snapshot, reason: Reason) {
 }
 
 /// Builds a role whose child has `replicas` of its `baseline`, and whose scaler asks for `desired`.
-fn externally_scaled(replicas: u32, baseline: u32, desired: i32) -> Snapshot {
+fn externally_scaled(replicas: u32, baseline: u32, desired: i32) -> DsSnapshot {
     let revision = snapshot(external(), vec![]).target.hash;
     let mut patch = annotated(ds_annotation::INITIAL_REPLICAS, &baseline.to_string());
     patch["spec"] = json!({"replicas": replicas});

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::fixture::{child, current_observation, ds, labeled_group, patched, scaler, snapshot};
 use super::reconcile::{checked_steps, planned, reasons, status_steps};
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{DsPlan, Snapshot};
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot};
 use crate::model::{Ds, Kind};
 use crate::plan::{Intent, OnError, Reason};
 use crate::testing::{NOW, StepExt, assert_requires_current, format_steps};
@@ -26,7 +26,7 @@ fn sub_role_specs(x: u32, y: u32) -> Value {
 }
 
 /// Builds the child of the target revision.
-fn current(ds: &Ds, replicas: u32, annotations: Value) -> Child {
+fn current(ds: &Ds, replicas: u32, annotations: Value) -> DsChild {
     let revision = snapshot(ds.clone(), vec![]).target.hash;
     let patch = json!({"metadata": {"annotations": {
             ds_annotation::CONTENT_HASH: revision, ds_annotation::INITIAL_REPLICAS: replicas.to_string()}},
@@ -41,7 +41,7 @@ fn count_annotations(counts: &str) -> Value {
 }
 
 /// Builds a snapshot from one string per group with one label per pod; `-` omits the label.
-fn with_groups(ds: Ds, child: Child, groups: &[&str]) -> Snapshot {
+fn with_groups(ds: Ds, child: DsChild, groups: &[&str]) -> DsSnapshot {
     let groups = (0..).zip(groups).map(|(ordinal, labels)| {
         let labels = labels.split(' ').map(|label| label.trim_matches('-'));
         labeled_group("c", ordinal, &labels.collect::<Vec<_>>())
@@ -231,7 +231,7 @@ fn removing_sub_roles_clears_labels_then_annotations() {
 }
 
 /// Builds a rollout of sub-roles `x` and `y`, with these annotations on the old child.
-fn rolling(mut old: Value) -> Snapshot {
+fn rolling(mut old: Value) -> DsSnapshot {
     let surge = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
     let ds = sample_ds(
         sub_role_specs(1, 1),

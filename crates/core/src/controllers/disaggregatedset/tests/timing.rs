@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::timing::is_soaking;
-use crate::controllers::disaggregatedset::{Snapshot, plan, plan_status};
+use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
 use crate::model::{Ds, Phase};
 use crate::plan::Reason;
 use crate::plan::outcome::Outcome;
@@ -37,7 +37,7 @@ impl Reported {
 }
 
 /// Builds a snapshot with the children of prefill and decode.
-fn reporting(ds: &Ds, counts: [Reported; 2]) -> Snapshot {
+fn reporting(ds: &Ds, counts: [Reported; 2]) -> DsSnapshot {
     let children = ["prefill", "decode"].into_iter().zip(counts).map(
         |(role, Reported { ready, available })| {
             let child = built_child(ds, 0, HASH, role);

@@ -3,26 +3,26 @@
 
 use lws_api::names::ds_label;
 
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::scalers::leaf_key;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::RoleScaler;
 use crate::resources::{child_lws, role_scaler};
 
 /// The objects without an owner that this controller would have created. Anyone can set a label,
 /// so the name must match the labels too.
-pub(crate) struct Orphans<'a> {
-    pub children: Vec<Child>,
+pub(crate) struct DsOrphans<'a> {
+    pub children: Vec<DsChild>,
     pub scalers: Vec<&'a RoleScaler>,
 }
 
-impl<'a> Orphans<'a> {
-    pub fn find(snapshot: &'a Snapshot) -> Self {
+impl<'a> DsOrphans<'a> {
+    pub fn find(snapshot: &'a DsSnapshot) -> Self {
         let name = &snapshot.ds.key().name;
         let children = snapshot
             .orphans
             .iter()
-            .filter_map(Child::from_lws)
+            .filter_map(DsChild::from_lws)
             .filter(|child| {
                 let pods = &child.lws.spec.leader_worker_template.worker_template;
                 pods.label(ds_label::NAME) == Some(&**name)
@@ -35,9 +35,9 @@ impl<'a> Orphans<'a> {
             .iter()
             .map(|scaler| &**scaler)
             .filter(|scaler| {
-let leaf = leaf_key(scaler);
-let expected = role_scaler::name(name, &leaf.role, leaf.sub_role.as_deref());
-scaler.meta.is_adoptable() && *scaler.key().name == expected
+                let leaf = leaf_key(scaler);
+                let expected = role_scaler::name(name, &leaf.role, leaf.sub_role.as_deref());
+                scaler.meta.is_adoptable() && *scaler.key().name == expected
             })
             .collect();
         Self { children, scalers }
@@ -47,4 +47,3 @@ scaler.meta.is_adoptable() && *scaler.key().name == expected
         self.children.is_empty() && self.scalers.is_empty()
     }
 }
-

@@ -7,14 +7,14 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::disaggregatedset::Role;
 use serde_json::Value;
 
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::slice::{
     self, ChildSummary, Slice, SliceAction, SliceError, SlicePlan, SliceVerdict,
 };
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
 use crate::controllers::disaggregatedset::timing::{is_slice_soaking, is_soaking};
@@ -30,7 +30,7 @@ pub(crate) struct SliceDecision<'a> {
     pub index: u32,
     pub plan: SlicePlan,
     /// The outcome of each [`SliceAction::Create`], by role. Empty if the slice is deferred.
-    pub creations: BTreeMap<Arc<str>, Creation<'a>>,
+    pub creations: BTreeMap<Arc<str>, ChildCreation<'a>>,
     /// The missing children are left to a later reconcile, because this one creates enough.
     pub is_deferred: bool,
     /// No step is safe while groups wait for `minReadySeconds`.
@@ -38,7 +38,7 @@ pub(crate) struct SliceDecision<'a> {
 }
 
 /// Whether a missing child can be created.
-pub(crate) enum Creation<'a> {
+pub(crate) enum ChildCreation<'a> {
     New(Box<NewChild<'a>>),
     /// Another LeaderWorkerSet has the name.
     NameTaken(&'a Lws),
@@ -60,8 +60,8 @@ impl<'a> SliceDecision<'a> {
                 return None;
             };
             match self.creations.get(role)? {
-                Creation::New(child) => Some(&**child),
-                Creation::NameTaken(_) => None,
+                ChildCreation::New(child) => Some(&**child),
+                ChildCreation::NameTaken(_) => None,
             }
         })
     }
@@ -89,7 +89,7 @@ impl<'a> SliceDecision<'a> {
 
 /// Decides about each slice independently.
 pub(super) fn decide<'a>(
-    snapshot: &'a Snapshot,
+    snapshot: &'a DsSnapshot,
     targets: &[RoleTarget],
     now: Timestamp,
 ) -> Vec<SliceDecision<'a>> {
@@ -133,11 +133,11 @@ pub(super) fn decide<'a>(
 }
 
 fn creations<'a>(
-    snapshot: &'a Snapshot,
+    snapshot: &'a DsSnapshot,
     targets: &[RoleTarget],
     slice: u32,
     actions: &[SliceAction],
-) -> BTreeMap<Arc<str>, Creation<'a>> {
+) -> BTreeMap<Arc<str>, ChildCreation<'a>> {
     let (ds, target) = (&*snapshot.ds, &snapshot.target);
     let mut creations = BTreeMap::new();
     for action in actions {
@@ -154,7 +154,7 @@ fn creations<'a>(
         };
         let name = child_lws::name(&ds.key().name, slice, &target.revision, &role.name);
         if let Some(other) = snapshot.name_conflicts.get(name.as_str()) {
-            creations.insert(role_name.clone(), Creation::NameTaken(other));
+            creations.insert(role_name.clone(), ChildCreation::NameTaken(other));
             continue;
         }
         let input = ChildLws {
@@ -169,13 +169,13 @@ fn creations<'a>(
         };
         let body = child_lws::child_lws(&input);
         let child = NewChild { name, input, body };
-        creations.insert(role_name.clone(), Creation::New(Box::new(child)));
+        creations.insert(role_name.clone(), ChildCreation::New(Box::new(child)));
     }
     creations
 }
 
 /// Converts a child and the observed state of its pods into the input of slice planning.
-fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> ChildSummary {
+fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSummary {
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
     // Stale pods would make a healthy revision look unready, so their counts are withheld.
@@ -204,8 +204,8 @@ fn summarize(snapshot: &Snapshot, child: &Child, now: Timestamp) -> ChildSummary
 
 /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
 fn sub_role_state(
-    snapshot: &Snapshot,
-    child: &Child,
+    snapshot: &DsSnapshot,
+    child: &DsChild,
     now: Timestamp,
 ) -> Option<Result<SubRoleState, SubRoleCountsError>> {
     if !snapshot.has_sub_roles(child) && !child.has_sub_role_state() {
@@ -222,7 +222,7 @@ fn sub_role_state(
 
 /// Returns a role of the spec and its desired replicas.
 pub(crate) fn role_and_replicas<'a>(
-    snapshot: &'a Snapshot,
+    snapshot: &'a DsSnapshot,
     targets: &[RoleTarget],
     name: &str,
 ) -> Option<(&'a Role, u64)> {

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use super::slices::SliceDecision;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::plan::Step;
 use crate::status::template_check::{self, Rejection};
 
 /// Whether the templates of the target revision are checked before its children are created.
-pub(crate) enum TemplateCheck {
+pub(crate) enum DsTemplateCheck {
     /// No rollout creates a child, or the user has disabled the check.
     NotNeeded,
     /// Dry runs precede the first creation.
@@ -22,8 +22,8 @@ pub(crate) enum TemplateCheck {
     Invalid(Rejection),
 }
 
-impl TemplateCheck {
-    pub fn decide(snapshot: &Snapshot, slices: &[SliceDecision<'_>]) -> Self {
+impl DsTemplateCheck {
+    pub fn decide(snapshot: &DsSnapshot, slices: &[SliceDecision<'_>]) -> Self {
         let ds = &snapshot.ds;
         let is_rollout = snapshot
             .children
@@ -58,7 +58,7 @@ impl TemplateCheck {
     }
 
     /// Returns the requests that must precede the creation of the first child.
-    pub fn dry_runs(&self, snapshot: &Snapshot, slices: &[SliceDecision<'_>]) -> Vec<Step> {
+    pub fn dry_runs(&self, snapshot: &DsSnapshot, slices: &[SliceDecision<'_>]) -> Vec<Step> {
         if matches!(self, Self::NotNeeded | Self::Invalid(_)) {
             return Vec::new();
         }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::controllers::disaggregatedset::output::DsPlan;
 use crate::controllers::disaggregatedset::scalers::Scalers;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::{Ds, Kind, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{ExpectedController, check_owner};
@@ -15,7 +15,7 @@ use crate::plan::{Intent, OnAlreadyExists, Plan, Step};
 
 /// The writes, events and errors of one reconcile, in the order in which they are added.
 pub(crate) struct DsWrites<'a> {
-    pub(super) snapshot: &'a Snapshot,
+    pub(super) snapshot: &'a DsSnapshot,
     pub(super) plan: Plan,
     /// See [`DsPlan::ignored_children`].
     pub ignored_children: Option<Vec<Arc<str>>>,
@@ -42,7 +42,7 @@ pub(super) enum StaleSpecRisk {
 }
 
 impl<'a> DsWrites<'a> {
-    pub fn new(snapshot: &'a Snapshot) -> Self {
+    pub fn new(snapshot: &'a DsSnapshot) -> Self {
         Self {
             snapshot,
             plan: Plan::default(),
@@ -132,7 +132,13 @@ impl<'a> DsWrites<'a> {
 
 /// Builds the creation of an object that `ds` controls. `foreign` is the error to report if another
 /// owner's object has the name.
-pub(super) fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign: String) -> Intent {
+pub(super) fn create_owned(
+    ds: &Ds,
+    kind: Kind,
+    name: &str,
+    body: Value,
+    foreign: String,
+) -> Intent {
     let key = ds.key().sibling(name);
     let controller = ExpectedController {
         kind: Kind::DisaggregatedSet.name(),
@@ -145,4 +151,3 @@ pub(super) fn create_owned(ds: &Ds, kind: Kind, name: &str, body: Value, foreign
     };
     Intent::create(Target::new(kind, key), body, on_already_exists)
 }
-

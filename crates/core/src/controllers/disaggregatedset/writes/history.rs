@@ -6,7 +6,7 @@ use lws_api::names::annotation::CHANGE_CAUSE;
 
 use super::builder::{DsWrites, create_owned};
 use crate::controllers::disaggregatedset::events;
-use crate::controllers::disaggregatedset::revision::history::{Entry, entries};
+use crate::controllers::disaggregatedset::revision::history::{DsHistoryEntry, entries};
 use crate::model::{Kind, Meta, Revision, state};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
@@ -15,7 +15,7 @@ use crate::resources::ds_revision::{self, DsRevision};
 use crate::status::conditions::find_true;
 use crate::status::history::{delete, obsolete, promote};
 
-impl<'a> PlanBuilder<'a> {
+impl<'a> DsWrites<'a> {
     /// Adds the writes that bring the history up to date. If one fails, the others continue.
     pub fn record_history(&mut self) {
         let (ds, snapshot) = (self.ds(), self.snapshot);
@@ -36,7 +36,7 @@ impl<'a> PlanBuilder<'a> {
             &snapshot.target,
             &snapshot.revisions,
         );
-        let missing: Vec<&Entry> = entries
+        let missing: Vec<&DsHistoryEntry> = entries
             .iter()
             .filter(|entry| self.needs_creation(entry))
             .take(BATCH_SIZE)
@@ -58,7 +58,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Returns the unused ControllerRevisions beyond `revisionHistoryLimit`.
-    fn obsolete_revisions(&self, entries: &[Entry]) -> Vec<&'a Revision> {
+    fn obsolete_revisions(&self, entries: &[DsHistoryEntry]) -> Vec<&'a Revision> {
         let ds = self.ds();
         // An undo needs the last good revision until a rollout has completed.
         let is_complete = find_true(&ds.status.conditions, "Available")
@@ -104,7 +104,7 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    fn needs_creation(&self, entry: &Entry) -> bool {
+    fn needs_creation(&self, entry: &DsHistoryEntry) -> bool {
         if entry.object.is_some() {
             return false;
         }
@@ -115,7 +115,7 @@ impl<'a> PlanBuilder<'a> {
         !revisions.iter().any(|other| *other.meta.key.name == name)
     }
 
-    fn create_revision(&self, entry: &Entry) -> Step {
+    fn create_revision(&self, entry: &DsHistoryEntry) -> Step {
         let ds = self.ds();
         let name = ds_revision::name(ds, &entry.hash);
         let change_cause = if entry.is_current {

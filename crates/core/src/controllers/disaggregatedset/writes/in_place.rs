@@ -7,8 +7,8 @@ use lws_api::leaderworkerset::{
 };
 use serde_json::{Map, Value, json};
 
-use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::verdict::{resolve_limits, role_and_replicas};
 use crate::resources::child_lws::budget_patch;
@@ -16,7 +16,11 @@ use crate::resources::{int32, to_json};
 
 /// Returns the merge patches for the fields in which `child` differs from its role. Old revisions
 /// get them too, because their groups serve until the rollout ends.
-pub(super) fn patches(snapshot: &Snapshot, targets: &[RoleTarget], child: &Child) -> Vec<Value> {
+pub(super) fn patches(
+    snapshot: &DsSnapshot,
+    targets: &[RoleTarget],
+    child: &DsChild,
+) -> Vec<Value> {
     let Some(role) = snapshot.role(child.role()) else {
         return Vec::new();
     };

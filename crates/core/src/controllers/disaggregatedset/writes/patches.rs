@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::model::Kind;
 use crate::plan::events::Event;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// Pending patches, in the order in which the children were first changed.
 #[derive(Default)]
-pub(super) struct Patches<'a> {
-    order: Vec<&'a Child>,
+pub(super) struct PendingPatches<'a> {
+    order: Vec<&'a DsChild>,
     by_name: BTreeMap<Arc<str>, PendingPatch>,
 }
 
@@ -24,9 +24,9 @@ struct PendingPatch {
     events: Vec<Event>,
 }
 
-impl<'a> Patches<'a> {
+impl<'a> PendingPatches<'a> {
     /// Merges `body` into the patch of `child`. The patch keeps its first reason.
-    pub fn merge(&mut self, child: &'a Child, body: &Value, reason: Reason) {
+    pub fn merge(&mut self, child: &'a DsChild, body: &Value, reason: Reason) {
         let patch = self.by_name.entry(child.name().clone()).or_insert_with(|| {
             self.order.push(child);
             PendingPatch {
@@ -39,7 +39,7 @@ impl<'a> Patches<'a> {
     }
 
     /// Adds an event to emit if the patch of `child` succeeds.
-    pub fn add_event(&mut self, child: &Child, event: Event) {
+    pub fn add_event(&mut self, child: &DsChild, event: Event) {
         if let Some(patch) = self.by_name.get_mut(child.name()) {
             patch.events.push(event);
         }

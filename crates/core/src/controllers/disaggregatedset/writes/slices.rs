@@ -10,13 +10,16 @@ use lws_api::names::ds_annotation;
 
 use super::builder::{DsWrites, StaleSpecRisk, create_owned};
 use super::in_place;
-use super::patches::Patches;
-use crate::controllers::disaggregatedset::children::Child;
+use super::patches::PendingPatches;
+use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::verdict::{Creation, NewChild, SliceDecision, TemplateCheck, resolve_limits, role_and_replicas, saturating_u32};
+use crate::controllers::disaggregatedset::verdict::{
+    ChildCreation, DsTemplateCheck, NewChild, SliceDecision, resolve_limits, role_and_replicas,
+    saturating_u32,
+};
 use crate::model::{Kind, Lws, Target, state};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
@@ -27,14 +30,14 @@ use crate::resources::{int32, spec_patch};
 /// The retry delay while another object has the name of a child.
 const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
-impl<'a> PlanBuilder<'a> {
+impl<'a> DsWrites<'a> {
     /// Adds the writes of each slice as one batch, so that a failed write does not affect other
     /// slices.
     pub fn reconcile_slices(
         &mut self,
         slices: Vec<SliceDecision<'a>>,
         targets: &[RoleTarget],
-        templates: &TemplateCheck,
+        templates: &DsTemplateCheck,
     ) {
         let mut dry_runs = templates.dry_runs(self.snapshot, &slices);
         for decision in slices {
@@ -50,7 +53,7 @@ impl<'a> PlanBuilder<'a> {
                     .map(|child| (child.name().clone(), child))
                     .collect(),
                 creations: decision.creations,
-                patches: Patches::default(),
+                patches: PendingPatches::default(),
                 others: Vec::new(),
                 is_destructive: false,
             };
@@ -78,7 +81,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Adds the errors of a slice, and the events that depend on no write.
-    fn report_slice(&mut self, slice: &SliceDecision<'_>, templates: &TemplateCheck) {
+    fn report_slice(&mut self, slice: &SliceDecision<'_>, templates: &DsTemplateCheck) {
         for error in &slice.plan.errors {
             let message = format!("slice {}: {error}", slice.index);
             self.plan.errors.push(PlanError::new(message));
@@ -123,20 +126,20 @@ impl<'a> PlanBuilder<'a> {
     fn add_action(
         &mut self,
         action: SliceAction,
-        templates: &TemplateCheck,
+        templates: &DsTemplateCheck,
         dry_runs: &mut Vec<Step>,
         slice: &mut SliceWrites<'a, '_>,
     ) {
         match action {
             SliceAction::Create { role, .. } => match slice.creations.remove(&role) {
-                Some(Creation::New(child)) if templates.allows_creation() => {
+                Some(ChildCreation::New(child)) if templates.allows_creation() => {
                     // These are not part of the batch: if one fails, no slice may continue.
                     slice.others.append(dry_runs);
                     slice.push_creation(self.create_child(*child));
                 }
-                Some(Creation::NameTaken(other)) => self.report_child_conflict(other),
+                Some(ChildCreation::NameTaken(other)) => self.report_child_conflict(other),
                 // The template is invalid, or the slice is deferred.
-                Some(Creation::New(_)) | None => {}
+                Some(ChildCreation::New(_)) | None => {}
             },
             SliceAction::Update {
                 child,
@@ -169,7 +172,8 @@ impl<'a> PlanBuilder<'a> {
                 }
             }
             SliceAction::Delete { child } => {
-if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_deletion(child)
+                if let Some(child) = slice.by_name.get(&child)
+                    && !self.snapshot.claims.block_deletion(child)
                 {
                     let event = events::deleted_drained(self.ds(), child);
                     slice.push(delete(child, Reason::RevisionDrained, event));
@@ -181,7 +185,7 @@ if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_de
     /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
     fn add_sub_role_writes(
         &self,
-        child: &'a Child,
+        child: &'a DsChild,
         step: &SyncStep,
         emits_event: bool,
         slice: &mut SliceWrites<'a, '_>,
@@ -211,7 +215,8 @@ if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_de
         let (ds, name) = (self.ds(), &child.name);
         let foreign = events::foreign_child(ds, name);
         let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body, foreign);
-        Step::new(Reason::ChildMissing, intent).purpose(Purpose::DsCreate)
+        Step::new(Reason::ChildMissing, intent)
+            .purpose(Purpose::DsCreate)
             .event_on_failure(events::child_not_created(ds, name))
     }
 
@@ -230,7 +235,7 @@ if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_de
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
-    fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
+    fn scale(&self, child: &'a DsChild, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
         let reason = patch_reason(Some(scale));
         let scaled = LeaderWorkerSetSpec {
             replicas: Some(int32(saturating_u32(scale.to))),
@@ -259,9 +264,9 @@ if let Some(child) = slice.by_name.get(&child) && !self.snapshot.claims.block_de
             if child.is_terminating() {
                 continue;
             }
-for body in in_place::patches(self.snapshot, slice.targets, child) {
-slice.patches.merge(child, &body, Reason::ChildDiffers);
-}
+            for body in in_place::patches(self.snapshot, slice.targets, child) {
+                slice.patches.merge(child, &body, Reason::ChildDiffers);
+            }
         }
     }
 }
@@ -271,9 +276,9 @@ struct SliceWrites<'a, 'b> {
     batch: u32,
     on_error: OnError,
     targets: &'b [RoleTarget],
-    by_name: BTreeMap<Arc<str>, &'a Child>,
-    creations: BTreeMap<Arc<str>, Creation<'a>>,
-    patches: Patches<'a>,
+    by_name: BTreeMap<Arc<str>, &'a DsChild>,
+    creations: BTreeMap<Arc<str>, ChildCreation<'a>>,
+    patches: PendingPatches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
     others: Vec<Step>,
     /// Whether a child is deleted or a pod is patched.
@@ -316,7 +321,7 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
 
 /// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
 /// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
-fn delete(child: &Child, reason: Reason, event: Event) -> Step {
+fn delete(child: &DsChild, reason: Reason, event: Event) -> Step {
     // Foreground deletion stops all pods concurrently. With background deletion, the workers are
     // collected only after their leader has finished its requests and exited.
     let propagation = if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
