@@ -15,7 +15,7 @@ use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::revision::TargetRevision;
 use crate::controllers::disaggregatedset::slice::{ChildSummary, Slice, planner_input};
-use crate::controllers::disaggregatedset::sub_roles::SubRoleState;
+use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 use crate::controllers::disaggregatedset::{scalers, targets};
 use crate::model::{Ds, Lws};
@@ -99,9 +99,7 @@ pub fn preview(
         if children.is_empty() { &[] } else { &roles },
     ))?;
     let groups = |child: &DsChild| {
-        child
-            .sub_role_replicas()
-            .map_or(child.replicas().into(), |counts| counts.sum())
+        sub_roles::recorded_replicas(child).map_or(child.replicas().into(), |counts| counts.sum())
     };
     check_size(children.list.iter().map(groups).sum())?;
     let present = children.list.iter().map(|child| child.slice);
@@ -239,11 +237,11 @@ fn summarize(child: &DsChild) -> Result<ChildSummary, SlicePreviewError> {
         // after a scale-up, so that a scale-down removes them first.
         unready_tail: unready,
     });
-    if let Some(counts) = child.sub_role_replicas() {
+    if let Some(counts) = sub_roles::recorded_replicas(child) {
         if ready < summary.replicas {
             return Err(SlicePreviewError::Unready(summary.name));
         }
-        let baseline = child.sub_role_baseline().unwrap_or_else(|| counts.clone());
+        let baseline = sub_roles::recorded_baseline(child).unwrap_or_else(|| counts.clone());
         summary.sub_role_state = Some(Ok(SubRoleState::all_ready(counts, baseline)));
     }
     Ok(summary)

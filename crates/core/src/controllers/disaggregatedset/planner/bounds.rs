@@ -93,7 +93,9 @@ impl Bounds {
     /// that the availability rules of a drain apply to it.
     pub fn for_target(rollout: &SliceRollout) -> Self {
         let mut bounds = Self::new(rollout, None);
-        let replaced: Vec<_> = (bounds.rows.iter())
+        let replaced: Vec<_> = bounds
+            .rows
+            .iter()
             .filter_map(|row| Some((row.rename_part.replaced()?, row.parked_serving)))
             .collect();
         for row in &mut bounds.rows {

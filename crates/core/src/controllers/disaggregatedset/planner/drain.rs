@@ -123,7 +123,10 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
 
 /// Keeps the replicas that each role needs for its floor, whether or not they are ready.
 fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
-    let is_complete = (bounds.rows.iter()).all(|row| row.baseline == 0 || row.active.replicas > 0);
+    let is_complete = bounds
+        .rows
+        .iter()
+        .all(|row| row.baseline == 0 || row.active.replicas > 0);
     for (row, count) in zip(&bounds.rows, counts) {
         let replacements = if is_complete && !bounds.allows_outage {
             // The old groups could serve again, so only groups that serve replace them.

@@ -148,7 +148,9 @@ pub(super) fn is_renamed(rollout: &SliceRollout, revision: &[ReplicaCounts]) -> 
 
 /// Returns the part of each role.
 pub(super) fn parts(rollout: &SliceRollout) -> Vec<RenamePart> {
-    let renamed: Vec<_> = (rollout.old.iter())
+    let renamed: Vec<_> = rollout
+        .old
+        .iter()
         .filter(|revision| is_renamed(rollout, revision))
         .collect();
     let old = |index: usize| {

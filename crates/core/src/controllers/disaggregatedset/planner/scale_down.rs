@@ -64,7 +64,11 @@ pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
         // In a target that serves, every role already has its first group.
         return row.target.replicas;
     }
-    if (bounds.rows.iter()).any(|row| row.role.desired > 0 && row.old_size > 0) {
+    if bounds
+        .rows
+        .iter()
+        .any(|row| row.role.desired > 0 && row.old_size > 0)
+    {
         // A role keeps its name, so its drain can free the capacity instead.
         return row.target.replicas;
     }

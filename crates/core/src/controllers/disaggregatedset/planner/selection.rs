@@ -61,7 +61,9 @@ pub(super) fn finish_target(rollout: &SliceRollout) -> Option<ReplicaStep> {
             kind: StepKind::GrowOnly,
             active: None,
             old: Vec::new(),
-            target: (rollout.roles.iter())
+            target: rollout
+                .roles
+                .iter()
                 .map(|role| role.desired.max(role.target.replicas))
                 .collect(),
         }),

@@ -80,11 +80,18 @@ pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
 /// remove the ready group 2. A second new group lets the drain continue.
 pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     // An ordinary step may become possible once the previous scale-down has been observed.
-    if (rollout.old.iter().flatten()).any(|old| old.has_unobserved_write()) {
+    if rollout
+        .old
+        .iter()
+        .flatten()
+        .any(|old| old.has_unobserved_write())
+    {
         return None;
     }
     let bounds = Bounds::new(rollout, Some(active));
-    let is_target_ready = (bounds.rows.iter())
+    let is_target_ready = bounds
+        .rows
+        .iter()
         .all(|row| row.target.committed >= row.target.replicas.max(row.role.desired.min(1)));
     let mut limits = scale_up::limits(&bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
@@ -163,7 +170,8 @@ pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
 fn is_rename_stuck(bounds: &Bounds) -> bool {
     let rows = &bounds.rows;
     let replicas: u64 = rows.iter().map(RoleBounds::total_replicas).sum();
-    let allowed: u64 = (rows.iter())
+    let allowed: u64 = rows
+        .iter()
         .map(|row| row.role.desired + row.role.max_surge)
         .sum();
     replicas > allowed && rows.iter().any(|row| row.role.is_unschedulable)

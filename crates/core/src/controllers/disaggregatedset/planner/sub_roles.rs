@@ -48,12 +48,16 @@ pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleDrain
     }) {
         return SubRoleDrain::Fallback;
     }
-    if (roles.iter()).any(|role| role.target.committed < role.target.replicas.min(role.desired)) {
+    if roles
+        .iter()
+        .any(|role| role.target.committed < role.target.replicas.min(role.desired))
+    {
         return SubRoleDrain::Wait;
     }
     let can_grow = |role: &RoleState| role.target.replicas < role.desired;
     if roles.iter().any(can_grow) {
-        let target = (roles.iter())
+        let target = roles
+            .iter()
             .map(|role| role.target.replicas + u64::from(can_grow(role)))
             .collect();
         return SubRoleDrain::Bootstrap { old, target };
@@ -92,7 +96,9 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
         sub_role.healthy.saturating_sub(lost).min(next(sub_role))
     };
     let replicas: u64 = child.sub_roles.iter().map(next).sum();
-    let remaining: u64 = (child.healthy_positions.iter())
+    let remaining: u64 = child
+        .healthy_positions
+        .iter()
         .map(|position| u64::from(*position < replicas))
         .sum();
     let expected_total: u64 = child.sub_roles.iter().map(expected).sum();

@@ -17,7 +17,7 @@ use crate::status::conditions::{
 use crate::status::progress::exceeded;
 
 /// The status and cause of a condition. `None` removes the condition.
-type DesiredCondition = Option<(&'static str, ConditionDetail)>;
+type DsCondition = Option<(&'static str, ConditionDetail)>;
 
 /// The reasons for which a DisaggregatedSet differs from its spec.
 ///
@@ -75,7 +75,7 @@ impl DsHealth {
         }
     }
 
-    fn progressing(&self, stored: &[Condition]) -> DesiredCondition {
+    fn progressing(&self, stored: &[Condition]) -> DsCondition {
         match (&self.overdue, &self.pending) {
             (Some(overdue), _) => Some(("False", overdue.clone())),
             (None, Some(pending)) => Some(("True", pending.clone())),
@@ -83,14 +83,14 @@ impl DsHealth {
         }
     }
 
-    fn available(&self, stored: &[Condition]) -> DesiredCondition {
+    fn available(&self, stored: &[Condition]) -> DsCondition {
         match &self.pending {
             Some(pending) => false_if_stored(stored, "Available", pending.clone()),
             None => Some(("True", all_roles_ready())),
         }
     }
 
-    fn reconciling(&self) -> DesiredCondition {
+    fn reconciling(&self) -> DsCondition {
         // kstatus, the health check of Flux and Helm, stops at the first of Reconciling and Stalled
         // that is True, so they are exclusive.
         if self.stalled.is_some() {
@@ -130,13 +130,13 @@ pub(super) fn conditions(
     conditions
 }
 
-fn while_true(cause: Option<&ConditionDetail>) -> DesiredCondition {
+fn while_true(cause: Option<&ConditionDetail>) -> DsCondition {
     Some(("True", cause?.clone()))
 }
 
 /// Sets a condition to False only if it exists. Like upstream (the Go controller), this controller
 /// adds `Available` and `Progressing` when they first become True.
-fn false_if_stored(stored: &[Condition], kind: &str, cause: ConditionDetail) -> DesiredCondition {
+fn false_if_stored(stored: &[Condition], kind: &str, cause: ConditionDetail) -> DsCondition {
     if stored.iter().any(|condition| condition.type_ == kind) {
         Some(("False", cause))
     } else {
@@ -263,7 +263,7 @@ fn first_condition<'a>(
 }
 
 /// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
-fn assignment(snapshot: &DsSnapshot) -> DesiredCondition {
+fn assignment(snapshot: &DsSnapshot) -> DsCondition {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
     }

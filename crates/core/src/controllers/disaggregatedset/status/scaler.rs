@@ -59,7 +59,7 @@ pub(super) fn scaler_status(
 }
 
 /// Selects only leader pods, so that an autoscaler sees one pod per replica.
-fn selector(ds: &str, leaf: &LeafKey) -> String {
+pub(super) fn selector(ds: &str, leaf: &LeafKey) -> String {
     let mut selector = format!(
         "{}={ds},{}={},{}=0",
         ds_label::NAME,

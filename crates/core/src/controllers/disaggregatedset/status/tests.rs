@@ -1,11 +1,13 @@
 //! Replica counts and conditions in the status.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
-use super::scaler::scaler_status;
+use super::scaler::{scaler_status, selector};
 use super::*;
-use crate::controllers::disaggregatedset::targets::desired_roles;
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::targets::{LeafKey, desired_roles};
 use crate::controllers::disaggregatedset::tests::fixture::{
     child, ds_with, lws, patched, scaler, snapshot,
 };
@@ -13,6 +15,7 @@ use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::Intent;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
+use crate::status::conditions::{RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use crate::status::patch::ds_status_patch;
 use crate::testing::{NOW, annotated};
 
