@@ -191,7 +191,8 @@ mod tests {
         let (deleted, released) = (Some(Reason::ClaimScaledDown), Some(Reason::ClaimDiffers));
         let uid = "nginx-disagg-uid";
         let owner = |uid| owner("DisaggregatedSet", "nginx-disagg", uid);
-        // Without a patch, the DisaggregatedSet owns and has annotated the claim. Slice 1 is removed.
+        // Without a patch, the DisaggregatedSet owns and has annotated the claim. Slice 1 is
+        // removed.
         for (when_deleted, when_scaled, slice, patch, expected) in [
             ("Delete", "Delete", "1", json!({}), deleted),
             (

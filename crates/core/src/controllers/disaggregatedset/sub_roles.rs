@@ -1,7 +1,8 @@
 //! Assigns the groups of one child LeaderWorkerSet to the sub-roles of its role.
 //!
-//! Sub-roles share a pod template and differ only in a pod label, so a group can move between them
-//! without a restart. Annotations on the child record the replicas of each sub-role.
+//! A *sub-role* is a pool of groups within a role. Sub-roles share a pod template and differ only
+//! in a pod label, so a group can move between them without a restart. Annotations on the child
+//! record the replicas of each sub-role.
 //!
 //! [`SubRoleState`] reads the labels and annotations, and [`sync()`] chooses their next change.
 

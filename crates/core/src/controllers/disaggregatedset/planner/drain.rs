@@ -93,7 +93,8 @@ enum UnreadyOldGroups {
 /// Decides whether unready old groups are more likely to serve again than their replacements.
 ///
 /// Draining an unready group costs nothing at that moment, but old revisions never grow again. A
-/// stalled rollout would therefore lose a group for good with every crash, eviction or failed probe.
+/// stalled rollout would therefore lose a group for good with every crash, eviction or failed
+/// probe.
 fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
     let roles = &rollout.roles;
     if !roles.iter().any(|role| role.is_starting()) {

@@ -1,4 +1,5 @@
-//! Limits the drain and the growth in a *rename*: an update that removes some roles and adds others.
+//! Limits the drain and the growth in a *rename*: an update that removes some roles and adds
+//! others.
 //!
 //! On its own, a removed role has a floor of 0 and an added role has no old groups to wait for, so
 //! the first would stop at once and the second start at full size. The spec does not say which role
@@ -6,8 +7,8 @@
 //! become ready, and the added ones grow as the removed ones drain.
 //!
 //! For example, `decode` with 4 groups becomes `generate`, with `maxSurge: 0` and
-//! `maxUnavailable: 1`, next to a `prefill` role that keeps its name. While 3 `decode` groups remain
-//! and 1 `generate` group serves:
+//! `maxUnavailable: 1`, next to a `prefill` role that keeps its name. While 3 `decode` groups
+//! remain and 1 `generate` group serves:
 //!
 //! - 1/4 of `decode` is replaced, so its [floor](Rename::floor) is 4 - 1 - `maxUnavailable` = 2.
 //! - 1/4 of `decode` is drained, so the [limit](Rename::limit) of `generate` is 1 + `maxSurge` = 1.

@@ -1,4 +1,4 @@
-//! Keeps the roles of a revision in proportion while it scales up or down (*drains*).
+//! Keeps the roles of a revision in proportion while it scales up or down.
 //!
 //! Throughput is limited by the role with the fewest groups relative to its size. A role may
 //! therefore be ahead of the slowest one only by the fraction that one group of the smallest role

@@ -29,7 +29,19 @@ pub(super) fn planned(observed: &DsSnapshot) -> DsPlan {
     let mut planned = plan(observed, NOW);
     let steps = &mut planned.plan.steps;
     steps.retain(|step| step.reason != Reason::OwnerCheck);
+    for step in steps {
+        assert_failure_is_classified(step);
+    }
     planned
+}
+
+/// Asserts that a creation or patch has a purpose if the status is written after its failure.
+/// Without one, the failure would be missing from the `ReplicaFailure` condition.
+fn assert_failure_is_classified(step: &Step) {
+    let is_reported = matches!(step.intent, Intent::Create { .. } | Intent::Patch { .. });
+    if is_reported && step.on_error != OnError::Stop {
+        assert!(step.purpose.is_some(), "{step:?}");
+    }
 }
 
 /// Plans all steps of a reconcile.
@@ -243,7 +255,7 @@ fn children_without_a_slice_are_ignored_and_reported_once() {
         assert_eq!(reasons(&plan), event.as_slice());
         let mut events = plan.plan.events.iter();
         assert!(events.all(|event| event.note.contains(name)));
-        assert_eq!(plan.ignored_children, is_recorded.then(|| list(found)));
+        assert_eq!(plan.ignored_children, is_recorded.then_some(list(found)));
         assert_eq!(plan.plan.steps.len(), 2, "slice 0 is still created");
     }
 }

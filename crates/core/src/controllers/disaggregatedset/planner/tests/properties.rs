@@ -130,7 +130,8 @@ fn stalled_rollouts_keep_their_floors_while_original_groups_fail_and_recover() {
         let sizes = [(); 3].map(|()| rng.u64(1..=8));
         let mut slice = with_random_limits(SliceModel::template_change(sizes), &mut rng);
         // If maxUnavailable allows an outage, the working roles of a broken revision replace
-        // original groups. That revision then stays, and its unready groups count toward the floors.
+        // original groups. That revision then stays, and its unready groups count toward the
+        // floors.
         let allows_outage = Bounds::new(&slice.rollout(), Some(0)).allows_outage;
         let revisions = if allows_outage { 1 } else { 3 };
         for _ in 0..revisions {
