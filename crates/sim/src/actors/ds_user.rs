@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_annotation;
 use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::revision::{history, undo_patch};
+use lws_core::controllers::disaggregatedset::revision::{self, history};
 use lws_core::model::Ds;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -230,7 +230,7 @@ fn undo_patch(store: &Store) -> Option<Value> {
     let children = DsChildren::owned_by(&ds.meta.uid, children.iter());
     let revisions = list::<ControllerRevision, _>(store, Kind::ControllerRevision);
     let entries = history::list(&ds, &children, &revisions);
-    undo_patch(
+    revision::undo_patch(
         &ds,
         &children,
         entries.iter().rfind(|entry| !entry.is_current)?,
