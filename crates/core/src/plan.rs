@@ -70,6 +70,13 @@ pub struct FailedWrite {
     pub denial: Option<ApiDenial>,
 }
 
+impl FailedWrite {
+    /// Returns whether `other` is another attempt of this write, whatever its error.
+    pub fn is_same_write(&self, other: &Self) -> bool {
+        self.purpose == other.purpose && self.event == other.event
+    }
+}
+
 /// An error found during planning. It is logged and the key is requeued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {

@@ -39,7 +39,7 @@ mod template_check;
 pub use leader_workload::Applied;
 pub use reconcile::plan;
 pub(crate) use snapshot::retention::RetentionPolicy;
-pub use snapshot::{CreateFailure, LwsSnapshot, observe};
+pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};
 pub use status::health::incomplete_owners;
 pub use status::input::LwsPlan;
 pub use status::{StatusPlan, plan_status};

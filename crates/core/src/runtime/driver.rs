@@ -13,7 +13,7 @@ use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
-use crate::controllers::leaderworkerset::Applied;
+use crate::controllers::leaderworkerset::{Applied, ReportedWrite};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::model::state::recent_failures;
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
@@ -85,6 +85,13 @@ fn state_of<T: Clone>(states: &ObjectState<T>, meta: &Meta) -> Option<T> {
     Some(state.clone())
 }
 
+fn set_state<T>(states: &mut ObjectState<T>, meta: &Meta, state: Option<T>) {
+    match state {
+        Some(state) => states.insert(meta.key.clone(), (meta.uid.clone(), state)),
+        None => states.remove(&meta.key),
+    };
+}
+
 /// The in-memory state of a manager replica.
 ///
 /// The *active* manager, normally the Lease holder, reconciles. The others are *standbys*: they
@@ -103,6 +110,8 @@ pub struct Runtime {
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
+    /// The failed write that each LeaderWorkerSet reports, so that retries do not reword it.
+    reported_writes: ObjectState<ReportedWrite>,
     /// The latest group failures of each LeaderWorkerSet, whose next status write includes them.
     /// Writing them from each group would delay a mass recovery with conflicts.
     failures: ObjectState<Vec<RecentFailure>>,
@@ -127,6 +136,7 @@ impl Runtime {
             resync_period: config.resync_period,
             is_leading: false,
             applied: BTreeMap::new(),
+            reported_writes: BTreeMap::new(),
             failures: BTreeMap::new(),
             ignored_children: BTreeMap::new(),
         }
@@ -275,6 +285,7 @@ impl Runtime {
             Controller::LeaderWorkerSet => {
                 let mut snapshot = leaderworkerset::observe(key, &self.cache)?;
                 snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
+                snapshot.reported_write = state_of(&self.reported_writes, &snapshot.lws.meta);
                 snapshot.failures =
                     state_of(&self.failures, &snapshot.lws.meta).unwrap_or_default();
                 Snapshot::LeaderWorkerSet(snapshot.into())
@@ -337,11 +348,13 @@ impl Runtime {
             Planned::LeaderWorkerSet(snapshot, plan) => {
                 self.cache
                     .mark_unneeded(key, &plan.unneeded, completed.finished_at);
-                let uid = snapshot.lws.meta.uid.clone();
-                match completed.applied.clone() {
-                    Some(applied) => self.applied.insert(key.clone(), (uid, applied)),
-                    None => self.applied.remove(key),
-                };
+                let lws = &snapshot.lws.meta;
+                set_state(&mut self.applied, lws, completed.applied.clone());
+                set_state(
+                    &mut self.reported_writes,
+                    lws,
+                    completed.reported_write.clone(),
+                );
             }
             Planned::Group(snapshot, plan) => {
                 let succeeded = completed.all_steps_succeeded;
@@ -379,6 +392,7 @@ impl Runtime {
         match controller {
             Controller::LeaderWorkerSet => {
                 self.applied.remove(key);
+                self.reported_writes.remove(key);
                 self.failures.remove(key);
             }
             Controller::DisaggregatedSet => drop(self.ignored_children.remove(key)),

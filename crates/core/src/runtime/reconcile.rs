@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::workqueue::ReconcileResult;
-use crate::controllers::leaderworkerset::{Applied, CreateFailure};
+use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::plan::Plan;
 use crate::plan::events::Event;
@@ -90,11 +90,18 @@ pub struct Reconcile {
     plan_outcome: Option<Outcome>,
     /// The last server-side apply of the leader StatefulSet or Deployment, if it is known.
     applied: Option<Applied>,
+    /// The failed write that the status of a LeaderWorkerSet reports.
+    reported_write: Option<ReportedWrite>,
 }
 
 impl Reconcile {
     /// Runs the planner of the snapshot's controller.
     pub fn new(snapshot: Snapshot, now: Timestamp) -> Self {
+        // A reconcile that is aborted before its status leaves the report as it is.
+        let reported_write = match &snapshot {
+            Snapshot::LeaderWorkerSet(snapshot) => snapshot.reported_write.clone(),
+            Snapshot::Group(_) | Snapshot::DisaggregatedSet(_) => None,
+        };
         let planned = match snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => {
                 let plan = leaderworkerset::plan(&snapshot, now);
@@ -115,6 +122,7 @@ impl Reconcile {
             planned_at: now,
             plan_outcome: None,
             applied: None,
+            reported_write,
         }
     }
 
@@ -150,6 +158,7 @@ impl Reconcile {
                 Arc::make_mut(snapshot).create_failure = create_failure;
                 let report = leaderworkerset::plan_status(snapshot, plan, outcome, self.planned_at);
                 self.applied = report.applied;
+                self.reported_write = report.reported_write;
                 report.steps
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
@@ -182,6 +191,7 @@ impl Reconcile {
             all_steps_succeeded: outcomes.iter().all(|outcome| outcome.is_complete()),
             planned: self.planned,
             applied: self.applied,
+            reported_write: self.reported_write,
             finished_at: now,
         }
     }
@@ -203,6 +213,7 @@ pub struct Completed {
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,
+    pub(super) reported_write: Option<ReportedWrite>,
     pub(super) finished_at: Timestamp,
 }
 

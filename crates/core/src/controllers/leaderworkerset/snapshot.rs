@@ -20,6 +20,7 @@ use crate::model::{
     CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid,
     VolumeClaim,
 };
+use crate::plan::FailedWrite;
 use crate::plan::denial::ApiDenial;
 use crate::scheduling::GangSnapshot;
 
@@ -63,6 +64,8 @@ pub struct LwsSnapshot {
     pub revisions: Vec<Arc<Revision>>,
     /// The last server-side apply of the leader workload. Set by the `runtime` module.
     pub applied: Option<Applied>,
+    /// The failed write that this manager last reported. Set by the `runtime` module.
+    pub reported_write: Option<ReportedWrite>,
     /// The group failures that this manager has observed. Set by the `runtime` module.
     pub failures: Vec<RecentFailure>,
     /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
@@ -125,6 +128,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
         applied: None,
+        reported_write: None,
         failures: Vec::new(),
         create_failure: None,
         gangs: GangSnapshot::observe(&lws, cache),
@@ -184,6 +188,15 @@ impl LwsOrphans {
             .find(|pod| pod.is_leader() && pod.meta.is_adoptable())?;
         Some(&leader.meta.annotations)
     }
+}
+
+/// The failed write that the `ReplicaFailure` condition describes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReportedWrite {
+    /// The generation of the LeaderWorkerSet for which the write was made.
+    pub generation: i64,
+    /// The write, with the error of its first failed attempt.
+    pub write: FailedWrite,
 }
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.

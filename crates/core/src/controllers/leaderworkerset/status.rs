@@ -23,7 +23,7 @@ use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
 use super::builder::write_restart_counts;
 use super::leader_workload::{Applied, LeaderWorkload};
-use super::snapshot::LwsSnapshot;
+use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::{hash, ordinal, revisions};
 use crate::controllers::disruption;
 use crate::model::state::{RestartCounts, recent_failures};
@@ -42,6 +42,8 @@ pub struct StatusPlan {
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
+    /// The failed write that the status reports, if any.
+    pub reported_write: Option<ReportedWrite>,
 }
 
 /// Plans the status update and cleanup from the `outcome` of executing `plan`.
@@ -73,7 +75,14 @@ pub fn plan_status(
     }
     let mut failed_writes = Vec::from_iter(results.dry_run.failed_write(lws, key));
     failed_writes.extend_from_slice(&results.failed_writes);
-    health::diagnose(&mut summary, snapshot, key, &failed_writes);
+    let reported_write = health::write_to_report(snapshot, &failed_writes);
+    health::diagnose(
+        &mut summary,
+        snapshot,
+        key,
+        &failed_writes,
+        reported_write.as_ref(),
+    );
     if summary.stalled.is_none() {
         summary.stalled = summary.missed_deadline(lws, now);
     }
@@ -109,6 +118,7 @@ pub fn plan_status(
     StatusPlan {
         steps,
         applied: last_applied(snapshot, status_input, results.workload),
+        reported_write,
     }
 }
 

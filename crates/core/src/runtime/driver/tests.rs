@@ -189,3 +189,29 @@ fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_delet
     runtime.done(controller, ds.key(), &deleted, secs(0), 0.0);
     assert!(runtime.ignored_children.is_empty());
 }
+
+#[test]
+fn reported_write_is_kept_until_a_status_no_longer_reports_it() {
+    let mut runtime = standby();
+    let mut reconcile_with = |failure: Option<ErrorKind>, plans_status: bool| {
+        let mut reconcile = plan(&runtime, LWS, &key());
+        if let Some(kind) = failure {
+            assert!(matches!(reconcile.next_action(), NextAction::Send(_)));
+            reconcile.executor.handle_response(Err(Failure {
+                kind,
+                message: "denied".to_owned(),
+                retry_after: None,
+            }));
+        }
+        if plans_status {
+            reconcile.plan_status(None);
+        }
+        let outcome = ReconcileOutcome::Completed(reconcile.finish(Timestamp::UNIX_EPOCH).into());
+        runtime.done(LWS, &key(), &outcome, secs(0), 0.0);
+        let snapshot = runtime.observe(LWS, &key()).unwrap().into_snapshot();
+        matches!(snapshot, Snapshot::LeaderWorkerSet(lws) if lws.reported_write.is_some())
+    };
+    assert!(reconcile_with(Some(ErrorKind::Rejected), true));
+    assert!(reconcile_with(Some(ErrorKind::Conflict), false));
+    assert!(!reconcile_with(None, true));
+}

@@ -9,7 +9,7 @@ use lws_api::names::{annotation, label};
 
 use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
@@ -35,6 +35,7 @@ pub(super) fn diagnose(
     snapshot: &LwsSnapshot,
     revision_key: &str,
     failed_writes: &[FailedWrite],
+    reported_write: Option<&ReportedWrite>,
 ) {
     summary.unschedulable = snapshot
         .leaders
@@ -43,8 +44,11 @@ pub(super) fn diagnose(
         .count();
     let other_failure = snapshot.create_failure.as_ref();
     // A write of this reconcile is more recent than the event of another controller.
-    summary.failure = match failed_writes.first() {
-        Some(write) => Some(stable_cause(&snapshot.lws, write)),
+    summary.failure = match reported_write {
+        Some(ReportedWrite { write, .. }) => {
+            let message = format!("{}: {}", write.event.note, write.error);
+            Some(ConditionDetail::new(write.event.reason, message))
+        }
         None => other_failure.map(|failure| ConditionDetail::new("FailedCreate", &failure.message)),
     };
     summary.exceeds_quota = failed_writes
@@ -68,25 +72,27 @@ pub(super) fn diagnose(
     }
 }
 
-/// Describes a failed write, keeping the stored message if it names that write already. A status
-/// write triggers a reconcile, so an error that differs on every attempt would otherwise bypass the
-/// backoff.
+/// Selects the failed write for the `ReplicaFailure` condition.
 ///
-/// The reason cannot replace this comparison: different writes fail with `FailedCreate`, and the
-/// condition would keep naming one that has since succeeded. The comparison chooses only the text,
-/// so a stored message in any other wording is replaced once.
-fn stable_cause(lws: &Lws, write: &FailedWrite) -> ConditionDetail {
-    let prefix = format!("{}: ", write.event.note);
-    let message = match find_true(&lws.status.conditions, REPLICA_FAILURE) {
-        Some(stored)
-            if stored.observed_generation == Some(lws.meta.generation)
-                && stored.message.starts_with(&prefix) =>
-        {
-            stored.message.clone()
-        }
-        _ => prefix + &write.error,
-    };
-    ConditionDetail::new(write.event.reason, message)
+/// A write that keeps failing keeps its first error. A status write triggers a reconcile, so an
+/// error that differs on every attempt, for example by a request ID, would otherwise bypass the
+/// backoff. A manager that takes over reports the error that it sees first.
+pub(super) fn write_to_report(
+    snapshot: &LwsSnapshot,
+    failed_writes: &[FailedWrite],
+) -> Option<ReportedWrite> {
+    let write = failed_writes.first()?;
+    let generation = snapshot.lws.meta.generation;
+    if let Some(reported) = &snapshot.reported_write
+        && reported.generation == generation
+        && reported.write.is_same_write(write)
+    {
+        return Some(reported.clone());
+    }
+    Some(ReportedWrite {
+        generation,
+        write: write.clone(),
+    })
 }
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.

@@ -174,15 +174,36 @@ fn rejected_children_are_a_replica_failure() {
 fn varying_error_messages_do_not_rewrite_the_status() {
     let mut snapshot = steady_state();
     snapshot.service = None;
-    let status = reconcile_with(&snapshot, rejecting("Service")).status();
-    Arc::make_mut(&mut snapshot.lws).status = serde_json::from_value(status).unwrap();
-    let again = reconcile_with(&snapshot, |request| {
-        let mut failure = rejecting("Service")(request)?;
-        failure.message = "request 2 denied".to_owned();
-        Some(failure)
-    });
-    assert!(again.status_writes().is_empty());
+    let first = reconcile_with(&snapshot, rejecting("Service"));
+    store_status(&mut snapshot, &first);
+    snapshot.reported_write = first.status_plan.reported_write;
+    let retry = |snapshot: &LwsSnapshot| {
+        reconcile_with(snapshot, |request| {
+            let mut failure = rejecting("Service")(request)?;
+            failure.message = "request 2 denied".to_owned();
+            Some(failure)
+        })
+    };
+    assert!(retry(&snapshot).status_writes().is_empty());
     assert_eq!(health(&reconcile(&snapshot).status()), ["Available"]);
+
+    let reports_latest_error = |snapshot: &LwsSnapshot| {
+        retry(snapshot)
+            .status()
+            .to_string()
+            .contains("request 2 denied")
+    };
+    let mut edited = snapshot.clone();
+    Arc::make_mut(&mut edited.lws).meta.generation += 1;
+    assert!(reports_latest_error(&edited));
+    let mut other_write = snapshot.clone();
+    other_write.reported_write = reconcile_with(
+        &super::fixture::without_children(default_lws()),
+        rejecting("StatefulSet"),
+    )
+    .status_plan
+    .reported_write;
+    assert!(reports_latest_error(&other_write));
 }
 
 #[test]
