@@ -5,6 +5,7 @@
 //! [`Server`] for its metrics and probe ports.
 
 #![deny(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 mod body;
 mod budget;

@@ -18,6 +18,7 @@
 //! 9. [`runtime`]: work queues, the reconcile driver and leader election
 
 #![deny(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 pub mod admission;
 pub mod cache;
