@@ -71,7 +71,7 @@ impl<'a> GroupContext<'a> {
     }
 
     /// Returns the live failure policy, or `None` if the group is never recreated after a failure.
-    pub(super) fn policy(&self) -> Option<&'a FailurePolicy> {
+    pub(super) fn failure_policy(&self) -> Option<&'a FailurePolicy> {
         if !self.recreates_on_failure() {
             return None;
         }

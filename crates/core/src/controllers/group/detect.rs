@@ -208,7 +208,7 @@ pub(super) fn exceeded_deadline<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,
 ) -> Option<PodFailure<'a>> {
-    let policy = group.policy()?;
+    let policy = group.failure_policy()?;
     if awaits_node(group, policy) {
         return None;
     }

@@ -13,7 +13,7 @@ pub(super) fn action(
     pod: &Pod,
     restart: Option<&Restart>,
 ) -> FailureAction {
-    let Some(policy) = group.policy() else {
+    let Some(policy) = group.failure_policy() else {
         return FailureAction::default();
     };
     for rule in &policy.rules {

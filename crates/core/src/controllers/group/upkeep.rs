@@ -96,7 +96,9 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
 
 /// Returns whether a group with a deadline is ready and not yet marked as having been ready.
 fn completes_startup(group: &GroupContext<'_>) -> bool {
-    group.policy().is_some_and(|policy| policy.has_deadline())
+    group
+        .failure_policy()
+        .is_some_and(|policy| policy.has_deadline())
         && !state::was_ready(&group.leader.meta)
         && group.is_complete()
         && group.members().all(|pod| pod.containers_ready)

@@ -132,10 +132,18 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// Decides about a group whose leader belongs to its LeaderWorkerSet and is not terminating.
 ///
 /// The numbered cases are all the reasons for which this controller recreates a group, in order of
-/// precedence. Cases 2, 4 and 5 go through [`respond::choose`], which may delay the recreation or
-/// stop the group instead. The others are a [`Recreation`], which neither waits nor counts as a
-/// restart. Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, the
-/// garbage collector deletes the workers, and the leader's StatefulSet or ReplicaSet replaces it.
+/// precedence:
+///
+/// - Cases 2, 4 and 5 are failures of a pod, which `restartPolicy: None` ignores.
+///   [`respond::choose`] may delay the recreation or stop the group instead. Under a
+///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
+///   case 2.
+/// - Cases 1, 3 and 6 are a [`Recreation`], which neither waits nor counts as a restart, and applies
+///   under every `restartPolicy`.
+///
+/// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
+/// StatefulSet or ReplicaSet replaces it. The garbage collector deletes the workers, unless
+/// `delete_group` has done so to give them the shorter grace period of a crash.
 ///
 /// A group is also replaced if someone else deletes its leader, which is not counted as a failure:
 ///
@@ -168,15 +176,16 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         return GroupVerdict::Respond(group, response).keeping_tombstones();
     }
 
-    // 3. A pod is on a lost node. This precedes 4, because the crashes that a lost node causes in
-    //    the other pods must not count as restarts.
+    // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`. This precedes 4,
+    //    because the crashes that a lost node causes in the other pods must not count as restarts.
     let detection = detect::detect(&group);
     let handled = detection.handled_tombstones;
     if let Some(lost) = node_loss::lost_member(&group, detection.failed.is_some(), timers) {
         return GroupVerdict::Recreate(group, Recreation::NodeLost(lost)).handling(handled);
     }
 
-    // 4. A container restarted or a pod was deleted, now or before a backoff.
+    // 4. A container restarted or a pod was deleted, now or before a backoff, and no rule of
+    //    `failurePolicy` ignores it.
     if let Some(failure) = detection.failed {
         return assess_failure(group, failure, handled, timers);
     }
@@ -208,7 +217,7 @@ fn assess_failure<'a>(
 ) -> Assessment<'a> {
     // Under a failure policy, the response can take many writes that destroy the evidence, so the
     // failure is stored first. A pending recreation is already stored.
-    if group.policy().is_some() && failure.kind != FailureKind::RecreatePending {
+    if group.failure_policy().is_some() && failure.kind != FailureKind::RecreatePending {
         return GroupVerdict::Record(group, failure).handling(handled_tombstones);
     }
     let response = respond::choose(&group, failure.cause(), failure.action, timers);
