@@ -121,7 +121,7 @@ fn outage_roles(rollout: &SliceRollout) -> Vec<usize> {
         .roles
         .iter()
         .enumerate()
-        .filter(|(index, role)| role.allows_outage() && rollout.old_replicas(*index) > 0)
+        .filter(|(index, role)| role.may_lose_all_groups() && rollout.old_replicas(*index) > 0)
         .map(|(index, _)| index)
         .collect()
 }

@@ -32,7 +32,8 @@ pub enum RolloutDecision {
     AwaitingReadiness,
     /// Replica counts change.
     Step(ReplicaStep),
-    /// No step is safe until more groups become ready.
+    /// No step is allowed until more groups become ready. Every role is at a limit on its growth,
+    /// and a drain would break a floor or remove unready groups that may still recover.
     Blocked,
 }
 

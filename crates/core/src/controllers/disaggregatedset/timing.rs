@@ -122,7 +122,7 @@ pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Dur
     }
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let until_deadline = time_left(progress, deadline(snapshot), now);
-    [until_next(times.into_iter(), now), until_deadline]
+    [until_next(times, now), until_deadline]
         .into_iter()
         .flatten()
         .min()

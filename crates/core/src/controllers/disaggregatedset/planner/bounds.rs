@@ -153,7 +153,7 @@ impl RoleBounds {
 /// revision with it. A `maxUnavailable` that covers the whole role permits this.
 fn allows_outage(rows: &[RoleBounds]) -> bool {
     rows.iter()
-        .any(|row| row.baseline > 0 && row.role.allows_outage())
+        .any(|row| row.baseline > 0 && row.role.may_lose_all_groups())
 }
 
 /// Builds one row per role with the groups of the target.

@@ -8,7 +8,9 @@ use super::window::Window;
 
 /// Returns the next replicas of the active revision, never more than it has.
 ///
-/// It starts from the lowest counts that keep the floors, and each further rule only raises them.
+/// It starts from the lowest counts that keep the floors, and each further rule only raises them:
+/// [unready groups](unready_old_groups) may be kept, the roles stay in proportion, and the revision
+/// keeps every role until its last step.
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxUnavailable: 2`, so their floors are
 /// 6 and 2. Once 2 new groups of each serve, 4 and 0 old groups would meet the floors. But prefill

@@ -11,7 +11,7 @@
 //! remain and 1 `generate` group serves:
 //!
 //! - 1/4 of `decode` is replaced, so its [floor](Rename::floor) is 4 - 1 - `maxUnavailable` = 2.
-//! - 1/4 of `decode` is drained, so the [limit](Rename::limit) of `generate` is 1 + `maxSurge` = 1.
+//! - 1/4 of `decode` is drained, so the [size](Rename::max_replicas) of `generate` may be 1 + `maxSurge` = 1.
 //!
 //! The next step drains `decode` to 2, and the one after it grows `generate` to 2.
 
@@ -106,22 +106,22 @@ impl Rename {
     }
 
     /// Returns the replicas that a successor may grow to.
-    pub fn limit(self, successor: RoleState) -> u64 {
-        let headroom = self.headroom(successor);
+    pub fn max_replicas(self, successor: RoleState) -> u64 {
+        let room = self.freed_plus_surge(successor);
         if !self.is_serving() {
             // One role must not take the capacity that the first group of another needs.
-            headroom.min(1)
+            room.min(1)
         } else if self.is_total {
             // Rounding can stop the drain, so always allow one group more than the serving
             // fraction.
-            headroom.max(self.serving_share(successor.desired) + 1)
+            room.max(self.serving_share(successor.desired) + 1)
         } else {
-            headroom
+            room
         }
     }
 
     /// Returns the replicas of a successor that the freed capacity and its surge allow.
-    pub fn headroom(self, successor: RoleState) -> u64 {
+    pub fn freed_plus_surge(self, successor: RoleState) -> u64 {
         let freed = (successor.desired * self.drained.done).div_ceil(self.drained.total);
         // The slowest replaced role may have freed nothing, although another one has.
         (freed + successor.max_surge).max(self.has_drained.into())

@@ -72,7 +72,7 @@ pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
         // A role keeps its name, so its drain can free the capacity instead.
         return row.target.replicas;
     }
-    keep_started_groups(row, rename.headroom(row.role))
+    keep_started_groups(row, rename.freed_plus_surge(row.role))
 }
 
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later

@@ -59,20 +59,20 @@ pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let role = row.role;
     // Old replicas count as observed, not as they will be after this step's drain, which may fail.
-    let headroom = row.ceiling.saturating_sub(row.old_replicas);
+    let below_ceiling = row.ceiling.saturating_sub(row.old_replicas);
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
     let paced = match (bounds.rename, row.rename_part) {
         // A successor has no old groups of its own, so the replaced roles set its pace.
         (Some(rename), RenamePart::Successor) => rename
-            .limit(role)
+            .max_replicas(role)
             .min(rename.serving_share(role.desired) + starting),
         // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
         _ if row.old_replicas > 0 => row.target.committed + starting,
         // The role is new or already drained, so only the window paces it.
-        _ => headroom,
+        _ => below_ceiling,
     };
     role.desired
-        .min(headroom)
+        .min(below_ceiling)
         .min(paced)
         .max(row.target.replicas)
 }
@@ -82,13 +82,14 @@ fn size(row: &RoleBounds) -> u64 {
     row.baseline.max(row.role.desired)
 }
 
-/// Returns how many groups of a role may be starting at a time. The largest role may start `limit`
-/// groups (`maxSurge + maxUnavailable`), and smaller roles a proportional part.
-fn max_starting(size: u64, limit: u64, largest: u64) -> u64 {
+/// Returns how many groups of a role may be starting at a time. The largest role may start
+/// `maxSurge + maxUnavailable` groups, and smaller roles a proportional part.
+fn max_starting(size: u64, surge_plus_unavailable: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;
     }
-    size.saturating_mul(limit).div_ceil(largest)
+    size.saturating_mul(surge_plus_unavailable)
+        .div_ceil(largest)
 }
 
 #[cfg(test)]

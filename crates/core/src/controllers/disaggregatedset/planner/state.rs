@@ -70,8 +70,8 @@ pub struct RoleState {
 
 impl RoleState {
     /// Checks whether `maxUnavailable` covers every group of the role.
-    pub(crate) fn allows_outage(self) -> bool {
-        (1..=self.max_unavailable).contains(&self.desired)
+    pub(crate) fn may_lose_all_groups(self) -> bool {
+        self.desired > 0 && self.desired <= self.max_unavailable
     }
 
     /// Checks whether some groups of the target are not committed yet.

@@ -126,11 +126,11 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
 /// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
 /// groups.
 pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
-    let allows_outage = |row: &RoleBounds| match row.rename_part {
+    let may_lose_all_groups = |row: &RoleBounds| match row.rename_part {
         RenamePart::Replaced(role) => row.active.replicas > 0 && role.size <= role.max_unavailable,
         RenamePart::Unaffected | RenamePart::Successor => false,
     };
-    if !bounds.allows_outage && bounds.rows.iter().any(allows_outage) {
+    if !bounds.allows_outage && bounds.rows.iter().any(may_lose_all_groups) {
         // A replaced role permits an outage, which a rename has avoided so far. Use that
         // permission before exceeding a limit.
         bounds.allows_outage = true;
