@@ -99,13 +99,15 @@ pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
 
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.
 pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
+    if !service.meta.is_adoptable() {
+        return None;
+    }
     let index = service.selector.get(label::GROUP_INDEX)?;
     let selector = BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),
         (label::GROUP_INDEX.to_owned(), index.clone()),
     ]);
-    if service.meta.is_adoptable()
-        && service.meta.label(label::NAME) == &*lws.name
+    if service.meta.label(label::NAME) == &*lws.name
         && *service.meta.key.name == group_name(lws, index)
         && service.is_reusable_for(&selector)
     {

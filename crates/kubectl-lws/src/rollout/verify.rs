@@ -58,7 +58,8 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
         })
         .collect();
     let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
-    let shortfall = (children.iter())
+    let shortfall = children
+        .iter()
         .find_map(|child| lws_shortfall(&child.lws, child.ready_groups))
         .or_else(|| role_shortfall(&ds.object, &children));
     if shortfall.is_some() {
@@ -91,8 +92,12 @@ fn role_shortfall(ds: &DisaggregatedSet, children: &[Child]) -> Option<String> {
 }
 
 fn describe(ready: usize, desired: i32, owner: &str) -> Option<String> {
-    (ready < usize::try_from(desired).ok()?)
-        .then(|| format!("only {ready} of {desired} groups of {owner} are ready"))
+    if ready >= usize::try_from(desired).ok()? {
+        return None;
+    }
+    Some(format!(
+        "only {ready} of {desired} groups of {owner} are ready"
+    ))
 }
 
 /// Counts the groups of `lws` whose leader and workers all exist and are ready.

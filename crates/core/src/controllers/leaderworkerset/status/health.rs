@@ -10,7 +10,7 @@ use lws_api::names::{annotation, label};
 use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
-use crate::model::{GroupView, Kind, Lws, Pod, Uid, state};
+use crate::model::{GroupView, Kind, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
