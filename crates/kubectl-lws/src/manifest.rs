@@ -89,13 +89,13 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     let json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text)
         .into_iter()
         .collect();
-    let mut documents = match json {
+    let documents: Vec<Value> = match json {
         Ok(documents) => documents,
         Err(_) => serde_saphyr::from_multiple_with_options(text, options)?,
     };
-    documents.iter_mut().for_each(normalize_numbers);
     let mut manifests = Vec::new();
     for mut document in documents {
+        normalize_numbers(&mut document);
         let objects = match document.get_mut("items") {
             Some(Value::Array(items)) => std::mem::take(items),
             _ => vec![document],
@@ -118,8 +118,16 @@ fn normalize_numbers(value: &mut Value) {
                 *number = integer.into();
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(normalize_numbers),
-        Value::Object(fields) => fields.values_mut().for_each(normalize_numbers),
+        Value::Array(items) => {
+            for item in items {
+                normalize_numbers(item);
+            }
+        }
+        Value::Object(fields) => {
+            for field in fields.values_mut() {
+                normalize_numbers(field);
+            }
+        }
         _ => {}
     }
 }

@@ -9,10 +9,10 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{annotation, label};
-use lws_core::model::Meta;
+use lws_api::names::label;
 use lws_core::model::decode::Lenient;
 use lws_core::model::membership::retain_members;
+use lws_core::model::{Meta, state};
 use serde::de::DeserializeOwned;
 
 use crate::output::{self, SHORT_KEY_LEN};
@@ -73,11 +73,9 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
 /// pod name or, with `groupIdentity: Hash`, by a prefix of the hash that replaces the index.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
     // A worker names its leader in an annotation. A leader has none.
-    let leader = pod
-        .annotations()
-        .get(annotation::LEADER_NAME)
-        .or(pod.metadata.name.as_ref());
-    if leader.is_some_and(|leader| leader == group) {
+    let meta = Meta::filtered(&pod.metadata);
+    let leader = state::leader_name(&meta.annotations).or(pod.metadata.name.as_deref());
+    if leader == Some(group) {
         return true;
     }
     let Some(index) = pod.labels().get(label::GROUP_INDEX) else {

@@ -127,6 +127,15 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_with_an_empty_leader_name_is_selected_by_its_own_name() {
+        let mut leaders = [leader("1", true)];
+        leaders[0]
+            .annotations_mut()
+            .insert(annotation::LEADER_NAME.to_owned(), String::new());
+        assert_eq!(select_leaders(&leaders, Some("llm-1")).unwrap().len(), 1);
+    }
+
+    #[test]
     fn selects_only_exhausted_groups() {
         let leaders = [leader("0", false), leader("1", true), leader("2", true)];
         let names = |group| -> Result<Vec<String>, String> {

@@ -1,8 +1,8 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 //!
-//! As in a StatefulSet, groups with an index below the *partition* are not updated. Pausing sets
-//! the partition in the spec, so other tools can see and revert it. DisaggregatedSets and
-//! LeaderWorkerSets with `groupIdentity: Hash` have no partition and cannot be paused.
+//! Pausing sets the `partition` of the rolling update in the spec, so other tools can see and
+//! revert it. DisaggregatedSets and LeaderWorkerSets with `groupIdentity: Hash` have no partition
+//! and cannot be paused.
 
 mod history;
 mod verify;

@@ -50,7 +50,6 @@ pub enum CheckStatus {
 /// One row of the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
-    /// The checked component.
     pub area: &'static str,
     pub status: CheckStatus,
     /// The observed state.

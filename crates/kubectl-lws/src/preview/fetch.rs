@@ -31,7 +31,7 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The live state and the dry-run result for one manifest.
 pub struct LiveState {
-    /// The live object.
+    /// The stored object, or `None` if it does not exist or there is no cluster.
     pub old: Option<Value>,
     /// The object as it would be stored, or the rejection message.
     pub new: Result<Value, String>,

@@ -44,8 +44,10 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     if name.kind == Kind::LeaderWorkerSet {
         let lws = cluster.api::<LeaderWorkerSet>().get(&name.name).await?;
         let lws = Lws::from(lws.object);
-        let shortfall = lws_shortfall(&lws, ready_groups(&lws, &pods));
-        return Ok(shortfall.filter(|_| !lws.meta.is_terminating()));
+        if lws.meta.is_terminating() {
+            return Ok(None);
+        }
+        return Ok(lws_shortfall(&lws, ready_groups(&lws, &pods)));
     }
     let children = cluster.list::<LeaderWorkerSet>(&selector).await?;
     let children: Vec<Child> = children
@@ -83,11 +85,13 @@ fn lws_shortfall(lws: &Lws, ready: usize) -> Option<String> {
 fn role_shortfall(ds: &DisaggregatedSet, children: &[Child]) -> Option<String> {
     ds.status.as_ref()?.role_statuses.iter().find_map(|role| {
         let name = &role.total.name;
-        let ready = (children.iter())
+        let ready = children
+            .iter()
             .filter(|child| child.lws.meta.label(ds_label::ROLE) == name)
-            .map(|child| child.ready_groups);
+            .map(|child| child.ready_groups)
+            .sum();
         let desired = role.total.desired_replicas?;
-        describe(ready.sum(), desired, &format!("role {name}"))
+        describe(ready, desired, &format!("role {name}"))
     })
 }
 

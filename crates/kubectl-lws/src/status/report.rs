@@ -316,6 +316,8 @@ fn group(
             .parse::<u64>()
             .unwrap_or(u64::MAX)
     });
+    // The report shows this count and explains a shortfall in it, also for a group that has no
+    // leader and therefore no `GroupView`.
     let ready = pods.iter().filter(|pod| is_ready(pod)).count();
     Group {
         index: index.to_owned(),
