@@ -106,7 +106,7 @@ impl From<Outcome> for Status {
     }
 }
 
-/// The eviction endpoint.
+/// The state that the requests to the eviction endpoint share.
 pub struct Evictions {
     client: Client,
     decide: Box<dyn Fn(&EvictionRequest) -> EvictionDecision + Send + Sync>,

@@ -8,7 +8,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 mod body;
-mod budget;
+mod capacity;
 pub mod certs;
 mod eviction;
 mod handlers;

@@ -1,7 +1,8 @@
 //! Routes admission requests. Each one is buffered, queued and then passed to its handler.
 //!
-//! Memory is bounded at every stage: by a [`Budget`] of bytes while a request is read or queued, by
-//! a [`Workers`] permit while it is handled, and by the budget again until the response is written.
+//! Memory is bounded at every stage: by a [`CapacityPool`] of bytes while a request is read or
+//! queued, by a [`Workers`] permit while it is handled, and by the pool again until the response is
+//! written.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::body::BodyReader;
-use crate::budget::{Budget, Owner, Reservation};
+use crate::capacity::{CapacityPool, Owner, Reservation};
 use crate::handlers::{Webhook, bad_request, encode, internal_error, overloaded, status_response};
 use crate::metrics::Metrics;
 use crate::server::Peer;
@@ -37,7 +38,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 pub struct Admission {
     capabilities: watch::Receiver<Capabilities>,
     metrics: Metrics,
-    buffers: Arc<Budget>,
+    buffers: Arc<CapacityPool>,
     workers: Workers,
 }
 
@@ -50,7 +51,7 @@ impl Admission {
         Self {
             capabilities,
             metrics,
-            buffers: Budget::new(BUFFER_BYTES),
+            buffers: CapacityPool::new(BUFFER_BYTES),
             workers: Workers::new(),
         }
     }
@@ -113,7 +114,7 @@ impl Admission {
     }
 
     /// Buffers the body, waits for a worker and runs the handler. Until it has a worker, the
-    /// request can be evicted from the [`Budget`] by another one, and then fails as overloaded.
+    /// request can be evicted from the [`CapacityPool`] by another, and then fails as overloaded.
     async fn process(
         &self,
         webhook: Webhook,
@@ -166,18 +167,21 @@ async fn run_blocking<T: Send + 'static>(
     metrics: &Metrics,
     handler: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Box<Status>> {
-    tokio::task::spawn_blocking(handler).await.map_err(|error| {
-        metrics.record_panic();
-        error!(%error, "panic in an admission handler");
-        internal_error("panic in an admission handler")
-    })
+    match tokio::task::spawn_blocking(handler).await {
+        Ok(value) => Ok(value),
+        Err(error) => {
+            metrics.record_panic();
+            error!(%error, "panic in an admission handler");
+            Err(internal_error("panic in an admission handler"))
+        }
+    }
 }
 
 pub(crate) fn json_response(body: Bytes) -> Response {
     ([(header::CONTENT_TYPE, JSON)], body).into_response()
 }
 
-/// A response body that counts against the budget until hyper has written it.
+/// A response body that counts against the [`CapacityPool`] until hyper has written it.
 struct ReservedBytes {
     bytes: Vec<u8>,
     _reservation: Reservation,

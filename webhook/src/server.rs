@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 use tracing::{debug, info, warn};
 
-use crate::budget::{Budget, Owner, Reservation};
+use crate::capacity::{CapacityPool, Owner, Reservation};
 use crate::certs::CertStore;
 use crate::tls::Tls;
 
@@ -58,7 +58,7 @@ pub struct Server {
     listener: TcpListener,
     acceptor: Option<TlsAcceptor>,
     router: Router,
-    connections: Arc<Budget>,
+    connections: Arc<CapacityPool>,
 }
 
 impl Server {
@@ -71,7 +71,7 @@ impl Server {
             listener,
             acceptor: None,
             router,
-            connections: Budget::new(max_connections),
+            connections: CapacityPool::new(max_connections),
         }
     }
 

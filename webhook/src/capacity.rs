@@ -1,7 +1,7 @@
 //! Shares a fixed number of connections or buffered bytes between untrusted clients.
 //!
-//! With a plain semaphore, whichever client fills it first blocks all others. A [`Budget`] instead
-//! makes room by cancelling ("evicting") reservations of the client that uses the most.
+//! With a plain semaphore, whichever client fills it first blocks all others. A [`CapacityPool`]
+//! instead makes room by cancelling ("evicting") reservations of the client that uses the most.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ pub(crate) struct Owner {
 
 /// A shared number of connections or bytes.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct CapacityPool {
     capacity: usize,
     /// Enforces the capacity while evicted holders are still releasing their resources.
     permits: Arc<Semaphore>,
@@ -44,15 +44,15 @@ struct Entry {
     evicted: CancellationToken,
 }
 
-/// A share of a [`Budget`], released on drop.
+/// A share of a [`CapacityPool`], released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    budget: Arc<Budget>,
+    pool: Arc<CapacityPool>,
     id: u64,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Budget {
+impl CapacityPool {
     pub(crate) fn new(capacity: usize) -> Arc<Self> {
         Arc::new(Self {
             capacity,
@@ -92,7 +92,7 @@ impl Budget {
         };
         // Created before waiting, so that the entry is removed if this future is dropped.
         let mut reservation = Reservation {
-            budget: self.clone(),
+            pool: self.clone(),
             id,
             permit: None,
         };
@@ -140,7 +140,7 @@ impl Reservations {
 impl Reservation {
     /// Marks the reservation as recently used.
     pub(crate) fn touch(&self) {
-        let mut reservations = self.budget.reservations.lock();
+        let mut reservations = self.pool.reservations.lock();
         let now = reservations.tick();
         if let Some(entry) = reservations.entries.get_mut(&self.id) {
             entry.last_used = now;
@@ -150,7 +150,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.budget.reservations.lock().entries.remove(&self.id);
+        self.pool.reservations.lock().entries.remove(&self.id);
     }
 }
 
@@ -176,16 +176,16 @@ mod tests {
             ([(1, "a"), (1, "b"), (1, "b")], 1, 2),
             ([(1, "a"), (2, "b"), (2, "c")], 2, 1),
         ] {
-            let budget = Budget::new(3);
+            let pool = CapacityPool::new(3);
             let mut held = Vec::new();
             for (host, namespace) in holders {
                 let token = CancellationToken::new();
-                let reservation = budget.reserve(owner(host, namespace), 1, &token).await;
+                let reservation = pool.reserve(owner(host, namespace), 1, &token).await;
                 held.push((reservation.unwrap(), token));
             }
             held[touched].0.touch();
             let token = CancellationToken::new();
-            let mut next = Box::pin(budget.reserve(owner(3, "a"), 1, &token));
+            let mut next = Box::pin(pool.reserve(owner(3, "a"), 1, &token));
             assert!(next.as_mut().now_or_never().is_none());
             assert!(held.remove(victim).1.is_cancelled(), "{holders:?}");
             assert!(held.iter().all(|(_, token)| !token.is_cancelled()));
