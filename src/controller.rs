@@ -44,11 +44,14 @@ pub async fn run(
                 let (key, started) = (&item.key, Instant::now());
                 metrics.reconcile_started(controller, item.waited);
                 let caught = catch_unwind(AssertUnwindSafe(|| reconcile(controller, key)));
-                let outcome = caught.unwrap_or_else(|_| {
-                    tracing::error!(controller = controller.name(), %key, "reconcile panicked");
-                    metrics.panicked(controller);
-                    ReconcileOutcome::Panicked
-                });
+                let outcome = match caught {
+                    Ok(outcome) => outcome,
+                    Err(_panic) => {
+                        tracing::error!(controller = controller.name(), %key, "reconcile panicked");
+                        metrics.panicked(controller);
+                        ReconcileOutcome::Panicked
+                    }
+                };
                 metrics.reconcile_finished(controller, &outcome.result(), started.elapsed());
                 runtime.update(|runtime, now| {
                     runtime.done(controller, key, &outcome, now, fastrand::f64())

@@ -54,7 +54,7 @@ const LISTENER_GRACE: Duration = Duration::from_secs(3);
 /// Deadline for the whole shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(7800);
 
-/// A fatal error.
+/// An error that makes the process exit.
 #[derive(Debug, thiserror::Error)]
 pub enum ManagerError {
     /// The configuration is invalid.
@@ -228,19 +228,19 @@ impl Manager {
         let recorder = EventRecorder::new(metrics.clone());
         let close_events = CancellationToken::new();
         let sink = EventSink::new(clients.requests.clone());
-        let events = recorder
+        let post_events = recorder
             .clone()
             .run(sink, fence.clone(), close_events.clone());
-        let events = spawn_on(controllers, &fatal_errors, events.map(Ok));
+        let events = spawn_on(controllers, &fatal_errors, post_events.map(Ok));
 
         let Concurrency { lws, pod, ds } = concurrency;
         let runtime = Arc::new(SharedRuntime::new(lws.get(), pod.get(), ds.get()));
         metrics.register_runtime(&runtime);
         let capabilities = scheduling::configured(configuration);
         scheduling::log(capabilities);
-        let discovery = Discovery::start(capabilities, clients, &runtime, &recorder);
+        let start_discovery = Discovery::start(capabilities, clients, &runtime, &recorder);
         // Watches are spawned on the current Tokio runtime.
-        let discovery = TokioContext::new(discovery, controllers.clone()).await;
+        let discovery = TokioContext::new(start_discovery, controllers.clone()).await;
         let watches = {
             let _context = controllers.enter();
             watches::start(&clients.watches, &runtime, &recorder)
@@ -250,7 +250,7 @@ impl Manager {
         spawn_on(controllers, &fatal_errors, maintenance);
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
-        let webhooks = if has_webhooks {
+        let webhook_config = if has_webhooks {
             Some(Webhooks {
                 // The range was checked when the configuration was loaded.
                 listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
@@ -263,8 +263,14 @@ impl Manager {
             None
         };
         let client = clients.serving.clone();
-        let webhooks = serve_webhooks(webhooks, client, health.clone(), metrics.clone(), closed());
-        let webhooks = spawn(&fatal_errors, webhooks);
+        let serve = serve_webhooks(
+            webhook_config,
+            client,
+            health.clone(),
+            metrics.clone(),
+            closed(),
+        );
+        let webhooks = spawn(&fatal_errors, serve);
 
         spawn_on(controllers, &fatal_errors, discovery.poll().map(Ok));
 

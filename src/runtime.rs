@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 /// that the controllers converge without resyncs.
 const RESYNC_PERIOD: Duration = Duration::from_secs(600);
 
-/// A watched kind.
+/// A kind of object that a watch delivers to the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Watched {
     /// A kind that the controllers also write.

@@ -48,51 +48,37 @@ fn create() -> Intent {
         name: "demo".into(),
         uid: "owner".into(),
     };
-    Intent::Create {
-        target: target(Kind::Service),
-        body: Arc::new(json!({"kind": "Service"})),
-        on_already_exists: OnAlreadyExists::AcceptIfControlled {
-            controller,
-            foreign: "the Service has another owner".into(),
-        },
-        upgrade_managed_fields: false,
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller,
+        foreign: "the Service has another owner".into(),
+    };
+    let body = json!({"kind": "Service"});
+    Intent::create(target(Kind::Service), body, on_already_exists)
+}
+
+fn precondition(resource_version: Option<&str>) -> Precondition {
+    Precondition {
+        uid: "u1".into(),
+        resource_version: resource_version.map(Arc::from),
     }
 }
 
 fn apply() -> Intent {
-    Intent::Apply {
-        target: target(Kind::StatefulSet),
-        precondition: Precondition {
-            uid: "u1".into(),
-            resource_version: None,
-        },
-        body: Arc::new(json!({"spec": {}})),
-        upgrade_managed_fields: false,
-    }
+    let body = json!({"spec": {}});
+    Intent::apply(target(Kind::StatefulSet), precondition(None), body, false)
 }
 
 fn patch(subresource: Subresource) -> Intent {
-    Intent::Patch {
-        target: target(Kind::LeaderWorkerSet),
-        precondition: Precondition {
-            uid: "u1".into(),
-            resource_version: Some("7".into()),
-        },
-        subresource,
-        body: json!({"status": {"replicas": 1}}),
+    let (target, precondition) = (target(Kind::LeaderWorkerSet), precondition(Some("7")));
+    let body = json!({"status": {"replicas": 1}});
+    match subresource {
+        Subresource::None => Intent::patch(target, precondition, body),
+        Subresource::Status => Intent::patch_status(target, precondition, body),
     }
 }
 
 fn delete(propagation: Propagation) -> Intent {
-    Intent::Delete {
-        target: target(Kind::Pod),
-        precondition: Precondition {
-            uid: "u1".into(),
-            resource_version: None,
-        },
-        propagation,
-        grace_period_seconds: None,
-    }
+    Intent::delete(target(Kind::Pod), precondition(None), propagation)
 }
 
 /// Executes `intent` against a canned response, and returns the request head, body and outcome.
@@ -153,14 +139,11 @@ async fn encodes_each_intent() {
             json!({"metadata": {"uid": "u1", "resourceVersion": "7"}, "status": {"replicas": 1}}),
         ),
         (
-            Intent::SetCondition {
-                target: target(Kind::Pod),
-                precondition: Precondition {
-                    uid: "u1".into(),
-                    resource_version: Some("7".into()),
-                },
-                condition: json!({"type": "t"}),
-            },
+            Intent::set_condition(
+                target(Kind::Pod),
+                precondition(Some("7")),
+                json!({"type": "t"}),
+            ),
             Method::PATCH,
             "/api/v1/namespaces/ns/pods/demo/status?fieldManager=lws",
             "application/strategic-merge-patch+json",

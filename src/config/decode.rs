@@ -76,7 +76,9 @@ fn drop_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, value| !value.is_null());
-            fields.values_mut().for_each(drop_nulls);
+            for field in fields.values_mut() {
+                drop_nulls(field);
+            }
         }
         Value::Array(items) => items.retain(|item| !item.is_null()),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
