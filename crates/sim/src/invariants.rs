@@ -100,7 +100,7 @@ pub enum Invariant {
     /// The template of a child LeaderWorkerSet is never edited.
     ChildTemplateUnchanged,
     /// A DisaggregatedSet rollout exceeds `maxSurge` or `maxUnavailable` only with an event.
-    RoleBudgets,
+    RoleLimits,
     /// Old revisions shrink one at a time and in proportion while the target grows.
     RolesAdvanceTogether,
     /// An old revision keeps all of its roles or none.

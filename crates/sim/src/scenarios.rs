@@ -11,9 +11,9 @@
 //! | Notation | Meaning |
 //! |---|---|
 //! | `LwsSpec::new(2, 3)` | The LeaderWorkerSet `demo` with 2 groups of 3 pods, the default |
-//! | `.budget(1, 0)` | `maxSurge: 1` and `maxUnavailable: 0` |
+//! | `.limits(1, 0)` | `maxSurge: 1` and `maxUnavailable: 0` |
 //! | `.hash()` | `groupIdentity: Hash` instead of `Ordinal` |
-//! | `DsSpec::uniform(&[2, 3], (1, 0))` | Roles `a` and `b` with 2 and 3 groups, and that budget |
+//! | `DsSpec::uniform(&[2, 3], (1, 0))` | Roles `a` and `b` with 2 and 3 groups, and those limits |
 //! | `demo-0`, `demo-0-1` | The leader of group 0, and its worker 1 |
 //! | `DisruptPod(0, 1, fault)` | A fault of pod 1 in the oldest group. Pod 0 is the leader |
 //! | `DsEdit::Image(0, ..)` | An edit of the first role |

@@ -25,7 +25,6 @@ pub fn drain(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
 }
 
 /// Returns the current and the peak resident memory of this process.
-#[cfg(target_os = "linux")]
 pub fn resident_mib() -> (f64, f64) {
     let status = procfs::process::Process::myself()
         .unwrap()
@@ -34,9 +33,4 @@ pub fn resident_mib() -> (f64, f64) {
     [status.vmrss, status.vmhwm]
         .map(|kib| kib.unwrap() as f64 / 1024.0)
         .into()
-}
-
-#[cfg(not(target_os = "linux"))]
-pub fn resident_mib() -> (f64, f64) {
-    panic!("measuring memory requires Linux")
 }

@@ -34,7 +34,7 @@ pub struct Role {
     /// Groups in each slice, which is one copy of all roles.
     pub replicas: i64,
     /// `maxSurge` and `maxUnavailable`.
-    pub budget: (Value, Value),
+    pub limits: (Value, Value),
     /// Takes the replicas from a DisaggregatedSetRoleScaler.
     pub external: bool,
     /// Names and replicas of the sub-roles, which are labeled pools of groups within the role.
@@ -47,7 +47,7 @@ impl Role {
         Self {
             name,
             replicas,
-            budget: (json!(surge), json!(unavailable)),
+            limits: (json!(surge), json!(unavailable)),
             external: false,
             sub_roles: Vec::new(),
         }
@@ -59,7 +59,7 @@ impl Role {
             "replicas": self.replicas,
             "leaderWorkerTemplate": {"size": 1, "workerTemplate": {"spec": {"containers": containers}}},
             "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration":
-                {"maxSurge": self.budget.0, "maxUnavailable": self.budget.1}},
+                {"maxSurge": self.limits.0, "maxUnavailable": self.limits.1}},
         }});
         if self.external {
             role["scaling"] = json!({"mode": "External"});
@@ -96,10 +96,10 @@ impl DsSpec {
 
     /// Returns a spec whose roles `a`, `b` and `c` have these replicas and the same `(maxSurge,
     /// maxUnavailable)`.
-    pub fn uniform(sizes: &[i64], budget: (i64, i64)) -> Self {
+    pub fn uniform(sizes: &[i64], limits: (i64, i64)) -> Self {
         let roles = ["a", "b", "c"].into_iter().zip(sizes);
         Self::new(Vec::from_iter(
-            roles.map(|(name, size)| Role::new(name, *size, budget)),
+            roles.map(|(name, size)| Role::new(name, *size, limits)),
         ))
     }
 
@@ -137,7 +137,7 @@ pub enum DsEdit {
     /// Sets the replicas of a role's DisaggregatedSetRoleScaler.
     Scale(u64, i64),
     /// Sets a role's `maxSurge` and `maxUnavailable`.
-    Budget(u64, Value, Value),
+    Limits(u64, Value, Value),
     /// Sets `scaleDownDuringRollout`.
     Policy(&'static str),
     /// Returns to the previous revision, as `kubectl lws rollout undo` does.
@@ -164,8 +164,8 @@ impl DsEdit {
             14 => Self::External(role, groups % 2 == 0),
             15..=17 => Self::Scale(role, groups),
             18 => {
-                let (surge, unavailable) = budget(rng);
-                Self::Budget(role, surge, unavailable)
+                let (surge, unavailable) = random_limits(rng);
+                Self::Limits(role, surge, unavailable)
             }
             _ => Self::Policy(policy(rng)),
         }
@@ -204,7 +204,7 @@ impl DsEdit {
                 let scaler = user::key(Kind::RoleScaler, &format!("{NAME}-{name}"));
                 return Some((scaler, json!({"spec": {"replicas": replicas}})));
             }
-            Self::Budget(role, surge, unavailable) => {
+            Self::Limits(role, surge, unavailable) => {
                 roles.get_mut(index(*role))?["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"] =
                     json!({"maxSurge": surge, "maxUnavailable": unavailable});
             }
@@ -243,7 +243,7 @@ fn spec(fields: &Value) -> Option<(Key, Value)> {
 }
 
 /// Generates `maxSurge` and `maxUnavailable`.
-pub fn budget(rng: &mut Rng) -> (Value, Value) {
+pub fn random_limits(rng: &mut Rng) -> (Value, Value) {
     match rng.u64(..8) {
         0..=2 => (json!(0), json!(1)),
         3..=4 => (json!(1), json!(0)),

@@ -27,7 +27,7 @@ impl LwsSpec {
         Self(json!({"replicas": replicas, "rolloutStrategy": {"type": "RollingUpdate"}}))
             .template(json!({"size": size}))
             .image("v1")
-            .budget(0, 1)
+            .limits(0, 1)
             .partition(0)
     }
 
@@ -49,7 +49,7 @@ impl LwsSpec {
     }
 
     /// Sets `maxSurge` and `maxUnavailable`, each a number or a percentage.
-    pub fn budget(self, surge: impl Into<Value>, unavailable: impl Into<Value>) -> Self {
+    pub fn limits(self, surge: impl Into<Value>, unavailable: impl Into<Value>) -> Self {
         self.rolling_update(json!({"maxSurge": surge.into(), "maxUnavailable": unavailable.into()}))
     }
 
@@ -233,7 +233,7 @@ pub fn random_ordinal_edit(rng: &mut Rng) -> UserAction {
         0 | 1 => scale(rng.i64(0..=3)),
         2 => image(rng.choose(&["v1", "v2", "v3"])),
         3 => resize(rng.i64(1..=3)),
-        4 => UserAction::Edit(patch.budget(rng.i64(0..=2), rng.i64(1..=2)).0),
+        4 => UserAction::Edit(patch.limits(rng.i64(0..=2), rng.i64(1..=2)).0),
         _ => UserAction::Edit(patch.partition(rng.i64(0..=2)).0),
     }
 }
@@ -254,7 +254,7 @@ pub fn random_hash_edit(rng: &mut Rng) -> UserAction {
                 (json!(0), json!("50%")),
                 (json!("50%"), json!(0)),
             ]);
-            UserAction::Edit(LwsSpec(json!({})).budget(surge, unavailable).0)
+            UserAction::Edit(LwsSpec(json!({})).limits(surge, unavailable).0)
         }
         6 => {
             let policy = rng.choose(&["Immediate", "PostTermination"]);

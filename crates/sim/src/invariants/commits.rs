@@ -210,7 +210,7 @@ fn check_lws(history: &mut History, commit: &Commit) -> Result<(), Violation> {
 }
 
 /// Checks that restart counts never decrease. Recovery, scale-down and rollouts may remove a count,
-/// which resets the group's budget.
+/// which resets the group's restart budget.
 fn check_restart_counts(
     history: &mut History,
     before: &Value,

@@ -10,7 +10,7 @@ use lws_api::names::ds_label;
 use super::prelude::*;
 
 /// Pairs of maxSurge and maxUnavailable.
-const BUDGETS: [(i64, i64); 6] = [(0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1)];
+const LIMITS: [(i64, i64); 6] = [(0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1)];
 
 /// The replicas, `maxSurge` and `maxUnavailable` of a pool of groups: a role, a sub-role or a
 /// LeaderWorkerSet.
@@ -23,7 +23,7 @@ struct Pool {
 
 impl Pool {
     fn random(rng: &mut Rng, sizes: &[i64]) -> Self {
-        let (surge, unavailable) = rng.choose(&BUDGETS);
+        let (surge, unavailable) = rng.choose(&LIMITS);
         Self {
             replicas: rng.choose(sizes),
             surge,
@@ -47,7 +47,7 @@ impl Rollout {
     fn leader_worker_set(rng: &mut Rng) -> Self {
         let pool = Pool::random(rng, &[1, 2, 3]);
         let size = rng.choose(&[1, 2, 3]);
-        let spec = LwsSpec::new(pool.replicas, size).budget(pool.surge, pool.unavailable);
+        let spec = LwsSpec::new(pool.replicas, size).limits(pool.surge, pool.unavailable);
         let is_hash = rng.random_bool(0.5);
         let case = Case::lws(if is_hash { spec.hash() } else { spec })
             .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.7))

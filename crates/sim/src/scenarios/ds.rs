@@ -31,8 +31,8 @@ fn started(spec: &DsSpec) -> Case {
 }
 
 /// Starts a DisaggregatedSet whose `maxUnavailable` is also checked against the stored pods.
-fn strict(sizes: &[i64], budget: (i64, i64)) -> Case {
-    started(&DsSpec::uniform(sizes, budget)).with_ds(|ds| ds.strict_budgets = true)
+fn strict(sizes: &[i64], limits: (i64, i64)) -> Case {
+    started(&DsSpec::uniform(sizes, limits)).with_ds(|ds| ds.strict_limits = true)
 }
 
 pub fn overlapping_rollouts() -> Case {
@@ -130,8 +130,8 @@ fn sub_roles() -> Vec<Scenario> {
         spec.roles[0].sub_roles = vec![("l", long), ("s", short)];
         spec
     };
-    let with_broken_group = |budget| {
-        let spec = split(DsSpec::uniform(&[2], budget), 2, 2);
+    let with_broken_group = |limits| {
+        let spec = split(DsSpec::uniform(&[2], limits), 2, 2);
         Case::ds(spec.manifest())
             .then([Settle])
             .then(hold_unready(&format!("{}-0", first_child(&spec).name)))

@@ -106,8 +106,8 @@ fn lockstep(spec: &DsSpec) -> Case {
         .then([Settle])
 }
 
-fn rollout(sizes: &[i64], budget: (i64, i64)) -> Case {
-    lockstep(&DsSpec::uniform(sizes, budget)).then([images("v2")])
+fn rollout(sizes: &[i64], limits: (i64, i64)) -> Case {
+    lockstep(&DsSpec::uniform(sizes, limits)).then([images("v2")])
 }
 
 /// Applies edits that start a rollout, with `maxSurge: 1` and `maxUnavailable: 0`.

@@ -62,7 +62,7 @@ fn capacity() -> Vec<Scenario> {
             .check(bound_before_capacity_change(3))
             .check(serving_pods(6))
             .named("each_group_needs_one_rack"),
-        on_nodes([2, 2, 2], gang_per_group().budget(1, 1))
+        on_nodes([2, 2, 2], gang_per_group().limits(1, 1))
             .then([image("v2")])
             .check(all_updated)
             .check(serving_pods(6))
@@ -97,7 +97,7 @@ fn changes() -> Vec<Scenario> {
             .check(min_counts(&[9]))
             .check(serving_pods(9))
             .named("gang_of_all_groups_scales_to_zero_and_back"),
-        Case::running(single_gang().budget(1, 1))
+        Case::running(single_gang().limits(1, 1))
             .then([resize(2), Settle, resize(4)])
             .check(min_counts(&[8]))
             .check(serving_pods(8))

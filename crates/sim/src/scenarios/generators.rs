@@ -42,9 +42,9 @@ pub fn lws_spec(is_hash: bool, rng: &mut Rng) -> LwsSpec {
     let base = LwsSpec::default();
     let spec = match rng.u64(..12) {
         0 => base,
-        1 if is_hash => LwsSpec::new(3, 2).budget("25%", "25%"),
+        1 if is_hash => LwsSpec::new(3, 2).limits("25%", "25%"),
         1 => LwsSpec::new(3, 2),
-        2 => base.budget(1, 0),
+        2 => base.limits(1, 0),
         3 if is_hash => base.with(json!({"groupReplacementPolicy": "Immediate"})),
         3 => LwsSpec::new(3, 2).partition(1),
         4 => base.max_restarts(if is_hash { 1 } else { 2 }),
@@ -108,7 +108,7 @@ pub fn gang(rng: &mut Rng) -> Case {
     let surge = i64::from(rng.random_bool(0.3));
     let scheduling = scheduling(variant, size, rng);
     let mut spec = LwsSpec::new(replicas, size)
-        .budget(surge, 1 - surge * i64::from(rng.random_bool(0.5)))
+        .limits(surge, 1 - surge * i64::from(rng.random_bool(0.5)))
         .partition(rng.random_bool(0.1).into())
         .with(json!({"scheduling": scheduling}));
     if allows_leader_ready(&scheduling) && rng.random_bool(0.3) {
@@ -226,7 +226,7 @@ fn spread(pods: i64, rng: &mut Rng) -> NodeCapacity {
 
 fn role(name: &'static str, max_replicas: i64, rng: &mut Rng) -> Role {
     Role {
-        budget: ds_user::budget(rng),
+        limits: ds_user::random_limits(rng),
         ..Role::new(name, rng.i64(1..=max_replicas), (0, 1))
     }
 }
@@ -290,7 +290,7 @@ pub fn ds_rollout(rng: &mut Rng) -> Case {
         ..Faults::control_plane()
     };
     let case = Case::ds(spec.manifest())
-        .with_ds(|ds| ds.strict_budgets = true)
+        .with_ds(|ds| ds.strict_limits = true)
         .then([Wait(30), images("v2")]);
     add_faults(faults, case, rng).with(|setup| setup.fault_steps += 650)
 }

@@ -77,7 +77,7 @@ fn lifecycle() -> Vec<Scenario> {
 }
 
 fn rollouts() -> Vec<Scenario> {
-    let surging = |replicas, size| Case::running(spec(replicas, size).budget(1, 0));
+    let surging = |replicas, size| Case::running(spec(replicas, size).limits(1, 0));
     let pause = |paused: bool| Patch(deployment(), json!({"spec": {"paused": paused}}));
     let restart =
         json!({"spec": {"template": {"metadata": {"annotations": {RESTARTED_AT: "now"}}}}});
@@ -132,7 +132,7 @@ fn rollouts() -> Vec<Scenario> {
                 equal("old groups that served", served.len(), 4)
             })
             .named("old_group_recovers_during_stalled_rollout"),
-        Case::running(spec(3, 2).budget(1, 1))
+        Case::running(spec(3, 2).limits(1, 1))
             .then([image("v3"), Wait(2), image("v2"), Wait(2)])
             .then([image("v3"), Wait(1), image("v2")])
             .check(all_updated)

@@ -66,7 +66,7 @@ fn unstable(spec: LwsSpec, rng: &mut Rng) -> Case {
     let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2)]);
     let restart_policy = rng.choose(&["RecreateGroupOnPodRestart", "None"]);
     let spec = spec
-        .budget(surge, unavailable)
+        .limits(surge, unavailable)
         .template(json!({"restartPolicy": restart_policy}));
     // While its requests fail, the manager cannot act on the crash or on the end of
     // `minReadySeconds`.
@@ -110,7 +110,7 @@ fn undo_with_unready_group(spec: LwsSpec, rng: &mut Rng) -> Case {
     } else {
         spec
     };
-    Case::running(spec.budget(surge, unavailable))
+    Case::running(spec.limits(surge, unavailable))
         .then([image(failing), Wait(200), unready, Wait(10)])
         .then([image("v1"), Wait(600), DisruptPod(0, 0, PodFault::Delete)])
         .check(move |world| {

@@ -95,16 +95,16 @@ fn rollouts() -> Vec<Scenario> {
         rollout(spec().image(BROKEN))
             .check(all_updated)
             .named("rollout_from_unready_groups"),
-        rollout(spec().image(BROKEN).budget(1, 1))
+        rollout(spec().image(BROKEN).limits(1, 1))
             .check(all_updated)
             .named("surge_from_unready_groups"),
-        rollout(LwsSpec::new(1, 3).budget(1, 0))
+        rollout(LwsSpec::new(1, 3).limits(1, 0))
             .check(deletions_per_group([1, 1]))
             .named("surge_with_one_replica"),
-        rollout(spec().budget(1, 0))
+        rollout(spec().limits(1, 0))
             .check(deletions_per_group([1, 1, 1]))
             .named("surge_group_is_kept_until_the_end"),
-        rollout(spec().budget(1, 1))
+        rollout(spec().limits(1, 1))
             // A third-party scheduling gate keeps the surge group from being scheduled.
             .with(|setup| setup.gated_from = Some(2))
             .check(deletions_per_group([1, 1]))
@@ -120,7 +120,7 @@ fn rollouts() -> Vec<Scenario> {
         rollout(spec())
             .then([image("v3"), scale(3)])
             .named("edit_and_scale_during_rollout"),
-        rollout(spec().budget(1, 0))
+        rollout(spec().limits(1, 0))
             .then([Wait(1), SetLoad(4)])
             .check(scaled_through(&[2, 4]))
             .check(all_updated)

@@ -77,7 +77,7 @@ fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
 fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
     Scenario::random(name, SEEDS, move |rng| {
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0), (2, 1)]);
-        let mut spec = random_spec(rng).budget(surge, unavailable);
+        let mut spec = random_spec(rng).limits(surge, unavailable);
         let group = rng.i64(0..=number(&spec.0, "/replicas") - 1) as usize;
         let broken = match rng.choose(&[0, 1, 2, 3]) {
             pod @ (0 | 1) => Some(DisruptPod(group, pod, PodFault::StayUnready)),

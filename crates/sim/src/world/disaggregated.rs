@@ -61,7 +61,7 @@ impl World {
             &mut self.ds_history,
             commit,
             context,
-            ds.strict_budgets,
+            ds.strict_limits,
         )
     }
 

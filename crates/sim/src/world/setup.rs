@@ -195,7 +195,7 @@ pub struct DsConfig {
     pub lockstep: bool,
     /// Checks `maxUnavailable` against the stored pods after every scaling. This is valid only if
     /// nothing but the controller removes ready groups.
-    pub strict_budgets: bool,
+    pub strict_limits: bool,
 }
 
 /// Options for runs with gang scheduling.

@@ -41,7 +41,7 @@ fn creation() {
 #[ignore = "suite seeds: explores every order of events"]
 fn rollout() {
     check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [12, 14]);
-    let surging = LwsSpec::new(1, 1).budget(1, 0);
+    let surging = LwsSpec::new(1, 1).limits(1, 0);
     check(Some(surging), &[image("v2")], 1, [7, 11]);
     check(Some(one_group()), &[image("v2"), image("v1")], 0, [8, 13]);
 }

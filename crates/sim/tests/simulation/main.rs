@@ -55,7 +55,7 @@ fn fake_cluster_runs_all_controllers() {
             pods
         );
     }
-    let invalid = LwsSpec::new(2, 2).budget(0, 0).manifest();
+    let invalid = LwsSpec::new(2, 2).limits(0, 0).manifest();
     assert!(cluster.apply(&invalid).is_err());
     assert!(cluster.insert(&invalid).is_ok());
 }

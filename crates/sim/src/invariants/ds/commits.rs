@@ -29,14 +29,14 @@ const MANAGED_ANNOTATIONS: [&str; 6] = [
     annotations::SUBROLE_SCALE_PLAN,
 ];
 
-/// Records a write in the history and checks it. `strict_budgets` also checks `maxUnavailable`
+/// Records a write in the history and checks it. `strict_limits` also checks `maxUnavailable`
 /// against the stored pods, which is valid only if nothing else removes ready groups.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
     commit: &Commit,
     context: &WriteContext,
-    strict_budgets: bool,
+    strict_limits: bool,
 ) -> Result<(), Violation> {
     let by_manager = is_by_manager(commit);
     if commit.key.kind == Kind::DisaggregatedSet {
@@ -69,7 +69,7 @@ pub fn check_commit(
         }
         (Kind::LeaderWorkerSet, Some(before)) => {
             check_update(history, commit, before, snapshot)?;
-            if strict_budgets && history.was_available {
+            if strict_limits && history.was_available {
                 check_ready_groups(store, snapshot)?;
             }
         }
@@ -436,7 +436,7 @@ fn check_ready_groups(store: &Store, snapshot: &DsSnapshot) -> Result<(), Violat
                 })
                 .sum();
             if i64::try_from(ready).unwrap_or(0) < desired - unavailable {
-                return Invariant::RoleBudgets.fail(format!(
+                return Invariant::RoleLimits.fail(format!(
                     "{}, slice {slice}: {ready} of {desired} ready, maxUnavailable {unavailable}",
                     role.name
                 ));

@@ -70,7 +70,7 @@ impl Converged<'_> {
             return Invariant::AccurateStatus.fail("Available without a ready group");
         }
         if !is_available && (may_stall || self.needs_broken_groups()) {
-            // The budgets of a stalled rollout were checked at each step.
+            // The limits of a stalled rollout were checked at each step.
             return Ok(());
         }
         for slice in self.slices() {

@@ -149,7 +149,7 @@ impl<'a> SlicePlan<'a> {
         Ok(())
     }
 
-    /// A rollout creates children with 0 replicas, so all growth is subject to the budgets.
+    /// A rollout creates children with 0 replicas, so all growth is subject to the limits.
     fn new_children_start_empty(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
@@ -218,7 +218,7 @@ impl<'a> SlicePlan<'a> {
         }
         match read::rollout_step(self.snapshot, self.slice, &replicas, events, now) {
             Some(step) => promises::check(&step),
-            None => Invariant::RoleBudgets.fail(format!(
+            None => Invariant::RoleLimits.fail(format!(
                 "scaling to {replicas:?} although the cache is incomplete"
             )),
         }

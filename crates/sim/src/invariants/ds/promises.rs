@@ -4,7 +4,7 @@
 //! is checked on [convergence](super::convergence).
 
 use super::rollout_step::{Revision, Role, RolloutStep};
-use crate::invariants::Invariant::{RoleBudgets, RolesAdvanceTogether, WholeRevisions};
+use crate::invariants::Invariant::{RoleLimits, RolesAdvanceTogether, WholeRevisions};
 use crate::invariants::Violation;
 
 type Promise = fn(&RolloutStep) -> Result<(), Violation>;
@@ -46,7 +46,7 @@ fn old_revisions_shrink_one_at_a_time(step: &RolloutStep) -> Result<(), Violatio
 }
 
 /// The last groups of an old revision's roles stop together, because none can serve without the
-/// others. A budget that [allows an outage](allows_outage) waives this.
+/// others. Limits that [allow an outage](allows_outage) waive this.
 fn old_revisions_keep_all_roles_or_none(step: &RolloutStep) -> Result<(), Violation> {
     for old in step.drained() {
         let replicas = || old.0.values().map(|groups| groups.replicas);
@@ -65,7 +65,7 @@ fn roles_keep_their_floor(step: &RolloutStep) -> Result<(), Violation> {
     for role in &step.roles {
         let floor = floor(step, role);
         if falls_below(step, role, floor) && !step.announces_fallback {
-            return RoleBudgets.fail(format!("{} falls below {floor} groups", role.name));
+            return RoleLimits.fail(format!("{} falls below {floor} groups", role.name));
         }
     }
     Ok(())
@@ -77,10 +77,10 @@ fn roles_stay_within_their_ceiling(step: &RolloutStep) -> Result<(), Violation> 
     for role in &step.roles {
         let new = step.new.groups(role).replicas;
         if new.added() > 0 && new.after > role.replicas {
-            return RoleBudgets.fail(format!("{} has more new groups than replicas", role.name));
+            return RoleLimits.fail(format!("{} has more new groups than replicas", role.name));
         }
         if added_above_ceiling(step, role) > 0 && !step.announces_bootstrap {
-            return RoleBudgets.fail(format!("{} exceeds maxSurge", role.name));
+            return RoleLimits.fail(format!("{} exceeds maxSurge", role.name));
         }
     }
     Ok(())
@@ -93,7 +93,7 @@ fn availability_fallback_gives_up_one_group(step: &RolloutStep) -> Result<(), Vi
         return Ok(());
     }
     if !step.lacks_capacity {
-        return RoleBudgets.fail("AvailabilityFallback although new pods do not lack capacity");
+        return RoleLimits.fail("AvailabilityFallback although new pods do not lack capacity");
     }
     for role in &step.roles {
         let floor = floor(step, role);
@@ -111,7 +111,7 @@ fn availability_fallback_gives_up_one_group(step: &RolloutStep) -> Result<(), Vi
         };
         if falls_below(step, role, lowered) {
             let name = &role.name;
-            return RoleBudgets.fail(format!("AvailabilityFallback takes {name} below {lowered}"));
+            return RoleLimits.fail(format!("AvailabilityFallback takes {name} below {lowered}"));
         }
     }
     Ok(())
@@ -127,7 +127,7 @@ fn bootstrap_surge_adds_one_group(step: &RolloutStep) -> Result<(), Violation> {
         let allowed = i64::from(has_nothing_to_wait_for(step, role));
         if added_above_ceiling(step, role) > allowed {
             let name = &role.name;
-            return RoleBudgets.fail(format!("BootstrapSurge adds too many groups to {name}"));
+            return RoleLimits.fail(format!("BootstrapSurge adds too many groups to {name}"));
         }
     }
     Ok(())

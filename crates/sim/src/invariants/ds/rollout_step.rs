@@ -23,7 +23,7 @@ pub struct RolloutStep {
     pub announces_fallback: bool,
 }
 
-/// The desired size and the budget of a role, in groups.
+/// The desired size and the rollout limits of a role, in groups.
 #[derive(Clone, Debug, Default)]
 pub struct Role {
     pub name: String,

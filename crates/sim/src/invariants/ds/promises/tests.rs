@@ -53,7 +53,7 @@ fn revision(groups: &[Groups]) -> Revision {
     )
 }
 
-/// Starts a step of roles with these replicas and the default budget.
+/// Starts a step of roles with these replicas and the default limits.
 fn desired(replicas: &[i64]) -> RolloutStep {
     let role = |(name, replicas): (&str, &i64)| Role {
         name: name.to_owned(),
@@ -71,7 +71,7 @@ fn desired(replicas: &[i64]) -> RolloutStep {
 
 impl RolloutStep {
     /// Sets `maxSurge` and `maxUnavailable` of the roles in the spec.
-    fn budget(mut self, max_surge: i64, max_unavailable: i64) -> Self {
+    fn limits(mut self, max_surge: i64, max_unavailable: i64) -> Self {
         for role in self.roles.iter_mut().filter(|role| role.replicas > 0) {
             (role.max_surge, role.max_unavailable) = (max_surge, max_unavailable);
         }
@@ -164,7 +164,7 @@ fn old_revision_without_one_of_its_roles_is_reported() {
     assert_steps(old_revisions_keep_all_roles_or_none, [
         (Kept, "both stop", slice().old(&[ready(1).to(0), ready(1).to(0)])),
         (Broken, "one stops", slice().old(&[ready(1).to(0), ready(1)])),
-        (Kept, "outage allowed", slice().budget(0, 2).old(&[ready(1).to(0), ready(1)])),
+        (Kept, "outage allowed", slice().limits(0, 2).old(&[ready(1).to(0), ready(1)])),
     ]);
 }
 
@@ -206,7 +206,7 @@ fn renamed_role_that_drains_ahead_of_its_successor_is_reported() {
         (Broken, "nothing replaced", rename(ready(4).to(2), NONE)),
         (Kept, "half replaced", rename(ready(4).to(1), ready(1))),
         (Broken, "more than half", rename(ready(4).to(0), ready(1))),
-        (Broken, "successor forbids loss", rename(ready(4).to(3), NONE).budget(1, 0)),
+        (Broken, "successor forbids loss", rename(ready(4).to(3), NONE).limits(1, 0)),
         (Kept, "removed without successor", desired(&[0, 2]).updated(&[NONE, ready(2)])
             .old(&[ready(4).to(0), ready(2).to(0)])),
     ]);
@@ -215,7 +215,7 @@ fn renamed_role_that_drains_ahead_of_its_successor_is_reported() {
 #[test]
 #[rustfmt::skip]
 fn step_above_the_ceiling_is_reported() {
-    let surge = |replicas, old, new| desired(&[replicas]).budget(1, 1).old(&[old]).updated(&[new]);
+    let surge = |replicas, old, new| desired(&[replicas]).limits(1, 1).old(&[old]).updated(&[new]);
     assert_steps(roles_stay_within_their_ceiling, [
         (Kept, "up to the ceiling", surge(4, ready(4), NONE.to(1))),
         (Broken, "above the ceiling", surge(4, ready(4), NONE.to(2))),
@@ -259,7 +259,7 @@ fn bootstrap_beyond_one_group_is_reported() {
 #[test]
 #[rustfmt::skip]
 fn role_that_drains_far_ahead_is_reported() {
-    let slice = |new| desired(&[8, 4]).budget(2, 8).updated(&[new; 2]);
+    let slice = |new| desired(&[8, 4]).limits(2, 8).updated(&[new; 2]);
     let (starting, started) = (ready(1).unready(1), ready(1));
     assert_steps(roles_drain_in_proportion, [
         (Kept, "a quarter ahead", slice(starting).old(&[ready(8).to(6), ready(4)])),
