@@ -42,7 +42,7 @@ pub struct SearchStats {
 /// A sequence of steps that violates an invariant.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// The violation.
+    /// The invariant that fails at the end of `path`, and why.
     pub violation: Violation,
     /// The steps that lead to it.
     pub path: Vec<String>,

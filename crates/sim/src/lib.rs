@@ -17,7 +17,8 @@
 //! | [`conformance`] | compares the simulator with a real control plane |
 //!
 //! The *manager* is the `lws-manager` process, and a *plan* is the list of writes that one
-//! reconcile computes. See `docs/design/testing.md` for how to add a scenario and replay a failure.
+//! reconcile computes. The glossary in `docs/README.md` defines the terms of the API. See
+//! `docs/design/testing.md` for how to add a scenario and replay a failure.
 
 pub mod actors;
 pub mod apiserver;

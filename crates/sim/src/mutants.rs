@@ -1,13 +1,7 @@
 //! Deliberate controller bugs, which show that each invariant can fail.
 //!
-//! Most mutants falsify the snapshot that a planner reads or alter the steps that it returns, so
-//! the production code needs no test hooks.
-//!
-//! A snapshot is the cached state that one reconcile reads, and a [`Step`] is one write that it
-//! plans. A child is a LeaderWorkerSet that a DisaggregatedSet owns. A DisaggregatedSet rollout
-//! scales up the *target* revision, which is that of the current spec, and *drains* (scales down)
-//! the old ones. The glossary in `docs/README.md` defines Hash identity, exhausted groups and
-//! slices.
+//! Most mutants falsify the snapshot that a planner reads or alter the [`Step`]s that it returns,
+//! so the production code needs no test hooks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

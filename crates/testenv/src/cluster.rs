@@ -1,6 +1,4 @@
 //! Starts, finds and stops local clusters.
-//!
-//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 mod start;
 

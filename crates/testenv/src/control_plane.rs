@@ -1,6 +1,4 @@
 //! The command lines and configuration files of the cluster components.
-//!
-//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! The fake nodes that KWOK simulates, and the annotations through which tests control it.
 //!
-//! KWOK (Kubernetes WithOut Kubelet) updates nodes and pods as a kubelet would, but runs no
-//! containers. Each of its *stages* is a rule that patches or deletes the objects it selects.
+//! KWOK updates nodes and pods as a kubelet would. Each of its `Stage` objects patches or deletes
+//! the objects that it selects.
 
 use serde_json::{Value, json};
 

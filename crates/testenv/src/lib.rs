@@ -1,13 +1,16 @@
 //! A real Kubernetes control plane on one machine, for tests, benchmarks and the demo.
 //!
-//! - [`Cluster`] runs etcd, kube-apiserver, kube-controller-manager, kube-scheduler and KWOK (fake
-//!   nodes) as local processes, and optionally one node with a real kubelet. [`Tools`] downloads or
-//!   builds their binaries once. Each cluster has its own directory, so several can run together.
+//! - [`Cluster`] runs etcd, kube-apiserver, kube-controller-manager, kube-scheduler and the nodes
+//!   as local processes. [`Tools`] downloads or builds their binaries once. Each cluster has its
+//!   own directory, so several can run together.
 //! - [`Installation`] installs the CRDs, RBAC and webhook configurations of `manifests.yaml`.
 //! - [`Manager`] runs `lws-manager` as a local process.
 //! - [`TestEnv`] combines all three, and [`AuditLog`] lists the requests that clients sent.
 //! - [`Vllm`] runs the vLLM examples with the real engine on the real node.
 //! - [`ImageTools`] builds the Dockerfile and serves the image to the real node.
+//!
+//! *Fake* nodes are simulated by KWOK (Kubernetes WithOut Kubelet) and run no containers. The
+//! optional *real* node has a kubelet and runs them.
 //!
 //! A local cluster listens on loopback only and ignores `$KUBECONFIG`. Processes are stopped by
 //! their recorded PID and start time, never by name. This relies on `/proc` and pidfds, so the

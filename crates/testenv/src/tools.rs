@@ -5,8 +5,6 @@
 //! 1. the directory `$KUBEBUILDER_ASSETS`, unless it holds another version of Kubernetes;
 //! 2. a conda-forge package that is pinned for this platform;
 //! 3. a Go module in `xtask/tools`.
-//!
-//! The *real* node is the optional one that runs a kubelet instead of being simulated by KWOK.
 
 mod conda;
 mod go;

@@ -1,7 +1,5 @@
-//! Runs the manifests in `examples/vllm` with real vLLM on the CPUs of a real node.
-//!
-//! vLLM is an inference server. It splits a model across processes called *ranks*, here one per
-//! pod. The *real* node is the one that runs a kubelet and containers.
+//! Runs the manifests in `examples/vllm` with the vLLM inference server on the CPUs of the real
+//! node. Each pod runs one rank.
 
 mod install;
 mod overlay;

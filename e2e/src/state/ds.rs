@@ -1,6 +1,4 @@
 //! Queries on DisaggregatedSets and their rollouts.
-//!
-//! A *child* is a LeaderWorkerSet that runs one revision of one role.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Roles with `scaling.mode: External`, whose replicas come from a DisaggregatedSetRoleScaler (a
-//! *scaler*). The tests scale it with `kubectl scale` and with a real HorizontalPodAutoscaler.
+//! Roles with `scaling.mode: External`, whose replicas come from a DisaggregatedSetRoleScaler. The
+//! tests scale it with `kubectl scale` and with a real HorizontalPodAutoscaler.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

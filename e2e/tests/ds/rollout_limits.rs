@@ -1,7 +1,5 @@
 //! DisaggregatedSet rollouts stay within `maxSurge` and `maxUnavailable`, with the real scheduler.
 //!
-//! A ready group is *serving* if every other role of its revision also has a ready group.
-//!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;

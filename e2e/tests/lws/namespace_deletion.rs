@@ -1,5 +1,4 @@
-//! Deletion of a namespace in which a finalizer keeps the pods of an *exhausted* group: one that
-//! has exceeded `maxGroupRestarts`.
+//! Deletion of a namespace in which a finalizer keeps the pods of an exhausted group.
 //!
 //! On the shared cluster, the deletion would queue behind the cleanup of other tests.
 //!

@@ -1,5 +1,4 @@
-//! Leader election and failover between two managers. Here, the *leader* is the manager that holds
-//! the Lease, and the *standby* is the other one.
+//! Election of the manager that holds the Lease, and failover to a standby.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

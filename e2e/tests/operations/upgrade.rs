@@ -1,4 +1,4 @@
-//! Upgrades from earlier releases of this controller while their workloads run.
+//! Upgrades from earlier builds of this controller while their workloads run.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

@@ -1,7 +1,6 @@
 //! Runs the vLLM examples with the real engine.
 //!
-//! Starting a group takes most of the time, so consecutive steps share their groups. A *rank* is
-//! one of the processes across which vLLM splits a model.
+//! Starting a group takes most of the time, so consecutive steps share their groups.
 
 use std::thread;
 use std::time::{Duration, Instant};

@@ -76,7 +76,7 @@ impl Role {
 /// The spec of a DisaggregatedSet.
 #[derive(Clone, Debug)]
 pub struct DsSpec {
-    /// The roles.
+    /// `spec.roles`, in order.
     pub roles: Vec<Role>,
     /// Number of slices.
     pub slices: i64,

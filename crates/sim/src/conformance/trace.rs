@@ -17,7 +17,7 @@ pub const UNKNOWN_VERSION: &str = "9223372036854775807";
 /// A sequence of requests generated from a seed.
 #[derive(Clone, Debug)]
 pub struct Trace {
-    /// The seed.
+    /// The value from which `generator` reproduces the requests.
     pub seed: u64,
     /// The name of the generator.
     pub generator: &'static str,

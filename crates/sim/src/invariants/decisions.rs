@@ -1,8 +1,4 @@
 //! LeaderWorkerSet invariants that are checked for every plan, against its snapshot.
-//!
-//! A plan is the list of writes ([`Step`]s) that one reconcile derives from a snapshot of the
-//! cache. The glossary in `docs/README.md` defines Ordinal and Hash identity and the rollout
-//! budget.
 
 mod hash;
 

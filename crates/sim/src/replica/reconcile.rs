@@ -47,10 +47,10 @@ pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) ->
     Reconcile::new(snapshot, at)
 }
 
-/// A running reconcile.
+/// A reconcile that has computed its plan and is executing the requests.
 #[derive(Clone, Debug)]
 pub struct RunningReconcile {
-    /// The controller.
+    /// The controller whose queue the key came from.
     pub controller: Controller,
     /// The key that is being reconciled.
     pub key: ObjectKey,

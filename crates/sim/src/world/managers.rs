@@ -1,8 +1,7 @@
 //! Advances the manager replicas' watches, reconciles and requests, and injects request faults.
 //!
-//! `index` selects a replica of `lws-manager`, and `position` one of its running reconciles. A
-//! request passes through three steps: it is sent, the API server processes (*commits*) it, and its
-//! response arrives.
+//! `index` selects a replica of `lws-manager`, and `position` one of its running reconciles. Each
+//! request advances through the values of [`RequestState`], one per step.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! The startup sequence: write the configuration, start each component, then add the nodes.
-//!
-//! *Fake* nodes are simulated by KWOK and run no containers. The *real* node has a kubelet.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;

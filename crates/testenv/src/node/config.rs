@@ -1,5 +1,4 @@
-//! The configuration files of the *real* node, which runs containers. The other, *fake* nodes are
-//! simulated by KWOK.
+//! The configuration files of the real node.
 
 use std::path::Path;
 
@@ -39,8 +38,11 @@ pub(super) fn egress(layout: &Layout) -> Value {
 /// Returns the kubelet configuration. Authorization is disabled, because only the API server and
 /// the node's own pods can reach the kubelet.
 pub(super) fn kubelet(layout: &Layout, tainted: bool) -> Value {
-    let taint = json!({"key": "type", "value": NODE_TYPE, "effect": "NoSchedule"});
-    let taints: Vec<Value> = tainted.then_some(taint).into_iter().collect();
+    let taints = if tainted {
+        json!([{"key": "type", "value": NODE_TYPE, "effect": "NoSchedule"}])
+    } else {
+        json!([])
+    };
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",

@@ -1,7 +1,4 @@
-//! The benchmark cases and their limits.
-//!
-//! The *baseline* is the same workload as plain StatefulSets, without the manager.
-//! `docs/reference/performance.md` defines each measurement.
+//! The benchmark cases and their limits. `docs/reference/performance.md` defines each measurement.
 
 use std::time::{Duration, Instant};
 
@@ -102,7 +99,7 @@ pub struct Benchmark {
     pub manager: ManagerOptions,
 }
 
-/// Recordings of the same workload as plain StatefulSets.
+/// Recordings of the same workload as plain StatefulSets, without the manager.
 struct Baseline {
     create: Recording,
     /// The creation of pods with [`PodMetadata::Full`].

@@ -1,6 +1,4 @@
 //! Measures how fast a real vLLM group recovers from a killed rank, and draws the result.
-//!
-//! A *rank* is one of the processes across which vLLM splits a model.
 
 use anyhow::{Context, Result};
 use lws_testenv::{ManagerOptions, Options, Vllm};

@@ -1,7 +1,4 @@
 //! Convergence checks for Hash identity.
-//!
-//! With Hash identity, a Deployment runs the leaders. A group is exhausted when it is stopped for
-//! exceeding `maxGroupRestarts`.
 
 use lws_api::names::{annotation as annotations, label as labels};
 use serde_json::Value;

@@ -1,8 +1,4 @@
 //! Plan checks for Hash identity.
-//!
-//! With Hash identity, a Deployment runs the leaders. Each new leader has a scheduling gate until
-//! the controller removes it, which *ungates* the leader. A group is exhausted when it is stopped
-//! for exceeding `maxGroupRestarts`. A plan is the list of writes that one reconcile computes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -71,6 +67,8 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
 
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
+///
+/// `ungated` are the leaders whose scheduling gate the plan removes.
 fn check_ungating(
     snapshot: &LwsSnapshot,
     ungated: &[&Arc<Pod>],

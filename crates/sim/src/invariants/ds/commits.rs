@@ -1,9 +1,4 @@
-//! DisaggregatedSet invariants that are checked after every write.
-//!
-//! A [`Commit`] is a write that the API server has stored. A child is the LeaderWorkerSet of one
-//! role, slice and revision. A rollout scales up the *target* revision, which is that of the
-//! current spec, and *drains* (scales down) the old ones. The glossary in `docs/README.md` defines
-//! slices, sub-roles and scalers.
+//! DisaggregatedSet invariants that are checked after every [`Commit`].
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::DsSnapshot;

@@ -1,7 +1,6 @@
 //! The facts about earlier writes that the DisaggregatedSet invariants need.
 //!
-//! A child is a LeaderWorkerSet that a DisaggregatedSet owns. *Revision data* is the result of
-//! [`revision_data`]. Unless noted, a UID is that of the DisaggregatedSet.
+//! Unless noted, a UID is that of the DisaggregatedSet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,8 +71,8 @@ impl History {
     }
 }
 
-/// Serializes the fields that define a revision: the role specs, sorted by name, without replicas
-/// and rollout strategy.
+/// Returns the *revision data*, the serialized fields that define a revision: the role specs,
+/// sorted by name, without replicas and rollout strategy.
 pub fn revision_data(ds: &Value) -> String {
     let mut roles: Vec<(String, Value)> = elements(&ds["spec"]["roles"])
         .map(|role| {

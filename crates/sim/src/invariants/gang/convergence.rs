@@ -1,7 +1,4 @@
-//! Gang scheduling invariants that are checked on convergence.
-//!
-//! A cluster has converged when faults have ended and no more writes occur. A group is exhausted
-//! when it is stopped for exceeding `maxGroupRestarts`.
+//! Gang scheduling invariants that are checked once faults have ended and no more writes occur.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

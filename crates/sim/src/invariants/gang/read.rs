@@ -12,7 +12,7 @@ use crate::actors::{label, number};
 pub enum Level {
     /// The whole LeaderWorkerSet.
     Lws,
-    /// A group.
+    /// One leader and its workers.
     Group,
     /// Either the leader or the workers of a group.
     Role,
