@@ -20,6 +20,7 @@ use thiserror::Error;
 
 use crate::model::Capabilities;
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
+use crate::model::state::{self, Annotated};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
@@ -61,7 +62,7 @@ pub enum Denial {
         key: &'static str,
         /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
-        /// The invalid value.
+        /// The text that is stored under the key.
         value: String,
     },
     /// The pod's name has no ordinal suffix.
@@ -130,7 +131,7 @@ fn identify_leader(pod: &mut SubmittedPod<'_>, random: u128) -> Result<(), Denia
     } else {
         name_ordinal_leader(pod)?
     };
-    if pod.annotation(annotation::SUBDOMAIN_POLICY) == Some("UniquePerReplica") {
+    if state::has_own_service(pod) {
         let subdomain = if pod.is_hash() {
             pod.hostname()
         } else {
@@ -139,7 +140,7 @@ fn identify_leader(pod: &mut SubmittedPod<'_>, random: u128) -> Result<(), Denia
         pod.set(&["spec", "subdomain"], subdomain.into());
     }
     add_exclusive_terms(pod, PlacementUnit::Group, &key);
-    if needs_subgroup(pod) && !pod.excludes_leader() {
+    if needs_subgroup(pod) && !state::is_leader_excluded(pod) {
         let group = if pod.is_hash() {
             key
         } else {
@@ -172,7 +173,7 @@ fn name_hash_leader(pod: &mut SubmittedPod<'_>, random: u128) -> String {
         );
     }
     // When the ReplicaSet scales down, it should delete gated leaders before running ones.
-    if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
+    if can_be_gated(pod) && pod.get_annotation(annotation::POD_DELETION_COST).is_none() {
         pod.set_annotation(annotation::POD_DELETION_COST, COST_WHILE_GATED.to_owned());
     }
     key
@@ -190,7 +191,7 @@ fn identify_worker(pod: &mut SubmittedPod<'_>, size: i64) -> Result<(), Denial> 
         let group = if pod.is_hash() {
             pod.label_or_empty(label::GROUP_KEY)
         } else {
-            pod.annotation(annotation::LEADER_NAME).unwrap_or(parent)
+            state::raw_leader_name(pod).unwrap_or(parent)
         };
         let group = group.to_owned();
         join_subgroup(pod, &group, index);
@@ -210,8 +211,10 @@ fn join_subgroup(pod: &mut SubmittedPod<'_>, group: &str, index: i64) {
 /// Adds the scheduling gate that keeps a leader from being scheduled until a controller removes it,
 /// for example once the pods of the previous group are gone.
 fn add_gate(pod: &mut SubmittedPod<'_>) {
-    let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
-    if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
+    let is_gated = list_at(&pod.json, "/spec/schedulingGates")
+        .iter()
+        .any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE);
+    if can_be_gated(pod) && !is_gated {
         let name = REPLACEMENT_GATE.to_owned();
         pod.push(
             &["spec", "schedulingGates"],
@@ -227,8 +230,7 @@ fn can_be_gated(pod: &SubmittedPod<'_>) -> bool {
 
 /// Returns whether the group has subgroups and the pod is not assigned to one yet.
 fn needs_subgroup(pod: &SubmittedPod<'_>) -> bool {
-    pod.annotation(annotation::SUBGROUP_SIZE).is_some()
-        && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
+    state::has_subgroups(pod) && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
 }
 
 /// Returns the group key of a leader that is restored from a backup, which has no owner and a

@@ -2,12 +2,12 @@
 //!
 //! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
 
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{BUDGET_FINALIZER, label};
 
 use super::Cache;
 use super::change::Delta;
 use super::pods::group_of;
-use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet};
+use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet, state};
 
 impl Cache {
     /// Returns whether a worker was created, scheduled or became ready in a healthy group.
@@ -94,13 +94,12 @@ fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
 /// Returns whether the pod requires no action from the group controller.
 fn is_healthy(pod: &Pod) -> bool {
     let has_label = |key| pod.meta.labels.get(key).is_some();
-    let has_annotation = |key| pod.meta.annotations.get(key).is_some();
     matches!(pod.phase, Phase::Pending | Phase::Running)
         && pod.restarts.is_empty()
         && !pod.meta.is_terminating()
         && !pod.is_gated()
         && !pod.meta.has_finalizer(BUDGET_FINALIZER)
-        && !has_annotation(annotation::RESTART_BUDGET_EXHAUSTED)
+        && state::raw_exhausted(&pod.meta).is_none()
         && !pod.is_recreate_pending()
         && has_label(label::NAME)
         && has_label(label::WORKER_INDEX)

@@ -19,7 +19,7 @@ use super::pods::{group_of, is_gated_leader};
 use super::predicates::is_routine_status_update;
 use crate::model::{
     ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
-    Service, StatefulSet, Workload,
+    Service, StatefulSet, Workload, state,
 };
 
 /// The work queue keys to enqueue because of a change in the cache. Each one is a *trigger*.
@@ -304,8 +304,8 @@ impl Cache {
     /// Returns whether the pod uses a PodGroup, which its deletion may leave unneeded. Users can
     /// set Volcano's annotation themselves, so it counts only if Volcano is the provider.
     fn is_in_gang(&self, pod: &Pod) -> bool {
-        let mode = pod.meta.annotation(annotation::WORKLOAD_AWARE_SCHEDULING);
-        let is_native = !pod.scheduling_group.is_empty() || !mode.is_empty();
+        let is_native =
+            !pod.scheduling_group.is_empty() || state::scheduling_level(&pod.meta).is_some();
         let provider = self.capabilities().scheduler_provider;
         is_native
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
@@ -388,10 +388,7 @@ impl Cache {
         let lws = leader.meta.lws_key().and_then(|lws_key| self.lws(&lws_key));
         // The leader may be of an older revision than the LeaderWorkerSet.
         let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
-            || !leader
-                .meta
-                .annotation(annotation::EXCLUSIVE_TOPOLOGY)
-                .is_empty();
+            || state::exclusive_topology(&leader.meta).is_some();
         let workers = self.stateful_set(&group.sibling(leader.hostname_or_name()));
         is_exclusive
             && !workers.is_some_and(|object| object.meta.is_controlled_by(&leader.meta.uid))
@@ -428,8 +425,8 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
         owner: pod.meta.controller_ref.as_ref(),
         index: pod.meta.label(label::GROUP_INDEX),
         revision: pod.meta.label(label::REVISION),
-        size: pod.meta.annotation(annotation::SIZE),
-        exhausted: pod.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED),
+        size: state::raw_group_size(&pod.meta).unwrap_or_default(),
+        exhausted: state::raw_exhausted(&pod.meta).unwrap_or_default(),
         ready: pod.is_running_and_ready(),
         gated: pod.is_gated(),
         unschedulable: pod.is_unschedulable(),

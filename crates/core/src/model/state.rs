@@ -3,7 +3,8 @@
 //! A manager can stop at any time, so whatever a later reconcile must know is stored in an
 //! annotation or a status field. Each value has a function that reads it and, next to it, one named
 //! `encode` or `encode_*` that returns the [`Annotation`] to write. A value that is valid for only one
-//! pod has a [`UidBinding`].
+//! pod has a [`UidBinding`]. A reader named `raw_*` returns the stored text, for a caller that copies
+//! it or must notice every change to it.
 //!
 //! The formats are part of the API: running groups keep their annotations across an upgrade, and
 //! across a migration from the upstream controller. Users can edit them too, so no reader assumes
@@ -17,9 +18,17 @@
 //! |---|---|---|---|---|---|
 //! | Pod | `size` | [`group_size`] | LWS, group | all, webhook, plugin | The size is unknown; DS reports an error |
 //! | Pod | `group-identity` | [`has_hash_identity`] | LWS, group | group, LWS, webhook | `Ordinal` |
-//! | Pod | `workload-aware-scheduling`, `workload-name`, `group-name` | `scheduling` | LWS, group, webhook | group, LWS, webhook | The pod is in no gang |
+//! | Pod | `workload-aware-scheduling` | [`scheduling_level`] | LWS, group | group, LWS, webhook | Missing: the pod is in no native gang. Invalid: the webhook denies the pod |
+//! | Pod | `workload-name` | [`workload_name`] | LWS, group, webhook | group, LWS, webhook | The webhook uses the name of the LeaderWorkerSet |
+//! | Pod | `group-name` | [`Pod::volcano_group`](super::Pod::volcano_group) | webhook | group, LWS | The pod is in no Volcano gang |
+//! | Pod | `exclusive-topology` | [`exclusive_topology`] | LWS, group | group, LWS, webhook, plugin | The group may share a topology domain |
+//! | Pod | `subgroup-exclusive-topology` | [`subgroup_topology`] | LWS, group | group, LWS, webhook | The subgroup may share a topology domain |
+//! | Pod | `subgroup-size` | [`has_subgroups`] | LWS, group | webhook | Missing: no subgroups. Invalid: the webhook denies a pod that needs the size |
+//! | Pod | `subgroup-policy-type` | [`is_leader_excluded`] | LWS, group | webhook | The leader is in subgroup 0 |
 //! | Pod | `ignored-restarts` | [`IgnoredRestarts`] | group | group | No restart was ignored |
 //! | Worker | `leader-name` | [`leader_name`] | group | group, LWS, webhook, plugin | The name is derived from the pod's |
+//! | Worker | `leader-address` | [`leader_address`] | group | LWS, webhook | The webhook derives the address, or denies a Hash worker |
+//! | Worker | `leader-requests-tpus` | [`leader_requests_tpus`] | group | webhook | The leader is not a TPU host |
 //! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | The group uses the shared Service |
 //! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
@@ -48,6 +57,7 @@
 //! The other conditions are read back by type, status, reason and transition time. A stored message
 //! is copied, or compared with the new one to avoid repeating an event or a status write.
 
+mod annotated;
 mod disaggregatedset;
 mod group;
 mod ignored_restarts;
@@ -57,13 +67,14 @@ pub(crate) mod recent_failures;
 mod restart_counts;
 mod worker_record;
 
+pub use self::annotated::Annotated;
 pub use self::disaggregatedset::{
     content_hash, encode_content_hash, encode_hash_version, encode_initial_replicas,
     encode_max_unavailable, has_hash_version, initial_replicas, max_unavailable,
 };
 pub use self::group::{
     encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,
-    is_exhausted, is_recovery_requested, is_recreate_pending, was_ready,
+    is_exhausted, is_recovery_requested, is_recreate_pending, raw_exhausted, was_ready,
 };
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
@@ -72,9 +83,13 @@ pub use self::leaderworkerset::{
     rollout_baseline,
 };
 pub use self::pod_template::{
-    encode_group_size, encode_hash_identity, encode_leader_name, encode_own_service,
-    encode_parallel_termination, group_size, has_hash_identity, has_own_service,
-    has_parallel_termination, leader_name,
+    encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,
+    encode_leader_name, encode_leader_requests_tpus, encode_own_service,
+    encode_parallel_termination, encode_scheduling_level, encode_subgroup_policy,
+    encode_subgroup_size, encode_subgroup_topology, encode_workload_name, exclusive_topology,
+    group_size, has_hash_identity, has_own_service, has_parallel_termination, has_subgroups,
+    is_leader_excluded, leader_address, leader_name, leader_requests_tpus, raw_group_size,
+    raw_leader_name, scheduling_level, subgroup_topology, workload_name,
 };
 pub use self::restart_counts::{RestartCounts, RestartCountsError};
 pub use self::worker_record::WorkerRecord;

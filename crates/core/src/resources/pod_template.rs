@@ -1,7 +1,6 @@
 //! The fields that the controller adds to the user's leader and worker pod templates.
 
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
-use lws_api::names::annotation;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::Value;
@@ -46,41 +45,29 @@ impl TemplatePatch {
         patch.metadata.labels = labels;
         patch.store(state::encode_group_size(group_size(spec)));
         if let Some(key) = spec.group_topology().filter(|key| !key.is_empty()) {
-            patch.annotate(annotation::EXCLUSIVE_TOPOLOGY, key);
+            patch.store(state::encode_exclusive_topology(key));
         }
         if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
             if let Some(type_) = policy.sub_group_policy_type {
-                patch.annotate_subgroup_type(type_);
+                patch.store(state::encode_subgroup_policy(type_));
             }
             if let Some(size) = policy.sub_group_size {
-                patch.annotate(annotation::SUBGROUP_SIZE, size);
+                patch.store(state::encode_subgroup_size(size));
             }
             if let Some(key) = spec.subgroup_topology().filter(|key| !key.is_empty()) {
-                patch.annotate(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, key);
+                patch.store(state::encode_subgroup_topology(key));
             }
         }
         if let Some(PodGroupRef { level, workload }) = pod_group {
-            patch.annotate(annotation::WORKLOAD_AWARE_SCHEDULING, level.as_str());
-            patch.annotate(annotation::WORKLOAD_NAME, workload);
+            patch.store(state::encode_scheduling_level(*level));
+            patch.store(state::encode_workload_name(workload));
         }
         patch
     }
 
-    pub fn annotate(&mut self, key: &str, value: impl ToString) {
-        self.metadata
-            .annotations
-            .insert(key.to_owned(), value.to_string());
-    }
-
-    /// Adds an annotation that the controllers read back from the pods.
+    /// Adds an annotation that is read back from the pods.
     pub fn store(&mut self, (key, value): state::Annotation) {
-        self.annotate(key, value);
-    }
-
-    pub fn annotate_subgroup_type(&mut self, type_: SubGroupPolicyType) {
-        if let Value::String(name) = to_json(type_) {
-            self.annotate(annotation::SUBGROUP_POLICY_TYPE, name);
-        }
+        self.metadata.annotations.insert(key.to_owned(), value);
     }
 
     /// Returns the patched template. Nulls are removed, because server-side apply would otherwise

@@ -3,7 +3,7 @@
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{annotation, label, role};
+use lws_api::names::{label, role};
 use serde_json::Value;
 
 use super::claims::add_claims;
@@ -74,12 +74,12 @@ fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     let address = format!("{}.{}.{namespace}", leader.hostname, leader.subdomain);
     let mut patch = TemplatePatch::new(labels, group.spec, group.pod_group);
     patch.store(state::encode_leader_name(&leader.key().name));
-    patch.annotate(annotation::LEADER_ADDRESS, address);
+    patch.store(state::encode_leader_address(address));
     if leader.is_hash() {
         patch.store(state::encode_hash_identity());
     }
     if leader.requests_tpus {
-        patch.annotate(annotation::LEADER_REQUESTS_TPUS, true);
+        patch.store(state::encode_leader_requests_tpus());
     }
     patch.spec.node_selector = group.topology.map(|label| string_map([label]));
     let mut template = patch.apply(&group.spec.leader_worker_template.worker_template);

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::native::names::split_random_suffix;
 use super::native::workload;
 use super::snapshot::GangSnapshot;
 use super::volcano::names as volcano;
-use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload};
+use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload, state};
 use crate::plan::Step;
 use crate::plan::ownership::{
     adopt, adopt_by_lws, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
@@ -59,7 +59,7 @@ impl GangSnapshot {
         leader_annotations: Option<&'a CompactMap>,
     ) -> Option<&'a str> {
         let (name, _) =
-            split_random_suffix(leader_annotations?.get_or_empty(annotation::WORKLOAD_NAME));
+            split_random_suffix(state::workload_name(leader_annotations?).unwrap_or_default());
         let is_taken = self
             .orphaned_workloads
             .iter()

@@ -195,8 +195,7 @@ fn belongs_to_previous_leader(meta: &ObjectMeta, leader: &str) -> bool {
 
 /// Explains why the controller has not created the worker StatefulSet.
 fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
-    let topology = annotation_value(&leader.metadata, annotation::EXCLUSIVE_TOPOLOGY);
-    if !topology.is_empty() {
+    if let Some(topology) = state::exclusive_topology(leader.annotations()) {
         let Some(node) = node_name(leader) else {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
                 .to_owned();

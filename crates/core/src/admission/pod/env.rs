@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::Denial;
 use super::object::{MemberRole, SubmittedPod, list_at};
+use crate::model::state;
 
 /// JSON pointers to the container lists of a pod.
 pub(super) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
@@ -93,10 +94,7 @@ fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
 /// Returns the variables that precede the user's: those of the group, then one for each
 /// DisaggregatedSet label that the pod has.
 fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
-    let size = pod
-        .annotation(annotation::SIZE)
-        .unwrap_or_default()
-        .to_owned();
+    let size = state::raw_group_size(pod).unwrap_or_default().to_owned();
     let index = pod.label_or_empty(label::WORKER_INDEX).to_owned();
     let mut variables = vec![
         (env::LEADER_ADDRESS, leader_address(pod)?),
@@ -114,7 +112,7 @@ fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
 /// Returns the leader's DNS name. The controller annotates workers with it. Without the annotation
 /// it is derived, which is impossible for workers with `groupIdentity: Hash`.
 fn leader_address(pod: &SubmittedPod<'_>) -> Result<String, Denial> {
-    if let Some(address) = pod.annotation(annotation::LEADER_ADDRESS)
+    if let Some(address) = state::leader_address(pod)
         && !address.is_empty()
     {
         return Ok(address.to_owned());

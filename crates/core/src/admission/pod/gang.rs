@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Denial;
 use super::object::{MemberRole, SubmittedPod};
 use crate::model::identity::{is_safe_string, safe_string};
-use crate::model::{Capabilities, Level, SchedulerProvider};
+use crate::model::{Capabilities, Level, SchedulerProvider, state};
 use crate::scheduling::{
     PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, volcano,
 };
@@ -18,14 +18,13 @@ pub(super) fn join(
     capabilities: &Capabilities,
     random: u128,
 ) -> Result<(), Denial> {
-    let mode = pod
-        .annotation(annotation::WORKLOAD_AWARE_SCHEDULING)
-        .filter(|mode| !mode.is_empty());
-    match (capabilities.scheduler_provider, mode) {
-        (Some(SchedulerProvider::Kubernetes), Some(mode)) => {
-            let level = Level::from_annotation(mode)
-                .ok_or_else(|| Denial::SchedulingMode(mode.to_owned()))?;
-            join_native(pod, level, random);
+    match (
+        capabilities.scheduler_provider,
+        state::scheduling_level(pod),
+    ) {
+        (Some(SchedulerProvider::Kubernetes), Some(Ok(level))) => join_native(pod, level, random),
+        (Some(SchedulerProvider::Kubernetes), Some(Err(unknown))) => {
+            return Err(Denial::SchedulingMode(unknown.to_owned()));
         }
         (Some(SchedulerProvider::Volcano), _) => join_volcano(pod),
         (None, Some(_)) => return Err(Denial::NoSchedulerProvider(pod.name.to_owned())),
@@ -80,8 +79,5 @@ fn add_random_suffix(pod: &mut SubmittedPod<'_>, random: u128) {
 
 /// Returns the name of the pod's Workload, which defaults to that of the LeaderWorkerSet.
 fn workload<'d>(pod: &'d SubmittedPod<'_>) -> &'d str {
-    let named = pod
-        .annotation(annotation::WORKLOAD_NAME)
-        .filter(|name| !name.is_empty());
-    named.unwrap_or_else(|| pod.label_or_empty(label::NAME))
+    state::workload_name(pod).unwrap_or_else(|| pod.label_or_empty(label::NAME))
 }

@@ -2,11 +2,12 @@
 //!
 //! The pod stays raw JSON, because decoding it would drop fields that are newer than our types.
 
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use serde_json::Value;
 
 use super::{Denial, MAX_ADDED_BYTES, PodRequest};
 use crate::model::identity::parse_ordinal;
+use crate::model::state::{self, Annotated};
 
 /// The position of a pod in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,11 +50,6 @@ impl<'a> SubmittedPod<'a> {
         self.json.get("metadata")?.get("labels")?.get(key)?.as_str()
     }
 
-    pub(super) fn annotation(&self, key: &str) -> Option<&str> {
-        let annotations = self.json.get("metadata")?.get("annotations")?;
-        annotations.get(key)?.as_str()
-    }
-
     /// Returns a label, or an empty string.
     pub(super) fn label_or_empty(&self, key: &str) -> &str {
         self.label(key).unwrap_or_default()
@@ -79,17 +75,12 @@ impl<'a> SubmittedPod<'a> {
     }
 
     pub(super) fn is_hash(&self) -> bool {
-        self.annotation(annotation::GROUP_IDENTITY) == Some("Hash")
-    }
-
-    /// Returns whether the leader of this pod's group belongs to no subgroup.
-    pub(super) fn excludes_leader(&self) -> bool {
-        self.annotation(annotation::SUBGROUP_POLICY_TYPE) == Some("LeaderExcluded")
+        state::has_hash_identity(self)
     }
 
     pub(super) fn annotation_number(&self, key: &'static str) -> Result<i64, Denial> {
         let value = self
-            .annotation(key)
+            .get_annotation(key)
             .ok_or_else(|| self.missing("annotation", key))?;
         value
             .parse()
@@ -113,7 +104,7 @@ impl<'a> SubmittedPod<'a> {
         let value = if kind == "label" {
             self.label(key)
         } else {
-            self.annotation(key)
+            self.get_annotation(key)
         };
         Denial::NotANumber {
             kind,
@@ -167,6 +158,13 @@ impl<'a> SubmittedPod<'a> {
             }
             Some(parent.as_object_mut()?.entry(*key).or_insert(Value::Null))
         })
+    }
+}
+
+impl Annotated for SubmittedPod<'_> {
+    fn get_annotation(&self, key: &str) -> Option<&str> {
+        let annotations = self.json.get("metadata")?.get("annotations")?;
+        annotations.get(key)?.as_str()
     }
 }
 

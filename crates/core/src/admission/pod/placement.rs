@@ -2,10 +2,11 @@
 
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use kube::core::{Expression, Selector};
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use serde_json::json;
 
 use super::object::{SubmittedPod, list_at, str_at};
+use crate::model::state;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
@@ -23,18 +24,20 @@ pub(super) enum PlacementUnit {
 /// Does nothing if no topology is requested, or if the pod already has both an affinity and an
 /// anti-affinity term for it.
 pub(super) fn add_exclusive_terms(pod: &mut SubmittedPod<'_>, level: PlacementUnit, value: &str) {
-    let (source, key) = match level {
-        PlacementUnit::Group => (annotation::EXCLUSIVE_TOPOLOGY, label::GROUP_KEY),
-        PlacementUnit::Subgroup => (annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, label::SUBGROUP_KEY),
+    let (topology, key) = match level {
+        PlacementUnit::Group => (state::exclusive_topology(pod), label::GROUP_KEY),
+        PlacementUnit::Subgroup => (state::subgroup_topology(pod), label::SUBGROUP_KEY),
     };
-    let topology = pod.annotation(source).unwrap_or_default().to_owned();
+    let Some(topology) = topology.map(str::to_owned) else {
+        return;
+    };
     let has_term = |affinity| {
         let terms = list_at(&pod.json, &format!("/spec/affinity/{affinity}/{REQUIRED}"));
         terms
             .iter()
             .any(|term| str_at(term, "/topologyKey") == topology)
     };
-    if topology.is_empty() || AFFINITIES.iter().all(has_term) {
+    if AFFINITIES.iter().all(has_term) {
         return;
     }
     let same = vec![Expression::In(key.to_owned(), [value.to_owned()].into())];

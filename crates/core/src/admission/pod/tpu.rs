@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::Denial;
 use super::env::{Addition, CONTAINER_LISTS};
 use super::object::{MemberRole, SubmittedPod, list_at, str_at};
-use crate::model::is_positive;
+use crate::model::{is_positive, state};
 
 /// Default port of the first TPU container.
 const FIRST_PORT: i64 = 8476;
@@ -34,7 +34,7 @@ struct TpuSlice<'d> {
 
 /// Returns the variables for the pod's TPU containers, or none if the user already set the hosts.
 pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Addition>, Denial> {
-    let in_subgroup = pod.annotation(annotation::SUBGROUP_SIZE).is_some();
+    let in_subgroup = state::has_subgroups(pod);
     let port_step = if in_subgroup { 0 } else { 1 };
     let containers: Vec<_> = tpu_containers(&pod.json, port_step).collect();
     let Some(first) = containers.first() else {
@@ -47,7 +47,7 @@ pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Additio
         return Ok(Vec::new());
     }
     // With `LeaderExcluded`, the leader is in no subgroup, so it is a member of no TPU slice.
-    if in_subgroup && pod.role == MemberRole::Leader && pod.excludes_leader() {
+    if in_subgroup && pod.role == MemberRole::Leader && state::is_leader_excluded(pod) {
         return Ok(Vec::new());
     }
     if in_subgroup {
@@ -105,7 +105,7 @@ fn group_variables(
     containers: &[TpuContainer<'_>],
 ) -> Result<Vec<Addition>, Denial> {
     let is_leader = pod.role == MemberRole::Leader;
-    let with_leader = is_leader || leader_requests_tpus(pod);
+    let with_leader = is_leader || state::leader_requests_tpus(pod);
     let index = if is_leader {
         0
     } else {
@@ -140,8 +140,8 @@ fn subgroup_variables(
     let size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
     let subgroup = pod.label_number(label::SUBGROUP_INDEX)?;
     let worker = pod.label_number(label::WORKER_INDEX)?;
-    let with_leader =
-        pod.role == MemberRole::Leader || (leader_requests_tpus(pod) && !pod.excludes_leader());
+    let with_leader = pod.role == MemberRole::Leader
+        || (state::leader_requests_tpus(pod) && !state::is_leader_excluded(pod));
     let position = worker.saturating_sub(if with_leader { 0 } else { 1 });
     let invalid_size = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
     let id = position.checked_rem(size).ok_or_else(invalid_size)?;
@@ -163,11 +163,6 @@ fn subgroup_variables(
     let hosts = slice.list(|host| host);
     let addresses = slice.list(|host| format!("{host}:{}", container.port));
     Ok(container.addition(hosts, id, slice.base, addresses))
-}
-
-/// Returns whether the group's leader is a TPU host.
-fn leader_requests_tpus(pod: &SubmittedPod<'_>) -> bool {
-    pod.annotation(annotation::LEADER_REQUESTS_TPUS) == Some("true")
 }
 
 /// Derives the hostnames of a slice from the pod's name.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
 use super::builder::LwsPlanBuilder;
@@ -14,7 +14,7 @@ use super::revisions::{eligible, is_adoptable};
 use super::snapshot::LwsSnapshot;
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::is_leader;
-use crate::model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet};
+use crate::model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet, state};
 use crate::plan::ownership::{
     adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
 };
@@ -188,11 +188,8 @@ fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
         && [label::GROUP_KEY, label::REVISION]
             .iter()
             .all(|key| workers.label(key) == leader.meta.label(key))
-        && annotations
-            .get(annotation::LEADER_ADDRESS)
-            .is_none_or(|found| found == address)
-        && annotations.get_or_empty(annotation::WORKLOAD_NAME)
-            == leader.meta.annotation(annotation::WORKLOAD_NAME)
+        && state::leader_address(annotations).is_none_or(|found| found == address)
+        && state::workload_name(annotations) == state::workload_name(&leader.meta)
 }
 
 /// Leader pods by group index.

@@ -33,7 +33,12 @@ pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
 
 /// Returns whether `maxGroupRestarts` or a `FailGroup` rule has stopped the leader's group.
 pub fn is_exhausted(leader: &Meta) -> bool {
-    leader.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
+    raw_exhausted(leader) == Some("true")
+}
+
+/// Returns the text of [`is_exhausted`], whatever its value.
+pub fn raw_exhausted(pod: &Meta) -> Option<&str> {
+    pod.annotations.get(annotation::RESTART_BUDGET_EXHAUSTED)
 }
 
 /// Encodes [`is_exhausted`].

@@ -1,10 +1,10 @@
 //! Names of Workloads and PodGroups. They match those of the upstream Go controller, so running
 //! pods keep their PodGroup after a migration from it.
 
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use crate::model::identity::{is_safe_string, safe_digits};
-use crate::model::{Lws, Pod};
+use crate::model::{Lws, Pod, state};
 use crate::revision::fnv::fnv_1a;
 
 /// The maximum length of an object name.
@@ -65,7 +65,7 @@ pub(crate) fn split_random_suffix(value: &str) -> (&str, &str) {
 /// Returns the `workload-name` annotation for the leader's workers: the leader's own value if it is
 /// well formed and refers to `workload`, and otherwise `workload`.
 pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
-    let value = leader.meta.annotation(annotation::WORKLOAD_NAME);
+    let value = state::workload_name(&leader.meta).unwrap_or_default();
     let (name, random) = split_random_suffix(value);
     let is_well_formed =
         name == workload && (name == value || is_safe_string(random, RANDOM_SUFFIX_LENGTH));

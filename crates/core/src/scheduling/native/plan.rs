@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::annotation;
 use lws_api::scheduling::Scheduling;
 
 use super::desired::{group_pod_groups, lws_pod_group};
@@ -15,7 +14,7 @@ use super::parent::TemplateSource;
 use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
-use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet};
+use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet, state};
 use crate::plan::Purpose;
 use crate::plan::ownership::{adopt_by_lws, check_owner};
 use crate::resources::group_size;
@@ -258,9 +257,7 @@ pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
 /// Returns whether an older upstream release created `workers` without the random suffix of the
 /// leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
-    let current = workers
-        .template_annotations
-        .get_or_empty(annotation::WORKLOAD_NAME);
+    let current = state::workload_name(&workers.template_annotations).unwrap_or_default();
     is_annotated(input.leader)
         && !input.leader.is_hash()
         && worker_pod_group(input).is_some_and(|desired| desired.workload != current)
@@ -276,8 +273,7 @@ fn check_served(gangs: &GangSnapshot) -> Result<(), SchedulingError> {
 }
 
 fn is_annotated(pod: &Pod) -> bool {
-    let level = pod.meta.annotation(annotation::WORKLOAD_AWARE_SCHEDULING);
-    !level.is_empty()
+    state::scheduling_level(&pod.meta).is_some()
 }
 
 /// Returns the group size. The leader's annotation is correct even if its revision is not cached.

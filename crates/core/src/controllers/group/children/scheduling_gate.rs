@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::annotation;
 
 use super::obstacle::Obstacle;
 use crate::controllers::group::context::{GroupContext, Timers};
 use crate::model::membership::is_worker;
-use crate::model::{Pod, StatefulSet};
+use crate::model::{Pod, StatefulSet, state};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::scheduling_gate;
 
@@ -62,10 +61,7 @@ fn is_old_worker(group: &GroupContext<'_>, pod: &Pod) -> bool {
             owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(group, sts))
         }
         // The LeaderWorkerSet controller deletes an orphan of another gang.
-        None => {
-            pod.meta.annotation(annotation::WORKLOAD_NAME)
-                != group.leader.meta.annotation(annotation::WORKLOAD_NAME)
-        }
+        None => state::workload_name(&pod.meta) != state::workload_name(&group.leader.meta),
     }
 }
 

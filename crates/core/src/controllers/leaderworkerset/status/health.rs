@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::StartupPolicy;
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 
 use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
@@ -231,10 +231,7 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
             return Some(Kind::Service);
         }
     }
-    let is_exclusive = !leader
-        .meta
-        .annotation(annotation::EXCLUSIVE_TOPOLOGY)
-        .is_empty();
+    let is_exclusive = state::exclusive_topology(&leader.meta).is_some();
     let workers_wait = leader.is_gated()
         || (is_exclusive && leader.node.is_empty())
         || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
