@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::membership::worker_ordinal_of;
@@ -20,12 +21,14 @@ use super::{Pod, StatefulSet, availability};
 /// | [`is_ready`] | Ordinal rollouts and status | The cache's count of ready workers |
 /// | [`is_ready_in_deployment`] | Hash rollouts and status | The leader's readiness gate |
 /// | [`can_serve`] | Setting that gate | The pods, by name |
+/// | [`are_containers_ready`] | The deadlines of a failure policy | The pods, by owner and revision |
 /// | [`are_all_pods_ready`] | DisaggregatedSet rollouts and status | The pods, by owner |
 /// | [`is_ready_by_labels`] | `kubectl lws rollout status` | The pods, by label |
 ///
 /// [`is_ready`]: Self::is_ready
 /// [`is_ready_in_deployment`]: Self::is_ready_in_deployment
 /// [`can_serve`]: Self::can_serve
+/// [`are_containers_ready`]: Self::are_containers_ready
 /// [`are_all_pods_ready`]: Self::are_all_pods_ready
 /// [`is_ready_by_labels`]: Self::is_ready_by_labels
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +74,7 @@ impl<'a> GroupView<'a> {
 }
 
 /// Readiness and availability.
-impl GroupView<'_> {
+impl<'a> GroupView<'a> {
     /// Returns whether the group is *ready*: the leader and all replicas of the worker StatefulSet
     /// are running and ready, and that StatefulSet is not in a rolling update. A terminating group
     /// can still be ready.
@@ -105,17 +108,38 @@ impl GroupView<'_> {
     /// cannot use the `Ready` condition of a pod that has the gate. It ignores owners, which may be
     /// uncached or awaiting adoption while the group serves.
     pub fn can_serve(self, pods: &[Arc<Pod>], is_on_lost_node: impl Fn(&Pod) -> bool) -> bool {
-        let workers = || pods.iter().filter(|pod| self.has_worker_name(pod));
+        let workers = pods.iter().filter(|pod| self.has_worker_name(pod));
         // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be
         // checked too.
-        let serves = |pod: &Pod| {
-            pod.is_running_and_ready_without_group()
-                && !pod.meta.is_terminating()
-                && !is_on_lost_node(pod)
-        };
-        self.last_worker_ordinal() == Some(count(workers()))
-            && serves(self.leader)
-            && workers().all(|pod| serves(pod))
+        let is_leaving = |pod: &Pod| pod.meta.is_terminating() || is_on_lost_node(pod);
+        self.last_worker_ordinal() == Some(count(workers))
+            && self.first_unready_member(pods).is_none()
+            && !self.named_members(pods).any(is_leaving)
+    }
+
+    /// Returns the first of the [named members](Self::named_members) whose own status keeps the
+    /// group from [serving](Self::can_serve).
+    pub fn first_unready_member(self, pods: &'a [Arc<Pod>]) -> Option<&'a Pod> {
+        self.named_members(pods)
+            .find(|pod| !pod.is_running_and_ready_without_group())
+    }
+
+    /// Returns whether all pods exist and have the condition `ContainersReady`. `members` includes
+    /// the leader. Returns `false` if the size is unknown.
+    ///
+    /// This ends the startup deadline. Unlike [`is_ready`](Self::is_ready), it depends on neither
+    /// readiness gates nor the heartbeats of nodes.
+    pub fn are_containers_ready(self, members: &[&Pod]) -> bool {
+        self.size.is_some_and(|size| count(members.iter()) >= size)
+            && members.iter().all(|pod| pod.containers_ready)
+    }
+
+    /// Returns the one of `members` that has lacked [ready containers](Self::are_containers_ready)
+    /// for the longest time.
+    pub fn longest_unready(members: impl Iterator<Item = &'a Pod>) -> Option<&'a Pod> {
+        members
+            .filter(|pod| !pod.containers_ready)
+            .min_by_key(|pod| pod.conditions.containers_unready_since())
     }
 
     /// Returns whether the group is ready at its full size. `workers` are the pods that it
@@ -156,6 +180,26 @@ impl GroupView<'_> {
             return None;
         }
         availability::available_at(self.pods(workers), min_ready_seconds)
+    }
+}
+
+/// Startup.
+impl GroupView<'_> {
+    /// Returns whether the startup policy holds back the creation of the workers.
+    pub fn waits_for_leader(self, policy: StartupPolicy) -> bool {
+        match policy {
+            StartupPolicy::LeaderCreated => false,
+            // The `group-ready` readiness gate waits for the workers, so waiting for it would
+            // deadlock.
+            StartupPolicy::LeaderReady => !self.leader.is_ready_without_group(),
+        }
+    }
+
+    /// Returns whether the startup policy holds back the workers because of the leader's
+    /// containers. Unlike [`waits_for_leader`](Self::waits_for_leader), this never depends on the
+    /// leader's `Ready` condition, and so on none of the user's readiness gates.
+    pub fn waits_for_leader_containers(self, policy: StartupPolicy) -> bool {
+        policy == StartupPolicy::LeaderReady && !self.leader.containers_ready
     }
 }
 
@@ -250,6 +294,16 @@ impl<'a> GroupView<'a> {
         };
         self.last_worker_ordinal()
             .is_none_or(|last| ordinal <= last)
+    }
+
+    /// Returns the leader, and then those of `pods` that
+    /// [have a worker's name](Self::has_worker_name).
+    pub fn named_members(self, pods: &'a [Arc<Pod>]) -> impl Iterator<Item = &'a Pod> {
+        let workers = pods
+            .iter()
+            .map(Arc::as_ref)
+            .filter(move |pod| self.has_worker_name(pod));
+        std::iter::once(self.leader).chain(workers)
     }
 
     /// Returns the highest ordinal that a worker can have, or `None` if it is unknown.

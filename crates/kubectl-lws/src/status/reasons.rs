@@ -219,6 +219,9 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
 }
 
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
+///
+/// Unlike [`model::GroupView::waits_for_leader`], this reads the statuses of the containers, as the
+/// reasons of the leader pod do, and counts a terminating leader without the gate as unready.
 fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
     let spec = &snapshot.lws.spec;
     if spec.startup_policy() != StartupPolicy::LeaderReady {

@@ -332,6 +332,8 @@ fn group(
             .map(|limit| limit.saturating_sub(restarts).max(0)),
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
+        // The reasons explain the displayed counts. `GroupView::is_ready_by_labels` is stricter: it
+        // also requires the leader to be among the ready pods, and their phase to be `Running`.
         reasons: if ready < size {
             reasons::group(snapshot, index, &pods, size)
         } else {

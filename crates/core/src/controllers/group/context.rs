@@ -15,7 +15,7 @@ use super::snapshot::GroupSnapshot;
 use crate::controllers::leaderworkerset::revisions::{RestoreError, placement_of, restore};
 use crate::model::membership::worker_ordinal_of;
 use crate::model::state::RestartCounts;
-use crate::model::{Lws, Pod};
+use crate::model::{GroupView, Lws, Pod};
 use crate::plan::PlanError;
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
@@ -30,13 +30,13 @@ pub(super) struct GroupContext<'a> {
     pub snapshot: &'a GroupSnapshot,
     pub leader: &'a Arc<Pod>,
     pub lws: &'a Arc<Lws>,
-    /// The spec at the leader's revision, or the LeaderWorkerSet's current (*live*) spec if that
-    /// revision is not cached.
+    /// The spec at the leader's revision, or the LeaderWorkerSet's current spec if that revision
+    /// is not cached.
     pub spec: Cow<'a, LeaderWorkerSetSpec>,
 }
 
 impl<'a> GroupContext<'a> {
-    /// Creates a group with the live spec.
+    /// Creates a group with the current spec.
     pub(super) fn new(
         snapshot: &'a GroupSnapshot,
         lws: &'a Arc<Lws>,
@@ -70,7 +70,7 @@ impl<'a> GroupContext<'a> {
         self.spec.leader_worker_template.recreates_groups()
     }
 
-    /// Returns the live failure policy, or `None` if the group is never recreated after a failure.
+    /// Returns the current failure policy, or `None` if the group is never recreated after a failure.
     pub(super) fn failure_policy(&self) -> Option<&'a FailurePolicy> {
         if !self.recreates_on_failure() {
             return None;
@@ -114,6 +114,14 @@ impl<'a> GroupContext<'a> {
     pub(super) fn is_complete(&self) -> bool {
         let size = self.annotated_size(self.leader);
         u32::try_from(self.members().count()).is_ok_and(|members| members >= size)
+    }
+
+    /// See [`GroupView::are_containers_ready`].
+    pub(super) fn are_containers_ready(&self) -> bool {
+        let members: Vec<_> = self.members().collect();
+        GroupView::of_leader(self.leader)
+            .with_default_size(self.size())
+            .are_containers_ready(&members)
     }
 
     /// Returns the pods that hold the names of the first `count` workers.

@@ -7,7 +7,6 @@ use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
-use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
@@ -16,7 +15,7 @@ use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::cache::{Tombstone, leader_name};
 use crate::model::state::{self, WorkerRecord};
-use crate::model::{Lws, Phase, Pod, Uid};
+use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
 /// The result of checking a group for failures.
@@ -212,8 +211,7 @@ pub(super) fn exceeded_deadline<'a>(
     if awaits_node(group, policy) {
         return None;
     }
-    let unready = group.members().filter(|pod| !pod.containers_ready);
-    let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
+    let pod = GroupView::longest_unready(group.members())?;
     let unready_since = pod.conditions.containers_unready_since();
     let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
         let seconds = policy.unready_deadline_seconds?;

@@ -15,9 +15,8 @@ use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Reason, Step};
 
-/// A change to the readiness gates of at least one pod, in the order of the writes.
-///
-/// A gate is *open* while its condition is True, and *closed* otherwise.
+/// A change to the [readiness gates](Pod::group_ready) of at least one pod, in the order of the
+/// writes.
 pub(super) enum GateUpdate<'a> {
     Open(Vec<&'a Pod>),
     Close {
@@ -129,13 +128,13 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
 /// Returns the object to confirm before the `open` gates are closed.
 fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
     let first_written = open.first()?;
-    let leader = snapshot.leader.as_deref()?;
-    let members = || std::iter::once(leader).chain(named_workers(snapshot));
+    let group = snapshot.view()?;
+    let members = || group.named_members(&snapshot.workers);
     // A terminating pod needs no check, because a deletion cannot be undone.
     if members().any(|pod| pod.meta.is_terminating()) {
         return None;
     }
-    let Some(unready) = members().find(|pod| !pod.is_running_and_ready_without_group()) else {
+    let Some(unready) = group.first_unready_member(&snapshot.workers) else {
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
         return Some(Unreadiness::Node(lost));
     };

@@ -100,8 +100,7 @@ fn completes_startup(group: &GroupContext<'_>) -> bool {
         .failure_policy()
         .is_some_and(|policy| policy.has_deadline())
         && !state::was_ready(&group.leader.meta)
-        && group.is_complete()
-        && group.members().all(|pod| pod.containers_ready)
+        && group.are_containers_ready()
 }
 
 impl Upkeep<'_> {

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
 use super::obstacle::{Obstacle, check_child_name};
 use crate::controllers::group::context::{GroupContext, Timers};
-use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Target, state};
+use crate::model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
@@ -59,7 +58,7 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
     if group.size() == 1 {
         return Ok(Workers::Unchanged);
     }
-    if waits_for_leader(group) {
+    if GroupView::of_leader(group.leader).waits_for_leader(group.lws.spec.startup_policy()) {
         return Err(Obstacle::Pending);
     }
     if let Some(sts) = &group.snapshot.worker_sts {
@@ -156,14 +155,6 @@ fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> 
         .map_or(MAX_RECREATE_DELAY, |delay| delay.min(MAX_RECREATE_DELAY))
         .checked_sub(elapsed)
         .filter(|remaining| !remaining.is_zero())
-}
-
-fn waits_for_leader(group: &GroupContext<'_>) -> bool {
-    match group.lws.spec.startup_policy() {
-        StartupPolicy::LeaderCreated => false,
-        // The `group-ready` readiness gate waits for the workers, so waiting for it would deadlock.
-        StartupPolicy::LeaderReady => !group.leader.is_ready_without_group(),
-    }
 }
 
 /// Checks the existing StatefulSet that has the desired name.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
@@ -234,7 +233,7 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
     let is_exclusive = state::exclusive_topology(&leader.meta).is_some();
     let workers_wait = leader.is_gated()
         || (is_exclusive && leader.node.is_empty())
-        || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
+        || GroupView::of_leader(leader).waits_for_leader_containers(lws.spec.startup_policy());
     if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
         return None;
     }
