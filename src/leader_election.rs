@@ -14,7 +14,7 @@ use kube::runtime::watcher;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource as _};
 use lws_core::runtime::leader_election::{
-    ElectionAction, Elector, Failed, Record, TimingError, Timings,
+    ElectionAction, Elector, LeaseWriteFailure, Record, TimingError, Timings,
 };
 use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;
@@ -229,17 +229,17 @@ impl Election {
             Ok(Err(error)) => {
                 let kind = match &error {
                     kube::Error::Api(status) if matches!(status.code, 404 | 409) => {
-                        Failed::Conflict
+                        LeaseWriteFailure::Conflict
                     }
-                    _ => Failed::Other,
+                    _ => LeaseWriteFailure::Other,
                 };
                 self.failed(&error.to_string(), kind, sent_at);
             }
-            Err(_) => self.failed("request timed out", Failed::Other, sent_at),
+            Err(_) => self.failed("request timed out", LeaseWriteFailure::Other, sent_at),
         }
     }
 
-    fn failed(&mut self, error: &str, kind: Failed, sent_at: Duration) {
+    fn failed(&mut self, error: &str, kind: LeaseWriteFailure, sent_at: Duration) {
         tracing::warn!(target: "setup", error, ?kind, "failed to update the Lease");
         self.elector.failed(kind, sent_at);
     }

@@ -217,7 +217,7 @@ pub mod ds_env {
 }
 
 /// Finalizer that keeps the pods of an exhausted group for inspection.
-pub const BUDGET_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
+pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
 /// Scheduling gate that holds a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.

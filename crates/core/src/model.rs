@@ -37,7 +37,7 @@ pub use disaggregatedset::{Ds, RoleScaler};
 pub use disruption_budget::Pdb;
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{
-    Claim, Disruption, PodGroup, PodGroupPolicy, PodGroupSettings, StoredTemplate, Workload,
+    Disruption, GangClaim, PodGroup, PodGroupPolicy, PodGroupSettings, StoredTemplate, Workload,
     WorkloadControllerRef,
 };
 pub use gang_level::{Level, PodGroupRef};

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use lws_api::names::{BUDGET_FINALIZER, annotation};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation};
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster};
 use serde_json::json;
 
@@ -346,7 +346,7 @@ fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
     for pod in state.group("demo", 0) {
         assert!(pod.is_terminating(), "{}", pod.name());
         let finalizers = pod.at("/metadata/finalizers").to_string();
-        assert!(finalizers.contains(BUDGET_FINALIZER), "{finalizers}");
+        assert!(finalizers.contains(EXHAUSTED_FINALIZER), "{finalizers}");
     }
     assert!(state.has_event("Warning", "ReplicaRestartBudgetExceeded", "group 0"));
     let set = state.lws("demo");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_api::names::{BUDGET_FINALIZER, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, label};
 
 use super::Cache;
 use super::change::{Delta, Objects};
@@ -165,7 +165,7 @@ impl Pods {
             return;
         };
         self.groups_by_lws.edit(edit, &lws_key, &group);
-        if pod.meta.has_finalizer(BUDGET_FINALIZER) {
+        if pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
             self.retained.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() {

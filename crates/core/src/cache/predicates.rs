@@ -2,7 +2,7 @@
 //!
 //! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
 
-use lws_api::names::{BUDGET_FINALIZER, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, label};
 
 use super::Cache;
 use super::change::Delta;
@@ -98,7 +98,7 @@ fn is_healthy(pod: &Pod) -> bool {
         && pod.restarts.is_empty()
         && !pod.meta.is_terminating()
         && !pod.is_gated()
-        && !pod.meta.has_finalizer(BUDGET_FINALIZER)
+        && !pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
         && state::raw_exhausted(&pod.meta).is_none()
         && !pod.is_recreate_pending()
         && has_label(label::NAME)

@@ -329,7 +329,7 @@ impl DisruptionBudgets {
     }
 
     fn create(&self, name: &str, spec: PodDisruptionBudgetSpec) -> Step {
-        let body = disruption_budget::budget(name, spec, self.owner_kind, &self.owner);
+        let body = disruption_budget::pdb(name, spec, self.owner_kind, &self.owner);
         let target = Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name));
         let on_already_exists = OnAlreadyExists::AcceptIfControlled {
             controller: self.controller(),

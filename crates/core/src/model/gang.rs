@@ -15,7 +15,7 @@ pub struct PodGroupSettings {
     /// `disruptionMode`. `None` means [`Disruption::Single`].
     pub disruption: Option<Disruption>,
     /// Resource claims that the pods share.
-    pub claims: Vec<Claim>,
+    pub claims: Vec<GangClaim>,
     /// Priority class, or empty.
     pub priority_class: String,
 }
@@ -43,7 +43,7 @@ pub enum Disruption {
 
 /// A resource claim that pods share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct GangClaim {
     /// Name in the pod template.
     pub name: String,
     /// The name of an existing ResourceClaim. Exactly one of this and `template` is set.
@@ -152,11 +152,11 @@ fn disruption(mode: Option<&api::DisruptionMode>) -> Option<Disruption> {
     })
 }
 
-fn claims(claims: Option<Vec<api::PodGroupResourceClaim>>) -> Vec<Claim> {
+fn claims(claims: Option<Vec<api::PodGroupResourceClaim>>) -> Vec<GangClaim> {
     claims
         .unwrap_or_default()
         .into_iter()
-        .map(|claim| Claim {
+        .map(|claim| GangClaim {
             name: claim.name,
             claim: claim.resource_claim_name,
             template: claim.resource_claim_template_name,

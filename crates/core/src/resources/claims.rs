@@ -1,6 +1,6 @@
 //! Volume claim templates of leader and worker StatefulSets.
 
-use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy as RetentionPolicy;
+use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy as StsRetentionPolicy;
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, names
 /// A worker StatefulSet is deleted whenever its group is recreated, so it must not own claims.
 /// The LeaderWorkerSet controller enforces the user's policy instead.
 pub(crate) fn retain_always() -> Value {
-    to_json(RetentionPolicy {
+    to_json(StsRetentionPolicy {
         when_deleted: Some("Retain".to_owned()),
         when_scaled: Some("Retain".to_owned()),
     })

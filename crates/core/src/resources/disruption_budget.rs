@@ -31,8 +31,8 @@ pub(crate) fn spec(labels: &StringMap, min_available: u32) -> PodDisruptionBudge
     }
 }
 
-/// Builds a budget that has the labels which it selects.
-pub(crate) fn budget(
+/// Builds a PodDisruptionBudget that has the labels which it selects.
+pub(crate) fn pdb(
     name: &str,
     spec: PodDisruptionBudgetSpec,
     owner_kind: Kind,

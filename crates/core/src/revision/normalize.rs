@@ -27,12 +27,12 @@ pub(crate) fn without_nulls(value: &Value) -> Value {
 /// become equal, and so do the limits `1Gi` and `1024Mi`. The result is only for comparisons, and
 /// need not be a valid template.
 pub(crate) fn normalize(data: &Value) -> Value {
-    normalize_in(data, Context::Other)
+    normalize_in(data, TemplatePosition::Other)
 }
 
 /// The position of a value in a template, which determines how it is normalized.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Context {
+enum TemplatePosition {
     /// A pod template or a claim template.
     Template,
     /// Spec of a pod or of a claim.
@@ -55,7 +55,7 @@ enum Context {
     Other,
 }
 
-impl Context {
+impl TemplatePosition {
     fn child(self, name: &str) -> Self {
         match (self, name) {
             (Self::StringMap, _)
@@ -128,20 +128,20 @@ impl Context {
     }
 }
 
-fn normalize_in(value: &Value, context: Context) -> Value {
+fn normalize_in(value: &Value, position: TemplatePosition) -> Value {
     match value {
         Value::Object(fields) => fields
             .iter()
-            .map(|(name, field)| (name, normalize_in(field, context.child(name))))
-            .filter(|(name, field)| !context.equals_absent(name, field))
+            .map(|(name, field)| (name, normalize_in(field, position.child(name))))
+            .filter(|(name, field)| !position.equals_absent(name, field))
             .map(|(name, field)| (name.clone(), field))
             .collect(),
-        // Items share the context of their list.
+        // Items share the position of their list.
         Value::Array(items) => items
             .iter()
-            .map(|item| normalize_in(item, context))
+            .map(|item| normalize_in(item, position))
             .collect(),
-        Value::String(_) | Value::Number(_) if context == Context::Quantity => {
+        Value::String(_) | Value::Number(_) if position == TemplatePosition::Quantity => {
             Quantity::parse(value)
                 .map_or_else(|| value.clone(), |parsed| parsed.storage_key().into())
         }

@@ -106,7 +106,7 @@ pub enum ElectionAction {
 
 /// The category of a failed Lease write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failed {
+pub enum LeaseWriteFailure {
     /// The Lease changed since it was read.
     Conflict,
     /// Any other error, including a timeout.
@@ -299,9 +299,9 @@ impl Elector {
     }
 
     /// Schedules a retry after `retryPeriod`. After a conflict, the Lease is read first.
-    pub fn failed(&mut self, failure: Failed, sent: Duration) {
+    pub fn failed(&mut self, failure: LeaseWriteFailure, sent: Duration) {
         self.write_at = sent + self.timings.retry;
-        if failure == Failed::Conflict {
+        if failure == LeaseWriteFailure::Conflict {
             self.is_stale = true;
             self.read_at = Some(sent);
         }

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::{Cached, NOW, merged};
@@ -235,7 +235,7 @@ impl Builder<Pod> {
 
     /// Adds the finalizer that keeps the pods of a group that exceeded `maxGroupRestarts`.
     pub fn retained(self) -> Self {
-        self.metadata(json!({"finalizers": [BUDGET_FINALIZER]}))
+        self.metadata(json!({"finalizers": [EXHAUSTED_FINALIZER]}))
     }
 
     pub fn phase(self, phase: &str) -> Self {

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
+use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
@@ -266,7 +266,7 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
     if pod
         .finalizers()
         .iter()
-        .any(|finalizer| finalizer == BUDGET_FINALIZER)
+        .any(|finalizer| finalizer == EXHAUSTED_FINALIZER)
     {
         // The finalizer keeps the pods of a group that exceeded `maxGroupRestarts`.
         return "kept for inspection".to_owned();

@@ -3,7 +3,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy};
-use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::render;
@@ -158,7 +158,7 @@ fn explains_why_a_pod_is_not_ready() {
             "terminating",
         ),
         (
-            json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z", "finalizers": [BUDGET_FINALIZER]}}),
+            json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z", "finalizers": [EXHAUSTED_FINALIZER]}}),
             "kept for inspection",
         ),
         (

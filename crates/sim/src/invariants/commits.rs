@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::{
-    BUDGET_FINALIZER, annotation as annotations, env as variables, label as labels,
+    EXHAUSTED_FINALIZER, annotation as annotations, env as variables, label as labels,
 };
 use lws_core::plan::Reason;
 use serde_json::Value;
@@ -553,7 +553,7 @@ fn check_recreation(
 /// Returns whether a leader is marked as exhausted and has the finalizer that blocks its
 /// recreation.
 fn is_kept_as_exhausted(leader: &Value) -> bool {
-    elements(&leader["metadata"]["finalizers"]).any(|name| name == BUDGET_FINALIZER)
+    elements(&leader["metadata"]["finalizers"]).any(|name| name == EXHAUSTED_FINALIZER)
         && is_exhausted(leader)
 }
 

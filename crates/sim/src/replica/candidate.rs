@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::runtime::leader_election::{ElectionAction, Elector, Failed, Fence, Record, Timings};
+use lws_core::runtime::leader_election::{
+    ElectionAction, Elector, Fence, LeaseWriteFailure, Record, Timings,
+};
 use serde_json::{Value, json};
 
 use super::JITTER;
@@ -24,7 +26,11 @@ enum RequestState {
     Idle,
     Sent(LeaseRequest, Duration),
     /// The API server has processed the request, and the response is in flight.
-    Committed(LeaseRequest, Duration, Result<Option<Record>, Failed>),
+    Committed(
+        LeaseRequest,
+        Duration,
+        Result<Option<Record>, LeaseWriteFailure>,
+    ),
 }
 
 /// The progress of releasing the Lease during a graceful shutdown.
@@ -200,12 +206,12 @@ impl Candidate {
             },
             RequestState::Sent(request, sent) => {
                 let result = if fault == Some(RequestFault::NotCommitted) {
-                    Err(Failed::Other)
+                    Err(LeaseWriteFailure::Other)
                 } else {
                     perform(store, by, &request)
                 };
                 let response = if fault == Some(RequestFault::ResponseLost) {
-                    Err(Failed::Other)
+                    Err(LeaseWriteFailure::Other)
                 } else {
                     result
                 };
@@ -238,14 +244,16 @@ impl Candidate {
         &mut self,
         request: &LeaseRequest,
         sent: Duration,
-        response: Result<Option<Record>, Failed>,
+        response: Result<Option<Record>, LeaseWriteFailure>,
         now: Duration,
     ) {
         match (request, response) {
             (LeaseRequest::Read, Ok(record)) => self.elector.read(record, now, JITTER),
             (LeaseRequest::Read, Err(_)) => self.elector.read_failed(sent),
             (LeaseRequest::Write(_), Ok(Some(record))) => self.elector.succeeded(record, sent),
-            (LeaseRequest::Write(_), Ok(None)) => self.elector.failed(Failed::Other, sent),
+            (LeaseRequest::Write(_), Ok(None)) => {
+                self.elector.failed(LeaseWriteFailure::Other, sent)
+            }
             (LeaseRequest::Write(_), Err(failed)) => self.elector.failed(failed, sent),
         }
     }
@@ -264,7 +272,7 @@ fn perform(
     store: &mut Store,
     by: &'static str,
     request: &LeaseRequest,
-) -> Result<Option<Record>, Failed> {
+) -> Result<Option<Record>, LeaseWriteFailure> {
     let key = key();
     let LeaseRequest::Write(record) = request else {
         return Ok(store.get(&key).map(|lease| read(lease)));
@@ -283,8 +291,8 @@ fn perform(
         Err(Failure {
             kind: ErrorKind::Conflict | ErrorKind::AlreadyExists | ErrorKind::NotFound,
             ..
-        }) => Err(Failed::Conflict),
-        Err(_) => Err(Failed::Other),
+        }) => Err(LeaseWriteFailure::Conflict),
+        Err(_) => Err(LeaseWriteFailure::Other),
     }
 }
 

@@ -40,7 +40,7 @@ fn spec(patch: Value) -> Value {
     role(json!({"spec": patch}))
 }
 
-/// Returns the merge patch of a role that sets its replicas and its budget.
+/// Returns the merge patch of a role that sets its replicas and its rollout limits.
 fn rollout(replicas: i64, surge: Value, unavailable: Value) -> Value {
     let configuration = json!({"maxSurge": surge, "maxUnavailable": unavailable});
     json!({"spec": {"replicas": replicas, "rolloutStrategy": {"rollingUpdateConfiguration": configuration}}})
@@ -82,7 +82,7 @@ fn requires_a_role_spec() {
 }
 
 #[test]
-fn sub_role_budget_is_validated_together_with_inherited_values() {
+fn sub_role_limits_are_validated_together_with_inherited_values() {
     let external =
         |unavailable: &str| json!({"scaling": {"mode": "External"}, "maxUnavailable": unavailable});
     for (surge, unavailable, mut sub_role, denied) in [
@@ -152,7 +152,7 @@ fn denies_nonzero_partition() {
 }
 
 #[test]
-fn validates_rollout_budgets() {
+fn validates_rollout_limits() {
     let surge = format!("{CONFIGURATION}.maxSurge: Invalid value");
     let unavailable = format!("{CONFIGURATION}.maxUnavailable: Invalid value");
     for (replicas, with_surge, with_unavailable, expected) in [
@@ -188,7 +188,7 @@ fn validates_rollout_budgets() {
 }
 
 #[test]
-fn external_role_denies_only_literal_zero_budgets() {
+fn external_role_denies_only_literal_zero_limits() {
     let external = |surge: Value, unavailable: Value| {
         let mut role = rollout(1, surge, unavailable);
         role["scaling"] = json!({"mode": "External"});

@@ -2,7 +2,7 @@
 
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::json;
 
 use super::context::GroupContext;
@@ -77,7 +77,7 @@ pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> 
     let mut steps = Vec::from_iter(mark_exhausted(leader));
     for pod in members(group.snapshot, leader) {
         if is_retainable(group, pod) {
-            let body = json!({"metadata": {"finalizers": with_budget_finalizer(pod)}});
+            let body = json!({"metadata": {"finalizers": with_exhausted_finalizer(pod)}});
             steps.push(steps::patch_pod(pod, body, Reason::BudgetExhausted));
         }
     }
@@ -102,7 +102,7 @@ pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> 
 /// Marks the leader as exhausted, and discards a recovery request that predates the exhaustion.
 fn mark_exhausted(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
-    if is_marked && leader.meta.has_finalizer(BUDGET_FINALIZER) {
+    if is_marked && leader.meta.has_finalizer(EXHAUSTED_FINALIZER) {
         return None;
     }
     let (key, value) = state::encode_exhausted();
@@ -111,7 +111,7 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
     } else {
         json!({key: value, annotation::RECOVER: null})
     };
-    let body = json!({"metadata": {"annotations": annotations, "finalizers": with_budget_finalizer(leader)}});
+    let body = json!({"metadata": {"annotations": annotations, "finalizers": with_exhausted_finalizer(leader)}});
     Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))
 }
 
@@ -120,7 +120,7 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
 fn is_retainable(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
         && !pod.meta.is_terminating()
-        && !pod.meta.has_finalizer(BUDGET_FINALIZER)
+        && !pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
         && group.snapshot.is_worker_of(&group.leader.meta, pod)
 }
 
@@ -163,7 +163,7 @@ pub(super) fn abandoned_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
 }
 
 fn is_retained(pod: &Pod) -> bool {
-    pod.meta.has_finalizer(BUDGET_FINALIZER)
+    pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
 }
 
 /// Returns whether the foreground deletion of the leader's workload waits for this group. The
@@ -184,7 +184,7 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
 pub(super) fn release(retained: &[&Pod]) -> Vec<Step> {
     let release_pod = |pod: &&Pod| {
         let body = json!({"metadata": {
-            "finalizers": without_budget_finalizer(pod),
+            "finalizers": without_exhausted_finalizer(pod),
             "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
         }});
         steps::patch_pod(pod, body, Reason::GroupReleased)
@@ -247,17 +247,17 @@ fn is_ordinal_group_obsolete(
     Ok(index >= i64::from(leader_sts.replicas) || (is_outdated && index >= i64::from(partition)))
 }
 
-fn with_budget_finalizer(pod: &Pod) -> Vec<&str> {
-    let mut finalizers = without_budget_finalizer(pod);
-    finalizers.push(BUDGET_FINALIZER);
+fn with_exhausted_finalizer(pod: &Pod) -> Vec<&str> {
+    let mut finalizers = without_exhausted_finalizer(pod);
+    finalizers.push(EXHAUSTED_FINALIZER);
     finalizers
 }
 
-fn without_budget_finalizer(pod: &Pod) -> Vec<&str> {
+fn without_exhausted_finalizer(pod: &Pod) -> Vec<&str> {
     pod.meta
         .finalizers
         .iter()
         .map(AsRef::as_ref)
-        .filter(|finalizer| *finalizer != BUDGET_FINALIZER)
+        .filter(|finalizer| *finalizer != EXHAUSTED_FINALIZER)
         .collect()
 }

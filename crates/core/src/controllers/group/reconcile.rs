@@ -147,8 +147,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             .push(respond::start_backoff(group, cause, restarts, wait, now)),
         Response::ContinueBackoff => emit_gates(readiness_gate::assess(group, false), now, plan),
         Response::StopByRule(cause) => plan.steps.extend(exhausted::stop(group, Some(cause))),
-        Response::StopByBudget(cause) => {
-            // Only a user can restart a stopped group, so the budget and the count must be current.
+        Response::StopByMaxRestarts(cause) => {
+            // Only a user can restart a stopped group, so the limit and the count must be current.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
             plan.steps.extend(exhausted::stop(group, Some(cause)));
@@ -198,7 +198,7 @@ fn recent_failure(
             Response::Recreate { cause, .. }
             | Response::StartBackoff { cause, .. }
             | Response::StopByRule(cause)
-            | Response::StopByBudget(cause),
+            | Response::StopByMaxRestarts(cause),
         ) => cause.clone(),
         _ => return None,
     };

@@ -42,7 +42,7 @@ pub(super) enum Response {
     /// A `FailGroup` rule matched, so the group becomes exhausted.
     StopByRule(PodFailureCause),
     /// No restart is left, so the group becomes exhausted.
-    StopByBudget(PodFailureCause),
+    StopByMaxRestarts(PodFailureCause),
     /// The stored restart counts are malformed.
     InvalidCounts(PlanError),
 }
@@ -51,7 +51,7 @@ pub(super) enum Response {
 ///
 /// For example, with `maxGroupRestarts: 2` and a backoff of 10 s, a group that has been recreated
 /// once must live for 20 s. If it fails after 5 s, the response is `StartBackoff` with a wait of
-/// 15 s, and after that `Recreate` with a count of 2. The next failure gets `StopByBudget`.
+/// 15 s, and after that `Recreate` with a count of 2. The next failure gets `StopByMaxRestarts`.
 pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
@@ -75,7 +75,7 @@ pub(super) fn choose(
     };
     let leader = &group.leader.meta;
     let (revision, index) = (leader.label(label::REVISION), group.index());
-    // This leader's restart is already charged to the budget, but its deletion failed or was
+    // This leader's restart is already counted, but its deletion failed or was
     // interrupted.
     if counts.is_charged(revision, index, &leader.uid) {
         return uncounted(cause);
@@ -83,10 +83,10 @@ pub(super) fn choose(
     let restarts = counts.get(revision, index);
     let is_counted = action != FailureAction::RecreateGroupAndIgnoreMaxRestarts;
     if is_counted
-        && let Some(budget) = template.max_group_restarts
-        && restarts >= budget
+        && let Some(max_restarts) = template.max_group_restarts
+        && restarts >= max_restarts
     {
-        return Response::StopByBudget(cause);
+        return Response::StopByMaxRestarts(cause);
     }
     if let Some(settings) = &template.restart_backoff
         && let Some(wait) =

@@ -155,7 +155,7 @@ fn stale_watch_event_is_ignored() {
 fn read_is_accepted_after_an_etcd_restore() {
     let mut elector = candidate(held("1000", "other"), 0.0);
     assert_eq!(elector.decide(secs(16)), Acquire);
-    elector.failed(Failed::Conflict, secs(16));
+    elector.failed(LeaseWriteFailure::Conflict, secs(16));
     assert_eq!(elector.decide(secs(16)), Read);
     elector.read(held("500", "other"), secs(16), 0.0);
     assert!(matches!(elector.decide(secs(16)), Wait(until) if until <= secs(31)));
@@ -167,10 +167,10 @@ fn read_is_accepted_after_an_etcd_restore() {
 #[test]
 fn failed_write_is_retried_after_the_retry_period() {
     let mut elector = candidate(None, 0.0);
-    elector.failed(Failed::Other, secs(1));
+    elector.failed(LeaseWriteFailure::Other, secs(1));
     assert_eq!(elector.decide(secs(1)), Wait(secs(3)));
     assert_eq!(elector.decide(secs(3)), Acquire);
-    elector.failed(Failed::Conflict, secs(3));
+    elector.failed(LeaseWriteFailure::Conflict, secs(3));
     // A conflict causes an immediate read.
     assert_eq!(elector.decide(secs(3)), Read);
     elector.observe(released("1"), secs(3), 0.0);
@@ -181,7 +181,7 @@ fn failed_write_is_retried_after_the_retry_period() {
 #[test]
 fn loser_of_a_race_waits_for_expiry() {
     let mut elector = candidate(None, 0.0);
-    elector.failed(Failed::Conflict, secs(0));
+    elector.failed(LeaseWriteFailure::Conflict, secs(0));
     elector.observe(held("1", "other"), secs(1), 0.0);
     assert_eq!(elector.decide(secs(2)), Wait(secs(16)));
 }
@@ -223,7 +223,7 @@ fn renewals_are_timed_from_the_request() {
     assert_eq!(elector.decide(secs(2)), Renew);
     elector.succeeded(record("11", "me", Some(15)), secs(2));
     assert_eq!(elector.decide(ms(2500)), Wait(secs(4)));
-    elector.failed(Failed::Other, secs(4));
+    elector.failed(LeaseWriteFailure::Other, secs(4));
     assert_eq!(elector.decide(secs(5)), Wait(secs(6)));
     assert_eq!(elector.decide(secs(11)), Renew);
     // 10 s after the renewal of second 2.
@@ -233,7 +233,7 @@ fn renewals_are_timed_from_the_request() {
 #[test]
 fn lease_holder_waits_no_longer_than_its_renew_deadline() {
     let mut elector = holder();
-    elector.failed(Failed::Other, secs(9));
+    elector.failed(LeaseWriteFailure::Other, secs(9));
     assert_eq!(elector.decide(secs(9)), Wait(secs(10)));
 }
 
@@ -258,7 +258,7 @@ fn lease_holder_restores_a_deleted_or_cleared_lease() {
 #[test]
 fn conflicting_renewal_reads_the_lease() {
     let mut elector = holder();
-    elector.failed(Failed::Conflict, secs(2));
+    elector.failed(LeaseWriteFailure::Conflict, secs(2));
     assert_eq!(elector.decide(secs(2)), Read);
     elector.observe(held("12", "me"), secs(2), 0.0);
     assert_eq!(elector.decide(secs(4)), Renew);

@@ -6,7 +6,7 @@ use lws_api::scheduling::{
     SharedResourceClaim,
 };
 
-use crate::model::{Claim, Disruption, Level, PodGroupPolicy, PodGroupSettings};
+use crate::model::{Disruption, GangClaim, Level, PodGroupPolicy, PodGroupSettings};
 use crate::resources::group_size;
 use crate::scheduling::error::SchedulingError;
 
@@ -175,8 +175,8 @@ fn disruption(mode: &DisruptionMode) -> Disruption {
     }
 }
 
-fn claim(claim: &SharedResourceClaim) -> Claim {
-    Claim {
+fn claim(claim: &SharedResourceClaim) -> GangClaim {
+    GangClaim {
         name: claim.name.clone(),
         claim: claim.resource_claim_name.clone(),
         template: claim.resource_claim_template_name.clone(),

@@ -53,7 +53,7 @@ fn validates_replicas_and_size() {
 }
 
 #[test]
-fn validates_the_rollout_budget() {
+fn validates_the_rollout_limits() {
     for (unavailable, surge, expected) in [
         (json!("200%"), json!(0), vec![UNAVAILABLE]),
         (json!(-1), json!(0), vec![UNAVAILABLE]),
@@ -137,7 +137,7 @@ fn subgroup_topology_requires_a_subgroup_policy() {
 #[test]
 fn validates_restart_budget_and_backoff() {
     let invalid = |field: &str| format!("{TEMPLATE}.{field}: Invalid value");
-    let (budget, backoff) = (invalid("maxGroupRestarts"), invalid("restartBackoff"));
+    let (restarts, backoff) = (invalid("maxGroupRestarts"), invalid("restartBackoff"));
     let base = invalid("restartBackoff.baseSeconds");
     let cap = invalid("restartBackoff.capSeconds");
     let with_backoff = |backoff: Value| json!({"restartBackoff": backoff});
@@ -152,11 +152,11 @@ fn validates_restart_budget_and_backoff() {
         ),
         (
             json!({"maxGroupRestarts": 1, "restartPolicy": "None"}),
-            vec![&budget],
+            vec![&restarts],
         ),
         (
             json!({"maxGroupRestarts": 1, "restartPolicy": "Default"}),
-            vec![&budget],
+            vec![&restarts],
         ),
         (
             json!({"restartBackoff": {"baseSeconds": 10, "capSeconds": 300}, "restartPolicy": "None"}),

@@ -170,7 +170,7 @@ fn invalid_stored_object_stays_editable() {
 }
 
 #[test]
-fn budget_that_rounds_down_to_zero_does_not_block_later_updates() {
+fn limits_that_round_down_to_zero_do_not_block_later_updates() {
     let percent = |replicas: i64| {
         let mut object = rollout(json!({"maxUnavailable": "25%", "maxSurge": 0}));
         object["spec"]["replicas"] = replicas.into();
@@ -199,8 +199,8 @@ fn stays_editable_after_the_feature_gate_is_disabled() {
 /// GitOps tools reapply the manifest, with or without its defaults.
 #[test]
 fn reapplying_the_stored_spec_changes_nothing() {
-    let budget = json!({"maxUnavailable": 1, "maxSurge": 1});
-    let stored = rollout(budget);
+    let limits = json!({"maxUnavailable": 1, "maxSurge": 1});
+    let stored = rollout(limits);
     assert_eq!(mutate(&stored), None);
     assert!(update(&stored, &stored).is_empty());
     let mut without_defaults = stored.clone();

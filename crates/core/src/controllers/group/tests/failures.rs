@@ -5,7 +5,7 @@
 //! *tombstone* is the last observed state of a deleted worker pod. In test names, `after_start` is
 //! the restart policy `RecreateGroupAfterStart`.
 
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -499,7 +499,7 @@ fn abandoned_finalizer_is_removed_before_a_failure_is_handled() {
     let mut fixture = running_group();
     fixture.edit_pod(
         "x-0-1",
-        json!({"metadata": {"finalizers": [BUDGET_FINALIZER]}}),
+        json!({"metadata": {"finalizers": [EXHAUSTED_FINALIZER]}}),
     );
     fixture.restart("x-0");
     fixture.assert_writes("x-0", ["patch Pod x-0-1"]);

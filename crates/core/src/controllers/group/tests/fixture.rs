@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
@@ -286,7 +286,7 @@ impl Fixture {
     /// Returns whether the pod has the finalizer of a group that exceeded `maxGroupRestarts`.
     pub fn is_retained(&self, pod: &str) -> bool {
         let finalizers = self.pod(pod)["metadata"]["finalizers"].as_array();
-        finalizers.is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
+        finalizers.is_some_and(|list| list.contains(&json!(EXHAUSTED_FINALIZER)))
     }
 
     pub fn is_terminating(&self, kind: Kind, name: &str) -> bool {

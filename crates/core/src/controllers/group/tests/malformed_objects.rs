@@ -3,7 +3,7 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
-use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -89,7 +89,7 @@ fn metadata() -> impl Strategy<Value = Value> {
         uid(),
     );
     let finalizers = prop::collection::vec(
-        prop_oneof![Just(BUDGET_FINALIZER.to_owned()), any::<String>()],
+        prop_oneof![Just(EXHAUSTED_FINALIZER.to_owned()), any::<String>()],
         0..3,
     );
     ((name(), uid(), text()), labels, annotations, prop::option::of(controller), finalizers, any::<bool>()).prop_map(

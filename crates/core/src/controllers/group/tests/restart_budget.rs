@@ -5,7 +5,7 @@
 //! An *exhausted* group is stopped because it exceeded `maxGroupRestarts`. A finalizer *retains*
 //! its pods until they are *released*.
 
-use lws_api::names::{BUDGET_FINALIZER, annotation, label};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, time};
@@ -33,7 +33,7 @@ fn exhausted() -> Fixture {
     fixture.reconcile("x-0");
     fixture.edit_pod(
         "x-0",
-        json!({"metadata": {"finalizers": [BUDGET_FINALIZER, FOREGROUND]}}),
+        json!({"metadata": {"finalizers": [EXHAUSTED_FINALIZER, FOREGROUND]}}),
     );
     fixture
 }
@@ -171,7 +171,7 @@ fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
     let leader = &fixture.pod("x-0")["metadata"];
     assert_eq!(
         leader["finalizers"],
-        json!(["third-party/x", BUDGET_FINALIZER])
+        json!(["third-party/x", EXHAUSTED_FINALIZER])
     );
     assert_eq!(
         leader["annotations"][annotation::RECOVER],
@@ -197,7 +197,7 @@ fn interrupted_exhaustion_is_resumed() {
     let mut fixture = with_budget(json!(0));
     fixture.restart("x-0-1");
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
-        "finalizers": [BUDGET_FINALIZER]}}));
+        "finalizers": [EXHAUSTED_FINALIZER]}}));
     fixture.assert_writes(
         "x-0",
         ["patch Pod x-0-1", "patch Pod x-0-2", "delete Pod x-0"],
@@ -348,7 +348,7 @@ fn malformed_group_index_is_reported() {
 #[test]
 fn release_keeps_foreign_finalizers_and_annotations() {
     let mut fixture = exhausted();
-    fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["third-party/x", BUDGET_FINALIZER], "annotations": {"third-party": "y"}}}));
+    fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["third-party/x", EXHAUSTED_FINALIZER], "annotations": {"third-party": "y"}}}));
     fixture.set_leader_sts(0, "r");
     fixture.reconcile("x-0");
     let pod = &fixture.pod("x-0-1")["metadata"];
