@@ -164,8 +164,9 @@ impl Cache {
 
     /// Returns whether a namespace is being deleted.
     pub fn is_namespace_terminating(&self, name: &str) -> bool {
-        let mut namespaces = self.namespaces.values();
-        namespaces.any(|meta| *meta.key.name == *name && meta.is_terminating())
+        self.namespaces
+            .values()
+            .any(|meta| *meta.key.name == *name && meta.is_terminating())
     }
 
     /// Returns the pod with this key, which need not be a [member](Self::is_member) of a
@@ -333,12 +334,11 @@ impl Cache {
         let cached = self.meta(&written.target);
         match &written.expectation {
             Expectation::Version(version) => {
+                let is_at_least =
+                    |known: &str| resource_version::compare(known, version) != Some(Ordering::Less);
                 let newest = self.latest_versions.get(&written.target.kind);
-                let cached = cached.map(|cached| &cached.resource_version);
-                cached
-                    .into_iter()
-                    .chain(newest)
-                    .any(|known| resource_version::compare(known, version) != Some(Ordering::Less))
+                cached.is_some_and(|cached| is_at_least(&cached.resource_version))
+                    || newest.is_some_and(|newest| is_at_least(newest))
             }
             Expectation::Deleted => {
                 cached.is_none_or(|cached| cached.uid != written.uid || cached.is_terminating())

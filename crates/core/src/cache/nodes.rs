@@ -126,9 +126,10 @@ impl Cache {
         };
         let previous = std::mem::replace(&mut self.lost_nodes.cluster_stable_since, since);
         if previous.is_some() != since.is_some() {
-            let lost = self.lost_nodes.states.keys();
-            for pod in lost.flat_map(|name| self.pods_on(name)) {
-                triggers.add_owners(pod);
+            for node in self.lost_nodes.states.keys() {
+                for pod in self.pods_on(node) {
+                    triggers.add_owners(pod);
+                }
             }
         }
     }
@@ -167,10 +168,8 @@ impl Cache {
         let worker = self
             .group(group)
             .and_then(|group| group.workers(self).next());
-        self.pod(group)
-            .into_iter()
-            .chain(worker)
-            .any(|pod| pod.has_group_gate)
+        self.pod(group).is_some_and(|leader| leader.has_group_gate)
+            || worker.is_some_and(|worker| worker.has_group_gate)
     }
 }
 

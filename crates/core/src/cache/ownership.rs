@@ -28,12 +28,13 @@ impl Cache {
     /// Enqueues the LeaderWorkerSets that have claims if the spec of their DisaggregatedSet
     /// changed, because the claims follow the retention policy in that spec.
     pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
-        let changed = triggers.ds_spec_changed.iter();
-        let children = changed.flat_map(|ds| self.children_of(ds));
-        let with_claims = children.filter(|lws| self.claims_of(lws.key()).next().is_some());
-        triggers
-            .lws
-            .extend(with_claims.map(|lws| lws.key().clone()));
+        for ds in &triggers.ds_spec_changed {
+            for lws in self.children_of(ds) {
+                if self.claims_of(lws.key()).next().is_some() {
+                    triggers.lws.insert(lws.key().clone());
+                }
+            }
+        }
     }
 
     /// Returns whether deleting the StatefulSet could delete a claim.

@@ -351,14 +351,23 @@ impl Cache {
         for version in delta.versions() {
             let meta = version.meta();
             triggers.groups.extend(controlling_pod(meta));
-            let keys = meta.lws_key().into_iter().chain(controlling_lws(meta));
-            for lws_key in keys {
-                let pods = self.pods_with_index(&lws_key, meta.label(label::GROUP_INDEX));
-                let leaders = pods.filter(|pod| pod.is_leader());
-                triggers.add_groups(leaders.map(|leader| leader.key()));
-                triggers.lws.insert(lws_key);
+            let index = meta.label(label::GROUP_INDEX);
+            if let Some(labeled) = meta.lws_key() {
+                self.trigger_group_index(labeled, index, triggers);
+            }
+            if let Some(controller) = controlling_lws(meta) {
+                self.trigger_group_index(controller, index, triggers);
             }
         }
+    }
+
+    /// Enqueues a LeaderWorkerSet and its groups that have this index.
+    fn trigger_group_index(&self, lws_key: ObjectKey, index: &str, triggers: &mut Triggers) {
+        let leaders = self
+            .pods_with_index(&lws_key, index)
+            .filter(|pod| pod.is_leader());
+        triggers.add_groups(leaders.map(|leader| leader.key()));
+        triggers.lws.insert(lws_key);
     }
 
     /// Triggers the groups that wait for a topology label on their leader's node.

@@ -83,9 +83,10 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Lenient<K> {
         let mut errors = DecodeErrors::default();
         let object = match decode_exactly(raw.get()) {
             Some(object) => object,
-            None => parse_object(raw.get(), &mut errors)
-                .and_then(|mut stored| decode_pruning(&mut stored, &mut errors))
-                .map_err(D::Error::custom)?,
+            None => {
+                let mut stored = parse_object(raw.get(), &mut errors).map_err(D::Error::custom)?;
+                decode_pruning(&mut stored, &mut errors).map_err(D::Error::custom)?
+            }
         };
         Ok(Self {
             object,

@@ -1,6 +1,6 @@
 //! Validation errors in the format of Kubernetes' `field.Error` and `field.ErrorList`.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::fmt;
 
 use serde::Serialize;
@@ -10,7 +10,7 @@ use serde_json::Value;
 const MAX_MESSAGES: usize = 100;
 
 /// The type of a [`FieldError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, strum::Display)]
 pub enum FieldErrorType {
     /// The value violates a rule.
     #[strum(to_string = "Invalid value")]
@@ -32,7 +32,7 @@ pub enum FieldErrorType {
 }
 
 /// An error in one field, displayed as `<path>: <type>[: <value>][: <detail>]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FieldError {
     /// The field path, such as `spec.roles[0].name`.
     pub path: String,
@@ -156,10 +156,8 @@ impl ErrorList {
         if let Some(old) = old {
             check(old, &mut previous);
         }
-        let previous: BTreeSet<String> = previous.iter().map(ToString::to_string).collect();
-        current
-            .errors
-            .retain(|error| !previous.contains(&error.to_string()));
+        let previous: HashSet<&FieldError> = previous.iter().collect();
+        current.errors.retain(|error| !previous.contains(error));
         self.errors.extend(current.errors);
         self.warnings.extend(current.warnings);
     }
@@ -183,10 +181,13 @@ impl FromIterator<FieldError> for ErrorList {
 /// Formats like a Kubernetes aggregate error: without duplicates, in brackets if several remain.
 impl fmt::Display for ErrorList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut unique = BTreeSet::new();
-        let shown = self.iter().take(MAX_MESSAGES);
-        let mut messages: Vec<String> = shown.map(ToString::to_string).collect();
-        messages.retain(|message| unique.insert(message.clone()));
+        let mut messages = Vec::new();
+        for error in self.iter().take(MAX_MESSAGES) {
+            let message = error.to_string();
+            if !messages.contains(&message) {
+                messages.push(message);
+            }
+        }
         if self.errors.len() > MAX_MESSAGES {
             messages.push(format!("and {} more", self.errors.len() - MAX_MESSAGES));
         }

@@ -140,11 +140,11 @@ impl Pod {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
-    /// Returns whether this leader's group is *exhausted*: stopped because it exceeded
-    /// `maxGroupRestarts`.
+    /// Returns whether this leader's group is *exhausted*: stopped because it failed with none of
+    /// its `maxGroupRestarts` left, or matched a `FailGroup` rule.
     ///
-    /// Its pods are deleted, but a finalizer *retains* the pod objects, so that the group is not
-    /// replaced. The group is *released* when that finalizer is removed.
+    /// Its pods are deleted, but a finalizer *retains* their objects. They use no resources and
+    /// block a replacement until they are *released*, which removes the finalizer.
     pub fn is_exhausted(&self) -> bool {
         state::is_exhausted(&self.meta)
     }

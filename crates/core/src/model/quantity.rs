@@ -192,15 +192,12 @@ fn factor(suffix: &str) -> Option<Factor> {
 
 fn times_1024(digits: &[u8]) -> Vec<u8> {
     let mut carry: u32 = 0;
-    let mut product: Vec<u8> = digits
-        .iter()
-        .rev()
-        .map(|digit| {
-            let value = u32::from(*digit) * 1024 + carry;
-            carry = value / 10;
-            last_digit(value)
-        })
-        .collect();
+    let mut product = Vec::new();
+    for digit in digits.iter().rev() {
+        let value = u32::from(*digit) * 1024 + carry;
+        product.push(last_digit(value));
+        carry = value / 10;
+    }
     while carry > 0 {
         product.push(last_digit(carry));
         carry /= 10;

@@ -39,8 +39,8 @@ impl<'a> LeaderTemplate<'a> {
     /// Builds the metadata of the leader StatefulSet or Deployment.
     pub(super) fn workload_metadata(&self, desired_replicas: u32) -> ObjectMeta {
         let (lws, revision_key) = (self.lws, self.revision_key);
-        let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
-        let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
+        let own_labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
+        let labels = inherit(&lws.meta.labels, lws_labels(lws, &own_labels));
         let annotations = string_map([state::encode_applied_replicas(desired_replicas)]);
         ObjectMeta {
             annotations: Some(inherit(&lws.meta.annotations, annotations)),

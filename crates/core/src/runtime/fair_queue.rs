@@ -143,16 +143,18 @@ mod tests {
         }
     }
 
-    /// Creates a queue from space-separated items of the form `namespace/name`.
-    fn queue(workers: usize, items: &'static str) -> FairQueue<&'static str> {
+    /// Creates a queue from items of the form `namespace/name`.
+    fn queue(workers: usize, items: &[&'static str]) -> FairQueue<&'static str> {
         let mut queue = FairQueue::new(workers);
-        items.split(' ').for_each(|item| queue.push(item));
+        for &item in items {
+            queue.push(item);
+        }
         queue
     }
 
     #[test]
     fn namespaces_take_turns() {
-        let mut queue = queue(1, "a/1 a/2 a/3 b/1 b/2 c/1");
+        let mut queue = queue(1, &["a/1", "a/2", "a/3", "b/1", "b/2", "c/1"]);
         for expected in ["a/1", "b/1", "c/1", "a/2", "b/2", "a/3"] {
             assert_eq!((queue.pop(), queue.pop()), (Some(expected), None));
             queue.done(&expected);
@@ -162,7 +164,7 @@ mod tests {
 
     #[test]
     fn last_concurrent_reconcile_is_reserved_for_another_namespace() {
-        let mut queue = queue(4, "a/1 a/2 a/3 a/4 a/5");
+        let mut queue = queue(4, &["a/1", "a/2", "a/3", "a/4", "a/5"]);
         assert_eq!(std::iter::from_fn(|| queue.pop()).count(), 3);
         queue.push("b/1");
         queue.push("c/1");
@@ -173,7 +175,7 @@ mod tests {
 
     #[test]
     fn namespace_with_the_fewest_running_reconciles_goes_first() {
-        let mut queue = queue(9, "a/1 a/2 a/3");
+        let mut queue = queue(9, &["a/1", "a/2", "a/3"]);
         assert_eq!((queue.pop(), queue.pop()), (Some("a/1"), Some("a/2")));
         queue.push("b/1");
         queue.push("b/2");
@@ -182,7 +184,7 @@ mod tests {
 
     #[test]
     fn drops_the_newest_item_of_the_namespace_with_the_most_queued_items() {
-        let mut queue = queue(1, "a/1 a/2 a/3 b/1");
+        let mut queue = queue(1, &["a/1", "a/2", "a/3", "b/1"]);
         assert_eq!((queue.shed(), queue.shed()), (Some("a/3"), Some("a/2")));
         while queue.shed().is_some() {}
         assert_eq!(queue, FairQueue::new(1));

@@ -200,7 +200,7 @@ impl Reconcile {
 /// A reconcile that ran to its end, with or without errors.
 #[derive(Clone, Debug)]
 pub struct Completed {
-    /// The requeue decision.
+    /// Whether the key is queued again, and after which delay.
     pub result: ReconcileResult,
     /// The first error, for the log.
     pub error: Option<String>,

@@ -94,15 +94,21 @@ impl ReconcileResult {
                 },
             })
         };
-        let requested = errors.iter().filter_map(|error| error.retry_after);
+        let mut delays: Vec<_> = errors
+            .iter()
+            .filter_map(|error| error.retry_after)
+            .collect();
+        if let Some(delay) = requeue_after {
+            delays.push(delay);
+        }
         Self {
-            requeue_after: requested.chain(requeue_after).min(),
+            requeue_after: delays.into_iter().min(),
             retry,
         }
     }
 }
 
-/// A dequeued key.
+/// A key that a worker has taken from the queue, with the time that it waited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkItem<K> {
     /// The key to reconcile, which occupies a worker until it is done or deferred.

@@ -94,9 +94,11 @@ impl<'a> RoleView<'a> {
 
     fn pod_templates(&self) -> impl Iterator<Item = (&'static str, &'a PodTemplate)> {
         let group = &self.spec.leader_worker_template;
-        let leader = group.leader_template.as_ref();
-        std::iter::once(("workerTemplate", &group.worker_template))
-            .chain(leader.map(|template| ("leaderTemplate", template)))
+        let mut templates = vec![("workerTemplate", &group.worker_template)];
+        if let Some(leader) = &group.leader_template {
+            templates.push(("leaderTemplate", leader));
+        }
+        templates.into_iter()
     }
 }
 

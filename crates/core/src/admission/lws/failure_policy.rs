@@ -48,8 +48,9 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
              once its node returns or is removed"
         ));
     }
-    let templates = lws.pod_templates().into_iter();
-    let containers: BTreeSet<_> = templates
+    let containers: BTreeSet<_> = lws
+        .pod_templates()
+        .into_iter()
         .flat_map(|template| template.containers().chain(template.init_containers()))
         .map(ContainerRef::name)
         .collect();

@@ -50,7 +50,7 @@ pub(super) fn check_update(
 ) {
     match (&new.sub_group_policy, &old.sub_group_policy) {
         (Some(new), Some(old)) => {
-            if let Some((new, old)) = new.sub_group_size.zip(old.sub_group_size)
+            if let (Some(new), Some(old)) = (new.sub_group_size, old.sub_group_size)
                 && new != old
             {
                 errors.invalid(PATH, new, messages::IMMUTABLE);

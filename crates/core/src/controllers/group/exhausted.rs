@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::context::GroupContext;
 use super::failure::RecordedFailure;
+use super::node_loss::FOREGROUND_FINALIZER;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
@@ -15,11 +16,7 @@ use crate::model::{Deployment, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
 use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, Step};
 
-/// The next action on an exhausted group.
-///
-/// A group is *exhausted* once it has failed with none of its `maxGroupRestarts` left, or has
-/// matched a `FailGroup` rule. Its pods are deleted, but a finalizer *retains* their objects. They
-/// use no resources and block a replacement until they are *released*, which removes the finalizer.
+/// The next action on an [exhausted](Pod::is_exhausted) group.
 pub(super) enum Exhausted<'a> {
     /// The leader is marked but not deleted, because [`stop`] was interrupted.
     FinishStopping,
@@ -74,7 +71,10 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 /// annotation comes first so that an interrupted sequence is resumed.
 pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
-    let mut steps = Vec::from_iter(mark_exhausted(leader));
+    let mut steps = Vec::new();
+    if let Some(mark) = mark_exhausted(leader) {
+        steps.push(mark);
+    }
     for pod in members(group.snapshot, leader) {
         if is_retainable(group, pod) {
             let body = json!({"metadata": {"finalizers": with_exhausted_finalizer(pod)}});
@@ -111,7 +111,10 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
     } else {
         json!({key: value, annotation::RECOVER: null})
     };
-    let body = json!({"metadata": {"annotations": annotations, "finalizers": with_exhausted_finalizer(leader)}});
+    let body = json!({"metadata": {
+        "annotations": annotations,
+        "finalizers": with_exhausted_finalizer(leader),
+    }});
     Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))
 }
 
@@ -177,7 +180,7 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     workloads
         .into_iter()
         .flatten()
-        .any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
+        .any(|meta| meta.is_terminating() && meta.has_finalizer(FOREGROUND_FINALIZER))
 }
 
 /// Removes the finalizer and the annotations of an exhausted group from each pod.

@@ -13,7 +13,7 @@ use crate::model::state::{Annotation, UidBinding};
 use crate::model::{Pod, Restart};
 use crate::plan::{CauseEvent, PodFailureCause};
 
-/// A failed pod.
+/// The failure of one pod, before the failure policy has selected an action for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct PodFailure<'a> {
     /// The pod, or its last observed state if it was deleted.

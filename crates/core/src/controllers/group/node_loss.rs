@@ -19,7 +19,8 @@ use crate::plan::{
     CauseEvent, Intent, OnError, PodFailureCause, Propagation, Reason, Requirement, Step,
 };
 
-const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+/// The finalizer that keeps an object until the garbage collector has deleted its dependents.
+pub(super) const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]
@@ -158,9 +159,14 @@ pub(super) fn stuck_pods<'a>(
     snapshot: &'a GroupSnapshot,
     timers: &mut Timers,
 ) -> Vec<StuckPod<'a>> {
-    let mut stuck = Vec::from_iter(blocking_leader(snapshot, timers));
+    let mut stuck = Vec::new();
+    if let Some(leader) = blocking_leader(snapshot, timers) {
+        stuck.push(leader);
+    }
     for pod in snapshot.pods() {
-        stuck.extend(unreachable_pod(snapshot, pod, timers));
+        if let Some(unreachable) = unreachable_pod(snapshot, pod, timers) {
+            stuck.push(unreachable);
+        }
     }
     stuck
 }
@@ -242,8 +248,8 @@ fn force_delete(lws: &Lws, lost: LostPod<'_>) -> Vec<Step> {
         pod.node
     );
     let event = Event::warning(lws, "PodForceDeleted", Action::Delete, note).related(pod);
-    let delete = Intent::delete_pod(pod, propagation, Some(0));
-    let delete = Step::new(Reason::PodUnreachable, delete).event_on_success(event);
+    let intent = Intent::delete_pod(pod, propagation, Some(0));
+    let delete = Step::new(Reason::PodUnreachable, intent).event_on_success(event);
     let claims = pod.claims.iter().map(|claim| verify_claim(lws, pod, claim));
     claims
         .chain([

@@ -91,8 +91,10 @@ impl RestartCounts {
         if self.counts.contains_key(&own) {
             return false;
         }
-        let highest = self.highest(revision_key, in_use).into_iter().next();
-        let Some(count) = highest.and_then(|key| self.counts.remove(&key)) else {
+        let Some(highest) = self.highest(revision_key, in_use).into_iter().next() else {
+            return false;
+        };
+        let Some(count) = self.counts.remove(&highest) else {
             return false;
         };
         self.counts.insert(own, count);

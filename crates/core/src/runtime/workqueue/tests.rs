@@ -236,9 +236,9 @@ fn delay_depends_on_the_error_kind() {
 
 #[test]
 fn failure_takes_precedence_over_conflict_and_plan_error() {
-    let error = |after: Option<u64>| PlanError {
-        message: "x".into(),
-        retry_after: after.map(ms),
+    let error = |after: Option<u64>| match after {
+        Some(millis) => PlanError::with_retry_after("x".into(), ms(millis)),
+        None => PlanError::new("x".into()),
     };
     let failure = Failure {
         kind: ErrorKind::Rejected,

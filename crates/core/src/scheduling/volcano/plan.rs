@@ -121,12 +121,16 @@ fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Exp
         .rev()
         .filter_map(|leader| Some((leader.meta.group_index()?, &**leader)))
         .collect();
-    let stored = input.gangs.volcano_groups.values();
+    let stored = input
+        .gangs
+        .volcano_groups
+        .values()
+        .filter_map(|group| group.meta.group_index());
     let indexes: BTreeSet<u32> = (0..ordinals.replicas)
         .filter(|index| !leaders.contains_key(index))
         .take(LOOKAHEAD)
         .chain(leaders.keys().copied())
-        .chain(stored.filter_map(|group| group.meta.group_index()))
+        .chain(stored)
         .collect();
     let expected = |&index: &u32| {
         let leader = leaders.get(&index).copied();

@@ -24,8 +24,9 @@ pub(super) fn check(
             "cannot switch the active scheduling level after creation",
         );
     }
-    let classes = common_priority_class(new).zip(common_priority_class(old));
-    if classes.is_some_and(|(new, old)| new != old) {
+    if let (Some(new), Some(old)) = (common_priority_class(new), common_priority_class(old))
+        && new != old
+    {
         let detail = "priorityClassName is immutable while spec.scheduling is set";
         errors.forbidden(TEMPLATE_PATH, detail);
     }
