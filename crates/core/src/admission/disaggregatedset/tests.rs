@@ -1,6 +1,4 @@
-//! Tests of DisaggregatedSet validation. A *budget* is a pair of `maxSurge` and `maxUnavailable`, a
-//! *scaler* is a DisaggregatedSetRoleScaler, a *sub-role* is a labeled pool of a role's groups, and
-//! a *slice* is an independent copy of all roles.
+//! Tests of DisaggregatedSet validation.
 
 use lws_api::names::ds_label::SUBROLE;
 use serde_json::{Value, json};

@@ -1,6 +1,5 @@
 //! Eviction decisions before, during and after the replacement of a group. The group has the leader
-//! `x-0` and the worker `x-0-1`, and is *protected* if its LeaderWorkerSet has a
-//! `disruptionPolicy`.
+//! `x-0` and the worker `x-0-1`.
 
 use lws_api::names::ds_label;
 use serde_json::{Value, json};

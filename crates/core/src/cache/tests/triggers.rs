@@ -1,6 +1,4 @@
-//! The keys that each watch event enqueues. [`super`] explains the fixtures. A group is *waiting*
-//! if it is in restart backoff, *gated* (its leader has a scheduling gate) or *retained* (a
-//! finalizer keeps its pods after it exceeded `maxGroupRestarts`).
+//! The keys that each watch event enqueues. [`super`] explains the fixtures.
 
 use super::*;
 use crate::cache::Triggers;

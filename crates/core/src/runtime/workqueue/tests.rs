@@ -1,5 +1,5 @@
-//! A *trigger* is a call of `add`, and a *cooldown* delays triggers after a reconcile. The last
-//! argument of `done` and `delay` is the random number for jitter.
+//! Tests of the work queue. The last argument of `done` and `delay` is the random number for
+//! jitter.
 
 use proptest::prelude::*;
 

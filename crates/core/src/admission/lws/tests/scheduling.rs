@@ -1,5 +1,4 @@
-//! Validation of `spec.scheduling` at each [level](crate::model::Level). The *native* provider is
-//! `scheduling.k8s.io`, and *delegation* is the use of an owner's Workload.
+//! Validation of `spec.scheduling` at each [level](crate::model::Level).
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,4 @@
-//! Validation on create. The *rollout budget* is `maxSurge` and `maxUnavailable`, and the *restart
-//! budget* is `maxGroupRestarts`.
+//! Validation on create.
 
 use serde_json::{Value, json};
 

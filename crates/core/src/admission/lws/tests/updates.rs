@@ -1,5 +1,4 @@
-//! Validation on update. The *budget* is `maxSurge` and `maxUnavailable`. A *delegated*
-//! LeaderWorkerSet uses the Workload of its owner for gang scheduling.
+//! Validation on update.
 
 use serde_json::{Value, json};
 

@@ -1,6 +1,5 @@
-//! PodGroup references at each [level](crate::model::Level), with the *native* provider
-//! (`scheduling.k8s.io`) and with Volcano. Pods are built from their name and group size; see
-//! [`Pod`].
+//! PodGroup references at each [level](crate::model::Level), with `scheduling.k8s.io` and with
+//! Volcano. Pods are built from their name and group size; see [`Pod`].
 
 use serde_json::Value;
 

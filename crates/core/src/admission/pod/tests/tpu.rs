@@ -1,5 +1,5 @@
-//! Variables that describe a TPU *slice*, a set of interconnected hosts. 8476 is the default TPU
-//! port. Pods are built from their name and group size; see [`Pod`].
+//! Variables that describe a TPU slice. 8476 is the default TPU port. Pods are built from their
+//! name and group size; see [`Pod`].
 
 use serde_json::{Value, json};
 

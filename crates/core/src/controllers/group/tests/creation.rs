@@ -1,9 +1,7 @@
 //! Creation of a group's Service and worker StatefulSet.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
-//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. A
-//! *leftover* is terminating or belongs to a deleted owner of the same name. A *foreign* object has
-//! another owner or none.
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};

@@ -1,9 +1,8 @@
 //! Detection of the failures that recreate a group.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
-//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. A
-//! *tombstone* is the last observed state of a deleted worker pod. In test names, `after_start` is
-//! the restart policy `RecreateGroupAfterStart`.
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. In test
+//! names, `after_start` is the restart policy `RecreateGroupAfterStart`.
 
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::{Value, json};

@@ -2,8 +2,7 @@
 //! generated key and whose leaders belong to a Deployment.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r` and groups of 3 pods.
-//! Workers are named `<leader hostname>-<ordinal>`. An *exhausted* group is stopped because it
-//! exceeded `maxGroupRestarts`. A finalizer *retains* its pods until they are *released*.
+//! Workers are named `<leader hostname>-<ordinal>`.
 
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};

@@ -1,5 +1,4 @@
-//! The deadlines and safety limits of `failurePolicy.nodeLost`. A node is *lost* if it is not Ready
-//! or was deleted. The *restart budget* is `maxGroupRestarts`.
+//! The deadlines and safety limits of `failurePolicy.nodeLost`.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.

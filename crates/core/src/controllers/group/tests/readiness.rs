@@ -1,8 +1,7 @@
 //! The `group-ready` readiness gate of leaders and workers with `groupIdentity: Ordinal`.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
-//! `x-0` with workers `x-0-1` and `x-0-2`. A readiness gate is *open* while its condition is True,
-//! and *closed* otherwise.
+//! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::GROUP_READY;
 use serde_json::{Value, json};

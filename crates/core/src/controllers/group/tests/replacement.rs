@@ -2,8 +2,7 @@
 //! previous group with its index is gone.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
-//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`. An
-//! *exhausted* group is stopped because it exceeded `maxGroupRestarts`.
+//! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::json;

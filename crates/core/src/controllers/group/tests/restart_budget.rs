@@ -2,8 +2,6 @@
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
-//! An *exhausted* group is stopped because it exceeded `maxGroupRestarts`. A finalizer *retains*
-//! its pods until they are *released*.
 
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The *record* of a group's worker UIDs in an annotation of its leader, which reveals workers that
+//! The record of a group's worker UIDs in an annotation of its leader, which reveals workers that
 //! were deleted while the manager was down.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader

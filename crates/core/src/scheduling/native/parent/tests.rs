@@ -1,4 +1,4 @@
-//! Lookup and use of a *parent* Workload, which belongs to one of the LeaderWorkerSet's owners.
+//! Lookup and use of a parent Workload, which belongs to one of the LeaderWorkerSet's owners.
 
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
