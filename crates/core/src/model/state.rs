@@ -38,7 +38,7 @@
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | An exhausted group stays stopped |
 //! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, DS | LWS, DS | There is no cost to remove |
-//! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles` | DS | DS | There is no cost to restore |
+//! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |

@@ -59,7 +59,7 @@ impl<'a> LeaderTemplate<'a> {
         // Unlike workers, leaders are annotated with the subgroup policy type even if it is the
         // default. Omitting it would change their template and restart them on an upgrade.
         if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
-            patch.annotate_subgroup_type(policy.policy_type());
+            patch.store(state::encode_subgroup_policy(policy.policy_type()));
         }
         if spec.subdomain_policy() == SubdomainPolicy::UniquePerReplica {
             patch.store(state::encode_own_service());

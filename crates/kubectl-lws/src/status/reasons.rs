@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
+use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
@@ -17,9 +17,7 @@ use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 
-use super::report::{
-    Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, node_name, warnings,
-};
+use super::report::{Snapshot, is_controlled_by, is_leader, is_ready, node_name, warnings};
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";

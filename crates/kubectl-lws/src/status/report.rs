@@ -223,14 +223,6 @@ pub fn label_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
         .map_or("", String::as_str)
 }
 
-/// Returns an annotation value, or an empty string.
-pub fn annotation_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
-    meta.annotations
-        .as_ref()
-        .and_then(|annotations| annotations.get(key))
-        .map_or("", String::as_str)
-}
-
 pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
     meta.owner_references.iter().flatten().any(|reference| {
         reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()

@@ -4,7 +4,7 @@ use lws_api::names::{annotation, ds_annotation, label};
 use serde_json::json;
 
 use super::*;
-use crate::model::{Pod, wire};
+use crate::model::{Level, Pod, wire};
 
 /// Builds a pod of revision `r` whose container `app` has restarted twice.
 fn pod(uid: &str, annotations: impl IntoIterator<Item = Annotation>) -> Pod {
@@ -62,4 +62,23 @@ fn initial_replicas_must_be_a_valid_replica_count() {
         let child = pod("a", [(ds_annotation::INITIAL_REPLICAS, value.to_owned())]);
         assert_eq!(initial_replicas(&child.meta), expected, "{value}");
     }
+}
+
+#[test]
+fn scheduling_level_distinguishes_missing_from_unknown_values() {
+    let with = |value: &str| {
+        let key = annotation::WORKLOAD_AWARE_SCHEDULING;
+        BTreeMap::from([(key.to_owned(), value.to_owned())])
+    };
+    assert_eq!(scheduling_level(&BTreeMap::new()), None);
+    assert_eq!(scheduling_level(&with("")), None);
+    assert_eq!(scheduling_level(&with("role")), Some(Ok(Level::Role)));
+    assert_eq!(scheduling_level(&with("other")), Some(Err("other")));
+}
+
+#[test]
+fn empty_leader_name_is_visible_only_as_raw_text() {
+    let annotations = BTreeMap::from([(annotation::LEADER_NAME.to_owned(), String::new())]);
+    assert_eq!(leader_name(&annotations), None);
+    assert_eq!(raw_leader_name(&annotations), Some(""));
 }
