@@ -5,7 +5,7 @@ use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{StringMap, group_size, non_default_fields, to_json};
+use super::{StringMap, group_size, non_default_fields};
 use crate::model::{PodGroupRef, state};
 use crate::revision::without_nulls;
 

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
+use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
