@@ -9,5 +9,6 @@ mod renames;
 mod revision_order;
 mod rollouts;
 mod scale_down;
+mod single_steps;
 mod unready_old_groups;
 mod violations;

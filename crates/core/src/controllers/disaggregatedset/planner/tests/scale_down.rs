@@ -46,7 +46,7 @@ fn immediate_policy_resizes_the_target_once_the_old_revision_is_drained() {
 }
 
 #[test]
-fn immediate_policy_grows_the_target_within_the_rollout_budget() {
+fn immediate_policy_grows_the_target_within_the_rollout_limits() {
     let slice = immediate([8, 8])
         .old(ready([4, 4]).baseline([4, 4]))
         .target(ready([1, 1]));
