@@ -82,9 +82,8 @@ impl DsChild {
         }
     }
 
-    /// Returns the *baseline*: the size that the child has outside a rollout, against which its
-    /// drain is measured. Returns `None` if the `initial-replicas` annotation is missing or
-    /// invalid.
+    /// Returns the recorded [baseline](super::planner::ReplicaCounts::baseline), or `None` if the
+    /// `initial-replicas` annotation is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
         state::initial_replicas(&self.lws.meta)
     }

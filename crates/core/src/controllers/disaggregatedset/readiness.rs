@@ -38,9 +38,9 @@ impl Observation {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
-    /// Counts the *committed* groups: ready groups that no scale-down or deletion in progress can
-    /// remove. Returns 0 until the leader StatefulSet or Deployment has observed the replica count,
-    /// because its controller may still act on an earlier one.
+    /// Counts the [committed](super::planner::ReplicaCounts::committed) groups. Returns 0 until the
+    /// leader StatefulSet or Deployment has observed the replica count, because its controller may
+    /// still act on an earlier one.
     ///
     /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
     /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A drain that relied
@@ -70,8 +70,8 @@ impl Observation {
         self.replicas.saturating_sub(serving)
     }
 
-    /// Counts the *unready tail*: the unready groups that a scale-down removes before it reaches a
-    /// ready one. Draining them costs no availability.
+    /// Counts the [unready tail](super::planner::ReplicaCounts::unready_tail). Draining it costs no
+    /// availability.
     ///
     /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders. If
     /// only groups 0 and 2 of 4 are ready, the tail is 1 with Ordinal identity. With Hash identity,
@@ -143,7 +143,10 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         && workload.has_observed_replicas(replicas);
     let mut observation = Observation {
         is_observed,
-        unschedulable_since: waiting.chain(exceeds_quota_since(child)).min(),
+        unschedulable_since: match (waiting.min(), exceeds_quota_since(child)) {
+            (Some(pod), Some(quota)) => Some(pod.min(quota)),
+            (pod, quota) => pod.or(quota),
+        },
         groups,
         replicas,
         is_stale: false,

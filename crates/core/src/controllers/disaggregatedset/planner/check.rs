@@ -122,7 +122,10 @@ impl<'a> StepChecker<'a> {
     }
 
     fn keeps_ceiling(&self) -> bool {
-        let extra = u64::from(self.step.kind == StepKind::Bootstrap);
+        let extra = match self.step.kind {
+            StepKind::Bootstrap => 1,
+            _ => 0,
+        };
         self.target().all(|(row, count)| {
             let highest = row.ceiling.max(row.total_replicas()) + extra;
             count <= row.target.replicas || row.old_replicas + count <= highest
@@ -146,7 +149,10 @@ impl<'a> StepChecker<'a> {
 
     fn drains_within_window(&self) -> bool {
         let window = drain::window(&self.bounds, &self.step.old);
-        let released = u64::from(self.step.kind == StepKind::Release);
+        let released = match self.step.kind {
+            StepKind::Release => 1,
+            _ => 0,
+        };
         self.old().all(|(row, count)| {
             count >= drain::lowest_in_window(window, row, row.excess.max(released))
         })

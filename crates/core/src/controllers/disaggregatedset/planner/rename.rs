@@ -123,8 +123,13 @@ impl Rename {
     /// Returns the replicas of a successor that the freed capacity and its surge allow.
     pub fn freed_plus_surge(self, successor: RoleState) -> u64 {
         let freed = (successor.desired * self.drained.done).div_ceil(self.drained.total);
+        let allowed = freed + successor.max_surge;
         // The slowest replaced role may have freed nothing, although another one has.
-        (freed + successor.max_surge).max(self.has_drained.into())
+        if self.has_drained {
+            allowed.max(1)
+        } else {
+            allowed
+        }
     }
 
     /// Checks whether the target serves.
@@ -162,7 +167,10 @@ pub(super) fn parts(rollout: &SliceRollout) -> Vec<RenamePart> {
     let is_successor = |index: usize, role: &RoleState| {
         role.desired > 0 && old(index).any(|old| old.baseline() == 0)
     };
-    let successors: Vec<RoleState> = (rollout.roles.iter().enumerate())
+    let successors: Vec<RoleState> = rollout
+        .roles
+        .iter()
+        .enumerate()
         .filter(|(index, role)| is_successor(*index, role))
         .map(|(_, role)| *role)
         .collect();

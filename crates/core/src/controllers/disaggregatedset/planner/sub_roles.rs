@@ -58,7 +58,13 @@ pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleDrain
     if roles.iter().any(can_grow) {
         let target = roles
             .iter()
-            .map(|role| role.target.replicas + u64::from(can_grow(role)))
+            .map(|role| {
+                if can_grow(role) {
+                    role.target.replicas + 1
+                } else {
+                    role.target.replicas
+                }
+            })
             .collect();
         return SubRoleDrain::Bootstrap { old, target };
     }
@@ -92,7 +98,9 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
     let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
     // The healthy groups that a sub-role would keep if it had a child of its own.
     let expected = |sub_role: &SharedSubRole| {
-        let lost = (sub_role.replicas).saturating_sub(next(sub_role) + sub_role.unready_tail);
+        let lost = sub_role
+            .replicas
+            .saturating_sub(next(sub_role) + sub_role.unready_tail);
         sub_role.healthy.saturating_sub(lost).min(next(sub_role))
     };
     let replicas: u64 = child.sub_roles.iter().map(next).sum();

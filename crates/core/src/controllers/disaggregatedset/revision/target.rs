@@ -8,7 +8,7 @@ use crate::model::Ds;
 use crate::revision::ds_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
-/// The *target*: the revision that matches the current spec. All other revisions are *old*.
+/// The [target](crate::controllers::disaggregatedset::planner::SliceRollout) of a rollout.
 ///
 /// A revision is normally named by a hash of the roles. If existing children match the roles but
 /// have another revision label, that revision is *adopted* as the target, so that a migration from

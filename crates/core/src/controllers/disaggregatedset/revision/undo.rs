@@ -131,8 +131,11 @@ fn restore_size(role: &mut Role, child: &DsChild) {
     let recorded = role.sub_roles.take().unwrap_or_default();
     if let Some(baseline) = sub_roles::recorded_baseline(child) {
         let sub_roles = baseline.iter().map(|(name, count)| {
-            let known = recorded.iter().find(|sub_role| *sub_role.name == **name);
-            let known = known.cloned().unwrap_or_default();
+            let known = recorded
+                .iter()
+                .find(|sub_role| *sub_role.name == **name)
+                .cloned()
+                .unwrap_or_default();
             let replicas = match known.scaling_mode() {
                 ScalingMode::Static => i32::try_from(count).ok(),
                 ScalingMode::External => None,

@@ -16,7 +16,7 @@ use crate::status::conditions::{
 };
 use crate::status::progress::exceeded;
 
-/// The status and cause of a condition. `None` removes the condition.
+/// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
 
 /// The reasons for which a DisaggregatedSet differs from its spec.
@@ -61,9 +61,9 @@ impl DsHealth {
         let progress = timing::track(snapshot, pending.is_none(), now);
         let mut overdue = None;
         if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)
-            && let Some(cause) = failure.as_ref().or(pending.as_ref())
+            && let Some(detail) = failure.as_ref().or(pending.as_ref())
         {
-            let message = format!("{}. {}", missed.message, cause.message);
+            let message = format!("{}. {}", missed.message, detail.message);
             overdue = Some(ConditionDetail::new(&missed.reason, message));
         }
         Self {
@@ -123,22 +123,22 @@ pub(super) fn conditions(
         (NODE_LOST, while_true(node_lost.as_ref())),
     ] {
         match desired {
-            Some((value, cause)) => put(&mut conditions, kind, value, cause, generation, now),
+            Some((value, detail)) => put(&mut conditions, kind, value, detail, generation, now),
             None => conditions.retain(|condition| condition.type_ != kind),
         }
     }
     conditions
 }
 
-fn while_true(cause: Option<&ConditionDetail>) -> DsCondition {
-    Some(("True", cause?.clone()))
+fn while_true(detail: Option<&ConditionDetail>) -> DsCondition {
+    Some(("True", detail?.clone()))
 }
 
 /// Sets a condition to False only if it exists. Like upstream (the Go controller), this controller
 /// adds `Available` and `Progressing` when they first become True.
-fn false_if_stored(stored: &[Condition], kind: &str, cause: ConditionDetail) -> DsCondition {
+fn false_if_stored(stored: &[Condition], kind: &str, detail: ConditionDetail) -> DsCondition {
     if stored.iter().any(|condition| condition.type_ == kind) {
-        Some(("False", cause))
+        Some(("False", detail))
     } else {
         None
     }
@@ -193,7 +193,7 @@ fn awaiting_min_ready(snapshot: &DsSnapshot, entries: &[ReplicaStatus]) -> Optio
     Some(ConditionDetail::new("RolloutInProgress", message))
 }
 
-/// Returns the status and cause of the `MinimumReplicasAvailable` condition.
+/// Returns the status and detail of the `MinimumReplicasAvailable` condition.
 fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
@@ -262,7 +262,7 @@ fn first_condition<'a>(
     })
 }
 
-/// Returns the status and cause of the `SubRolesAssigned` condition, if a role has sub-roles.
+/// Returns the status and detail of the `SubRolesAssigned` condition, if a role has sub-roles.
 fn assignment(snapshot: &DsSnapshot) -> DsCondition {
     if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
@@ -309,15 +309,15 @@ pub(super) fn put(
     conditions: &mut Vec<Condition>,
     kind: &str,
     status: &str,
-    cause: ConditionDetail,
+    detail: ConditionDetail,
     generation: i64,
     now: Timestamp,
 ) {
     let new = Condition {
         type_: kind.to_owned(),
         status: status.to_owned(),
-        reason: cause.reason,
-        message: cause.message,
+        reason: detail.reason,
+        message: detail.message,
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };

@@ -7,7 +7,7 @@ use crate::plan::Purpose;
 use crate::plan::outcome::{ErrorKind, Outcome};
 use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
 
-/// Returns the cause of the `ReplicaFailure` condition.
+/// Returns the detail of the `ReplicaFailure` condition.
 pub(super) fn replica_failure(
     snapshot: &DsSnapshot,
     plan: &DsPlan,
@@ -17,8 +17,8 @@ pub(super) fn replica_failure(
     if let Some(conflict) = &status_input.name_conflict {
         return Some(ConditionDetail::new("FailedCreate", conflict));
     }
-    if let Some(cause) = failed_write(snapshot, plan, outcome) {
-        return Some(cause);
+    if let Some(detail) = failed_write(snapshot, plan, outcome) {
+        return Some(detail);
     }
     let invalid = status_input.invalid_children.as_ref()?;
     Some(ConditionDetail::new("InvalidChildren", invalid))

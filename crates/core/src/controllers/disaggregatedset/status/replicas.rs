@@ -49,7 +49,11 @@ pub(super) fn role_statuses(
         |role: &str, sub_role: Option<&str>, desired: Option<u64>, minimum: u64| ReplicaStatus {
             name: sub_role.unwrap_or(role).to_owned(),
             desired_replicas: desired.map(over_slices),
-            min_available_replicas: desired.map(|_| over_slices(minimum)),
+            min_available_replicas: if desired.is_some() {
+                Some(over_slices(minimum))
+            } else {
+                None
+            },
             ..observed(role, sub_role)
                 .or_else(|| stored(snapshot, role, sub_role))
                 .unwrap_or_default()

@@ -47,9 +47,9 @@ pub(super) fn scaler_status(
 ) -> DisaggregatedSetRoleScalerStatus {
     let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
     let mut conditions = scaler.status.conditions.clone();
-    let cause = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
+    let detail = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
     let generation = scaler.meta.generation;
-    put(&mut conditions, "Ready", "True", cause, generation, now);
+    put(&mut conditions, "Ready", "True", detail, generation, now);
     DisaggregatedSetRoleScalerStatus {
         replicas: replicas.unwrap_or(scaler.status.replicas),
         selector: selector(&snapshot.ds.key().name, leaf),

@@ -1,4 +1,4 @@
-//! Bounds on the size of a plan. One reconcile creates a limited *batch* of children, however many
+//! Bounds on the size of a plan. One reconcile creates a limited number of children, however many
 //! slices the spec requests.
 
 use serde_json::json;

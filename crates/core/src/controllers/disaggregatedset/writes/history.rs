@@ -49,11 +49,15 @@ impl<'a> DsWrites<'a> {
         let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) else {
             return;
         };
-        let renumbering = promote(&snapshot.revisions, current, &ds.meta);
-        let deletions = self.obsolete_revisions(&entries).into_iter().map(delete);
-        let room = BATCH_SIZE.saturating_sub(missing.len());
-        for step in renumbering.into_iter().chain(deletions).take(room) {
-            self.push_change(history_step(step));
+        let mut room = BATCH_SIZE.saturating_sub(missing.len());
+        if room > 0
+            && let Some(renumbering) = promote(&snapshot.revisions, current, &ds.meta)
+        {
+            self.push_change(history_step(renumbering));
+            room -= 1;
+        }
+        for revision in self.obsolete_revisions(&entries).into_iter().take(room) {
+            self.push_change(history_step(delete(revision)));
         }
     }
 

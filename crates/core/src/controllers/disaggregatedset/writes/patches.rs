@@ -2,6 +2,7 @@
 //! precondition.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -27,14 +28,17 @@ struct PendingPatch {
 impl<'a> PendingPatches<'a> {
     /// Merges `body` into the patch of `child`. The patch keeps its first reason.
     pub fn merge(&mut self, child: &'a DsChild, body: &Value, reason: Reason) {
-        let patch = self.by_name.entry(child.name().clone()).or_insert_with(|| {
-            self.order.push(child);
-            PendingPatch {
-                body: json!({}),
-                reason,
-                events: Vec::new(),
+        let patch = match self.by_name.entry(child.name().clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                self.order.push(child);
+                entry.insert(PendingPatch {
+                    body: json!({}),
+                    reason,
+                    events: Vec::new(),
+                })
             }
-        });
+        };
         merge_keeping_nulls(&mut patch.body, body);
     }
 
