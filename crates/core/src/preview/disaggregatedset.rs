@@ -19,7 +19,7 @@ use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 use crate::controllers::disaggregatedset::{scalers, targets};
 use crate::model::{Ds, Lws};
-use crate::resources::child_lws::{ChildLws, child_lws};
+use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 
 /// The largest number of groups, over all slices, whose rollout is simulated.
 const MAX_GROUPS: u64 = 10_000;
@@ -182,7 +182,7 @@ fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> DsChildren {
                 content_hash: revision,
                 replicas,
                 initial_replicas: replicas,
-                budget: (0, 1),
+                limits: ChildLimits::DEFAULT,
             });
             let mut lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
             if role.has_sub_roles() {
@@ -217,6 +217,7 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSumma
         roles: roles.to_vec(),
         max_unavailable: MaxUnavailable::recorded(ds).into(),
         children,
+        is_soaking: false,
     }
 }
 
@@ -256,6 +257,7 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
         revision: revision.into(),
         created: None,
         is_terminating: false,
+        is_deletion_blocked: false,
         replicas: groups,
         initial: Some(groups),
         counts: Some(ReplicaCounts::all_ready(groups)),

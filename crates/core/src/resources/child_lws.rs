@@ -38,8 +38,25 @@ pub struct ChildLws<'a> {
     pub replicas: u32,
     /// The number of groups after the rollout, for the `initial-replicas` annotation.
     pub initial_replicas: u32,
-    /// `maxSurge` and `maxUnavailable` in groups.
-    pub budget: (u32, u32),
+    /// The limits for a rollout within the child.
+    pub limits: ChildLimits,
+}
+
+/// The rollout limits of a child, with percentages resolved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChildLimits {
+    /// `maxSurge`, in groups.
+    pub max_surge: u32,
+    /// `maxUnavailable`, in groups.
+    pub max_unavailable: u32,
+}
+
+impl ChildLimits {
+    /// The defaults of the API.
+    pub const DEFAULT: Self = Self {
+        max_surge: 0,
+        max_unavailable: 1,
+    };
 }
 
 /// Returns the default value of [`APP_LABEL`].
@@ -127,7 +144,7 @@ impl ChildLws<'_> {
         if let Some(strategy) = &mut spec.rollout_strategy
             && let Some(configuration) = &mut strategy.rolling_update_configuration
         {
-            *configuration = rolling_update(self.budget, configuration.partition);
+            *configuration = rolling_update(self.limits, configuration.partition);
         }
         let group = &mut spec.leader_worker_template;
         for template in group
@@ -151,26 +168,23 @@ impl ChildLws<'_> {
     }
 }
 
-/// Builds the merge patch that sets a child's `maxSurge` and `maxUnavailable`, in that order.
-pub fn budget_patch(budget: (u32, u32)) -> Value {
+/// Builds the merge patch that sets a child's `maxSurge` and `maxUnavailable`.
+pub fn limits_patch(limits: ChildLimits) -> Value {
     spec_patch(&LeaderWorkerSetSpec {
         rollout_strategy: Some(RolloutStrategy {
             type_: None,
-            rolling_update_configuration: Some(rolling_update(budget, None)),
+            rolling_update_configuration: Some(rolling_update(limits, None)),
         }),
         ..Default::default()
     })
 }
 
 /// Writes both limits as integers. A percentage could round to 0 while the child is being scaled.
-fn rolling_update(
-    (surge, unavailable): (u32, u32),
-    partition: Option<i32>,
-) -> RollingUpdateConfiguration {
+fn rolling_update(limits: ChildLimits, partition: Option<i32>) -> RollingUpdateConfiguration {
     RollingUpdateConfiguration {
         partition,
-        max_surge: Some(IntOrString::Int(int32(surge))),
-        max_unavailable: Some(IntOrString::Int(int32(unavailable))),
+        max_surge: Some(IntOrString::Int(int32(limits.max_surge))),
+        max_unavailable: Some(IntOrString::Int(int32(limits.max_unavailable))),
     }
 }
 
@@ -193,7 +207,10 @@ mod tests {
             content_hash: "907fa611",
             replicas: 0,
             initial_replicas: 4,
-            budget: (1, 0),
+            limits: ChildLimits {
+                max_surge: 1,
+                max_unavailable: 0,
+            },
         };
         let body = child_lws(&child);
         let decoded: LeaderWorkerSet = serde_json::from_value(body.clone()).unwrap();

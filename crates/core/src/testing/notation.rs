@@ -41,6 +41,26 @@ pub(crate) fn parse_groups(letters: &str) -> impl Iterator<Item = (u32, GroupLet
     })
 }
 
+/// One word of the sub-role notation, which stands for a group or a pod.
+///
+/// In `"a a? -"`, the first is ready in sub-role `a`, the second is unready in it, and the third
+/// has no label.
+pub(crate) struct SubRoleWord<'a> {
+    pub label: Option<&'a str>,
+    pub is_ready: bool,
+}
+
+/// Parses a string of [`SubRoleWord`]s.
+pub(crate) fn parse_sub_roles(words: &str) -> impl Iterator<Item = SubRoleWord<'_>> {
+    words.split_whitespace().map(|word| SubRoleWord {
+        label: match word {
+            "-" => None,
+            name => Some(name.trim_end_matches('?')),
+        },
+        is_ready: !word.ends_with('?'),
+    })
+}
+
 /// Formats groups as a [`GroupLetter`] string. `None` is a missing group.
 pub(crate) fn format_groups(groups: impl IntoIterator<Item = Option<GroupLetter>>) -> String {
     let letter = |group: Option<GroupLetter>| {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use lws_core::model::Lws;
 use lws_core::plan::denial::ApiDenial;
-use lws_core::resources::child_lws::{ChildLws, child_lws};
+use lws_core::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use lws_core::status::template_check;
 use serde_json::Value;
 
@@ -74,7 +74,7 @@ fn leader_worker_sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
             content_hash: REVISION,
             replicas: 1,
             initial_replicas: 1,
-            budget: (0, 1),
+            limits: ChildLimits::DEFAULT,
         }))
     };
     parent.spec.roles.iter().map(child).collect()

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::output::{DsPlan, DsStatusInput};
 use super::snapshot::DsSnapshot;
 use super::timing;
-use super::verdict::{self, DsDecisions, DsTemplateCheck, DsVerdict};
+use super::verdict::{self, DsDecisions, DsVerdict};
 use super::writes::DsWrites;
 use crate::plan::Plan;
 
@@ -39,16 +39,11 @@ pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
             status_input: Some(status_input(&decisions)),
             ignored_children: None,
         },
-        DsVerdict::Reconcile(decisions) => reconcile(snapshot, decisions, now),
+        DsVerdict::Reconcile(decisions) => reconcile(snapshot, &decisions, now),
     }
 }
 
-fn reconcile<'a>(snapshot: &'a DsSnapshot, decisions: DsDecisions<'a>, now: Timestamp) -> DsPlan {
-    let templates = DsTemplateCheck::decide(snapshot, &decisions.slices);
-    let requeue_after = requeue_after(snapshot, &decisions, &templates, now);
-    let blocked = decisions.blocked_slices();
-    let status_input = status_input(&decisions);
-
+fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp) -> DsPlan {
     let mut writes = DsWrites::new(snapshot);
     writes.report_ignored_children();
     writes.report_observation_errors();
@@ -59,21 +54,21 @@ fn reconcile<'a>(snapshot: &'a DsSnapshot, decisions: DsDecisions<'a>, now: Time
     // role is removed later.
     writes.annotate(decisions.targets.as_deref());
     if let Some(targets) = &decisions.targets {
-        writes.reconcile_slices(decisions.slices, targets, &templates);
+        writes.reconcile_slices(&decisions.slices, targets, &decisions.templates);
     }
     writes.reconcile_disruption_budgets(&decisions.desired);
     // No group depends on the history, so it comes last.
     writes.record_history();
 
     DsPlan {
-        blocked,
+        blocked: decisions.blocked_slices(),
         status_input: Some(DsStatusInput {
-            rejection: templates.rejection().cloned(),
+            rejection: decisions.templates.rejection().cloned(),
             name_conflict: writes.name_conflict.take(),
-            ..status_input
+            ..status_input(decisions)
         }),
         ignored_children: writes.ignored_children.take(),
-        plan: writes.into_checked_plan(&decisions.scalers, requeue_after),
+        plan: writes.into_checked_plan(&decisions.scalers, requeue_after(snapshot, decisions, now)),
     }
 }
 
@@ -92,12 +87,11 @@ fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
 fn requeue_after(
     snapshot: &DsSnapshot,
     decisions: &DsDecisions<'_>,
-    templates: &DsTemplateCheck,
     now: Timestamp,
 ) -> Option<Duration> {
     let timer = timing::requeue_after(snapshot, now);
     // Polling does not help while the API server rejects a template.
-    if !decisions.is_in_progress() || templates.rejection().is_some() {
+    if !decisions.is_in_progress() || decisions.templates.rejection().is_some() {
         return timer;
     }
     Some(timer.map_or(IN_PROGRESS_REQUEUE, |timer| timer.min(IN_PROGRESS_REQUEUE)))

@@ -1,9 +1,10 @@
 //! Decides which children of one [`Slice`] to create, scale and delete.
 //!
 //! This module works on names and counts, so the kubectl plugin can use it to preview a rollout.
-//! The controller's plan turns each [`SliceAction`] into an API write.
+//! The `writes` module turns each [`SliceAction`] into an API write.
 
 mod actions;
+mod creation;
 mod leaves;
 mod revisions;
 mod rollout;
@@ -12,18 +13,24 @@ mod state;
 mod sync;
 
 pub use self::actions::{Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict};
+pub use self::creation::{CreationHold, MissingChild};
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice};
 use super::planner::SliceRollout;
 use super::targets::LeafKey;
 
+/// Lists the children of the target revision that the slice lacks, in spec order.
+pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
+    creation::missing(slice, &Revisions::new(slice))
+}
+
 /// Plans a rollout step while an old child exists, and plain scaling otherwise.
-pub fn plan(slice: &Slice) -> SlicePlan {
+pub fn plan(slice: &Slice, hold: &CreationHold) -> SlicePlan {
     let revisions = Revisions::new(slice);
     if revisions.old.is_empty() {
-        scaling::plan(slice, &revisions)
+        scaling::plan(slice, &revisions, hold)
     } else {
-        rollout::plan(slice, &revisions)
+        rollout::plan(slice, &revisions, hold)
     }
 }
 

@@ -32,7 +32,7 @@ pub struct DsSnapshot {
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
     pub orphans: Vec<Arc<Lws>>,
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
-    pub budgets: Option<DisruptionBudgets>,
+    pub pdbs: Option<DisruptionBudgets>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -119,7 +119,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
-        budgets: DisruptionBudgets::for_ds(&ds, cache),
+        pdbs: DisruptionBudgets::for_ds(&ds, cache),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())

@@ -122,7 +122,7 @@ fn ds_status_step(
         .unsupported
         .report(ds, ds.meta.generation, &mut status.conditions, now);
     let ignored_policy =
-        disruption::update_condition(snapshot.budgets.as_ref(), &mut status.conditions, now);
+        disruption::update_condition(snapshot.pdbs.as_ref(), &mut status.conditions, now);
     if status == ds.status {
         return None;
     }

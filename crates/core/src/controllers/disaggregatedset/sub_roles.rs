@@ -8,6 +8,7 @@
 
 mod assignment;
 mod counts;
+mod saved_cost;
 mod state;
 mod sync;
 pub(super) mod writes;

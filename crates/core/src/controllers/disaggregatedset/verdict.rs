@@ -1,15 +1,18 @@
 //! Decides what a DisaggregatedSet needs, before any write is planned.
 
+mod creations;
+mod limits;
+mod new_child;
 mod orphans;
 mod slices;
 mod template_check;
 
 use jiff::Timestamp;
 
+pub(super) use self::limits::{resolve_limits, role_and_replicas, saturating_u32};
+pub(super) use self::new_child::NewChild;
 pub(super) use self::orphans::DsOrphans;
-pub(super) use self::slices::{
-    ChildCreation, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
-};
+pub(super) use self::slices::SliceDecision;
 pub(super) use self::template_check::DsTemplateCheck;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
@@ -40,6 +43,7 @@ pub(super) struct DsDecisions<'a> {
     pub targets: Option<Vec<RoleTarget>>,
     /// Empty without `targets`: roles roll out together, so one unknown count blocks all of them.
     pub slices: Vec<SliceDecision<'a>>,
+    pub templates: DsTemplateCheck,
 }
 
 /// The action for an externally scaled role or sub-role that has no usable scaler.
@@ -82,9 +86,9 @@ impl<'a> DsDecisions<'a> {
         let scalers = Scalers::new(ds, &snapshot.scalers);
         let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
         let targets = targets::targets(&ds.spec, &desired);
-        let slices = match &targets {
+        let (slices, templates) = match &targets {
             Some(targets) => slices::decide(snapshot, targets, now),
-            None => Vec::new(),
+            None => (Vec::new(), DsTemplateCheck::NotNeeded),
         };
         Self {
             missing_scalers: missing_scalers(snapshot, &scalers),
@@ -92,6 +96,7 @@ impl<'a> DsDecisions<'a> {
             desired,
             targets,
             slices,
+            templates,
         }
     }
 

@@ -130,22 +130,22 @@ impl DsWrites<'_> {
             let role = desired.iter().find(|role| *role.role == *name)?;
             u32::try_from(role.replicas?).ok()
         };
-        let Some(budgets) = &self.snapshot.budgets else {
+        let Some(pdbs) = &self.snapshot.pdbs else {
             return;
         };
-        for write in budgets.writes(replicas) {
+        for write in pdbs.writes(replicas) {
             match write {
-                BudgetWrite::CheckOwner => self.push_guarded(budgets.step(write)),
+                BudgetWrite::CheckOwner => self.push_guarded(pdbs.step(write)),
                 BudgetWrite::Create(..) => {
-                    self.push_creation(budgets.step(write).purpose(Purpose::DsCreate))
+                    self.push_creation(pdbs.step(write).purpose(Purpose::DsCreate))
                 }
                 BudgetWrite::Adopt(_) => {
-                    self.push_guarded(budgets.step(write).purpose(Purpose::DsUpdate))
+                    self.push_guarded(pdbs.step(write).purpose(Purpose::DsUpdate))
                 }
                 BudgetWrite::Update(..) => {
-                    self.push_change(budgets.step(write).purpose(Purpose::DsUpdate))
+                    self.push_change(pdbs.step(write).purpose(Purpose::DsUpdate))
                 }
-                BudgetWrite::Delete(_) => self.push_change(budgets.step(write)),
+                BudgetWrite::Delete(_) => self.push_change(pdbs.step(write)),
             }
         }
     }

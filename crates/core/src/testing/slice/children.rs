@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::SliceModel;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::slice::{
-    ChildSummary, Slice, SliceAction, SlicePlan, plan,
+    ChildSummary, CreationHold, MissingChild, Slice, SliceAction, SlicePlan, plan,
 };
 use crate::controllers::disaggregatedset::sub_roles::{
     LabeledGroup, SubRoleCounts, SubRoleState, SyncStep,
@@ -64,6 +64,7 @@ impl SliceModel {
             roles,
             max_unavailable: Arc::default(),
             children,
+            is_soaking: false,
         }
     }
 }
@@ -75,6 +76,7 @@ fn child(revision: i64, role: &str, counts: ReplicaCounts) -> ChildSummary {
         revision: revision.to_string().into(),
         created: Some(Timestamp::from_second(revision).unwrap()),
         is_terminating: false,
+        is_deletion_blocked: false,
         replicas: counts.replicas,
         initial: Some(counts.initial),
         counts: Some(counts),
@@ -181,7 +183,7 @@ impl Slice {
 
     /// Plans one reconcile and applies its actions. New groups are ready immediately.
     pub(crate) fn reconcile(&mut self) -> SlicePlan {
-        let slice_plan = plan(self);
+        let slice_plan = plan(self, &CreationHold::default());
         for action in &slice_plan.actions {
             self.apply(action);
         }
@@ -210,11 +212,11 @@ impl Slice {
 
     fn apply(&mut self, action: &SliceAction) {
         match action {
-            SliceAction::Create {
+            SliceAction::Create(MissingChild {
                 role,
                 replicas,
                 initial_replicas,
-            } => {
+            }) => {
                 let revision = self.revision.parse().unwrap();
                 let mut created = child(revision, role, ReplicaCounts::all_ready(*replicas));
                 created.set_initial(Some(*initial_replicas));

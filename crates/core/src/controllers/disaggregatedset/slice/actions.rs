@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::creation::MissingChild;
 use crate::controllers::disaggregatedset::planner::Violation;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SyncStep};
 use crate::plan::OnError;
@@ -24,12 +25,10 @@ pub struct SlicePlan {
 pub enum SliceVerdict {
     /// There is no rollout, so each role moves directly to its desired replicas.
     Scaling {
-        /// A role has no child.
-        creates_children: bool,
         /// A child is terminating, or its sub-roles need further reconciles.
         is_unfinished: bool,
     },
-    /// The rollout creates the missing children of the target revision.
+    /// The rollout needs the missing children of the target revision.
     CreatingTarget,
     /// The rollout waits until a terminating child of the target revision is gone.
     AwaitingDeletion,
@@ -37,6 +36,8 @@ pub enum SliceVerdict {
     TooLarge,
     /// The rollout has no safe step.
     Blocked,
+    /// The rollout has no safe step while groups wait for `minReadySeconds`.
+    AwaitingMinReady,
     /// The rollout continues in a later reconcile.
     InProgress,
     /// The rollout is complete, and the last old children are deleted.
@@ -44,28 +45,15 @@ pub enum SliceVerdict {
 }
 
 impl SliceVerdict {
-    /// Checks whether the slice lacks a child of the target revision.
-    pub fn creates_children(self) -> bool {
-        match self {
-            Self::Scaling {
-                creates_children, ..
-            } => creates_children,
-            Self::CreatingTarget => true,
-            Self::AwaitingDeletion
-            | Self::TooLarge
-            | Self::Blocked
-            | Self::InProgress
-            | Self::Complete => false,
-        }
-    }
-
     /// Checks whether work remains, so that the DisaggregatedSet must be requeued.
     pub fn needs_requeue(self) -> bool {
         match self {
-            Self::Scaling { is_unfinished, .. } => is_unfinished,
-            Self::CreatingTarget | Self::AwaitingDeletion | Self::Blocked | Self::InProgress => {
-                true
-            }
+            Self::Scaling { is_unfinished } => is_unfinished,
+            Self::CreatingTarget
+            | Self::AwaitingDeletion
+            | Self::Blocked
+            | Self::AwaitingMinReady
+            | Self::InProgress => true,
             Self::TooLarge | Self::Complete => false,
         }
     }
@@ -79,9 +67,11 @@ impl SliceVerdict {
                 OnError::Continue
             }
             // The writes were planned together, as one rollout step.
-            Self::TooLarge | Self::Blocked | Self::InProgress | Self::Complete => {
-                OnError::SkipBatch
-            }
+            Self::TooLarge
+            | Self::Blocked
+            | Self::AwaitingMinReady
+            | Self::InProgress
+            | Self::Complete => OnError::SkipBatch,
         }
     }
 }
@@ -90,14 +80,7 @@ impl SliceVerdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SliceAction {
     /// Creates a missing child of the target revision.
-    Create {
-        /// The name of its role in the spec.
-        role: Arc<str>,
-        /// `spec.replicas` to start with.
-        replicas: u64,
-        /// Annotation `initial-replicas`.
-        initial_replicas: u64,
-    },
+    Create(MissingChild),
     /// Patches a child. At least one of the optional fields is set.
     Update {
         /// Name of the child.

@@ -18,7 +18,6 @@ pub(super) struct Revisions<'a> {
 
 /// An old revision. Children that are terminating are ignored.
 pub(super) struct OldRevision<'a> {
-    /// The revision label.
     pub revision: &'a Arc<str>,
     /// The newest child of each role.
     pub by_role: ByRole<'a>,

@@ -6,6 +6,7 @@ use std::iter::zip;
 use std::sync::Arc;
 
 use super::actions::{Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict};
+use super::creation::{self, CreationHold, MissingChild};
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
@@ -21,9 +22,9 @@ const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is kn
 
 /// The first thing that a rollout has to do. The variants are in the order of their precedence.
 enum RolloutStage<'a> {
-    /// These roles have no child of the target revision. Nothing is drained until all exist, so a
+    /// These children of the target revision are missing. Nothing is drained until all exist, so a
     /// rejected create costs no capacity.
-    CreateTarget(Vec<&'a RoleTarget>),
+    CreateTarget(Vec<MissingChild>),
     /// A child of the target is terminating, and its replacement needs the same name.
     AwaitDeletion,
     /// Planning would take too long.
@@ -38,36 +39,35 @@ enum RolloutStage<'a> {
 }
 
 /// Plans one reconcile of a slice that has children of an old revision.
-pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>) -> SlicePlan {
+pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold) -> SlicePlan {
     let leaves = leaves::list(slice, revisions);
     let stage = assess(slice, revisions, &leaves);
+    let verdict = stage.verdict(slice);
 
-    let mut writes = RolloutWrites::new(revisions, &leaves);
+    let mut writes = RolloutWrites::new(verdict, revisions, &leaves);
     writes.repair_old_baselines();
-    let verdict = match stage {
-        RolloutStage::CreateTarget(roles) => writes.create_target(&roles),
-        RolloutStage::AwaitDeletion => SliceVerdict::AwaitingDeletion,
+    match stage {
+        RolloutStage::CreateTarget(children) => writes.create_target(children, hold),
+        RolloutStage::AwaitDeletion => {}
         RolloutStage::TooLarge => {
             writes.errors.push(SliceError::TooLarge {
                 revisions: revisions.old.len(),
                 roles: leaves.len(),
             });
-            writes.delete_drained(SliceVerdict::TooLarge);
-            SliceVerdict::TooLarge
+            writes.delete_drained();
         }
         RolloutStage::SyncSubRoles(children) => writes.sync_sub_roles(children),
         RolloutStage::AwaitObservation => {
             writes.update_target_baselines();
-            writes.block(READINESS_UNKNOWN.to_owned())
+            writes.report_blocked(READINESS_UNKNOWN);
         }
         RolloutStage::Planned(rollout, decision) => {
             writes.update_target_baselines();
-            let verdict = writes.follow(&rollout, decision);
-            writes.delete_drained(verdict);
-            verdict
+            writes.follow(&rollout, decision);
+            writes.delete_drained();
         }
-    };
-    writes.finish(verdict)
+    }
+    writes.finish()
 }
 
 fn assess<'a>(
@@ -75,11 +75,7 @@ fn assess<'a>(
     revisions: &Revisions<'a>,
     leaves: &[RolloutLeaf<'_>],
 ) -> RolloutStage<'a> {
-    let missing: Vec<_> = slice
-        .roles
-        .iter()
-        .filter(|role| !revisions.target.contains_key(&role.role))
-        .collect();
+    let missing = creation::missing(slice, revisions);
     if !missing.is_empty() {
         return RolloutStage::CreateTarget(missing);
     }
@@ -98,6 +94,39 @@ fn assess<'a>(
     };
     let decision = planner::decide(&rollout);
     RolloutStage::Planned(rollout, decision)
+}
+
+impl RolloutStage<'_> {
+    fn verdict(&self, slice: &Slice) -> SliceVerdict {
+        let blocked = if slice.is_soaking {
+            SliceVerdict::AwaitingMinReady
+        } else {
+            SliceVerdict::Blocked
+        };
+        match self {
+            Self::CreateTarget(_) => SliceVerdict::CreatingTarget,
+            Self::AwaitDeletion => SliceVerdict::AwaitingDeletion,
+            Self::TooLarge => SliceVerdict::TooLarge,
+            Self::SyncSubRoles(children) => {
+                if children
+                    .iter()
+                    .any(|(_, sync)| matches!(sync, ChildSync::Wait))
+                {
+                    blocked
+                } else {
+                    SliceVerdict::InProgress
+                }
+            }
+            Self::AwaitObservation => blocked,
+            Self::Planned(_, decision) => match decision {
+                Ok(RolloutDecision::Complete) => SliceVerdict::Complete,
+                Ok(RolloutDecision::Blocked) => blocked,
+                Ok(RolloutDecision::Step(_) | RolloutDecision::AwaitingReadiness) | Err(_) => {
+                    SliceVerdict::InProgress
+                }
+            },
+        }
+    }
 }
 
 /// Checks whether a slice would take too long to plan.
@@ -138,6 +167,7 @@ fn unsynced_children<'a>(
 
 /// The actions and events of one reconcile, collected in order.
 struct RolloutWrites<'a> {
+    verdict: SliceVerdict,
     revisions: &'a Revisions<'a>,
     leaves: &'a [RolloutLeaf<'a>],
     /// `initial-replicas` annotations to write, by child name. Scaling a child moves its entry into
@@ -157,8 +187,13 @@ struct RevisionResize {
 }
 
 impl<'a> RolloutWrites<'a> {
-    fn new(revisions: &'a Revisions<'a>, leaves: &'a [RolloutLeaf<'a>]) -> Self {
+    fn new(
+        verdict: SliceVerdict,
+        revisions: &'a Revisions<'a>,
+        leaves: &'a [RolloutLeaf<'a>],
+    ) -> Self {
         Self {
+            verdict,
             revisions,
             leaves,
             baselines: BTreeMap::new(),
@@ -169,26 +204,15 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Carries out the planner's decision.
-    fn follow(
-        &mut self,
-        rollout: &SliceRollout,
-        decision: Result<RolloutDecision, Violation>,
-    ) -> SliceVerdict {
+    fn follow(&mut self, rollout: &SliceRollout, decision: Result<RolloutDecision, Violation>) {
         match decision {
-            Ok(RolloutDecision::Complete) => {
-                self.events.push(SliceEvent::Completed);
-                SliceVerdict::Complete
+            Ok(RolloutDecision::Complete) => self.events.push(SliceEvent::Completed),
+            Ok(RolloutDecision::AwaitingReadiness) => {}
+            Ok(RolloutDecision::Blocked) => {
+                self.report_blocked(&blocked_message(self.leaves, rollout))
             }
-            Ok(RolloutDecision::AwaitingReadiness) => SliceVerdict::InProgress,
-            Ok(RolloutDecision::Blocked) => self.block(blocked_message(self.leaves, rollout)),
-            Ok(RolloutDecision::Step(step)) => {
-                self.take_step(&step);
-                SliceVerdict::InProgress
-            }
-            Err(violation) => {
-                self.errors.push(violation.into());
-                SliceVerdict::InProgress
-            }
+            Ok(RolloutDecision::Step(step)) => self.take_step(&step),
+            Err(violation) => self.errors.push(violation.into()),
         }
     }
 
@@ -259,40 +283,36 @@ impl<'a> RolloutWrites<'a> {
         resize
     }
 
-    /// Creates the target children of `roles` with 0 replicas.
-    fn create_target(&mut self, roles: &[&RoleTarget]) -> SliceVerdict {
-        for role in roles {
-            self.actions.push(SliceAction::Create {
-                role: role.role.clone(),
-                replicas: 0,
-                initial_replicas: role.replicas,
-            });
+    fn create_target(&mut self, children: Vec<MissingChild>, hold: &CreationHold) {
+        for child in children {
+            self.actions.extend(child.create(hold));
         }
-        if self.revisions.target.is_empty() {
+        if self.revisions.target.is_empty() && !hold.suppresses_start_event {
             self.events.push(SliceEvent::Started);
         }
-        SliceVerdict::CreatingTarget
     }
 
-    fn sync_sub_roles(&mut self, children: Vec<(&ChildSummary, ChildSync)>) -> SliceVerdict {
-        let mut verdict = SliceVerdict::InProgress;
+    fn sync_sub_roles(&mut self, children: Vec<(&ChildSummary, ChildSync)>) {
         for (child, sync) in children {
             match sync {
                 ChildSync::NoSubRoles | ChildSync::Converged => {}
                 ChildSync::Write(action) => self.actions.push(*action),
                 ChildSync::Wait => {
                     let name = &child.name;
-                    verdict = self.block(format!("waiting for {name} to reach its replica count"));
+                    self.report_blocked(&format!("waiting for {name} to reach its replica count"));
                 }
                 ChildSync::Invalid(error) => self.errors.push(error),
             }
         }
-        verdict
     }
 
-    fn block(&mut self, reason: String) -> SliceVerdict {
+    fn report_blocked(&mut self, reason: &str) {
+        let reason = if self.verdict == SliceVerdict::AwaitingMinReady {
+            format!("{reason} (waiting for minReadySeconds)")
+        } else {
+            reason.to_owned()
+        };
         self.events.push(SliceEvent::DrainBlocked { reason });
-        SliceVerdict::Blocked
     }
 
     /// Replaces an old child's missing or invalid baseline with its current replicas. For a child
@@ -330,15 +350,19 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Deletes the revisions that were already drained before this reconcile.
-    fn delete_drained(&mut self, verdict: SliceVerdict) {
-        let old = &self.revisions.old;
+    fn delete_drained(&mut self) {
+        let old = self.revisions.old.as_slice();
         // Only an old child shows that a rollout is in progress, so the newest revision stays until
         // the target is ready.
         let keeps_newest =
-            verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_drained());
-        for revision in old.iter().skip(usize::from(keeps_newest)) {
-            if revision.is_drained() {
-                for child in &revision.children {
+            self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_drained());
+        let deletable = match old {
+            [_newest, older @ ..] if keeps_newest => older,
+            all => all,
+        };
+        for revision in deletable.iter().filter(|old| old.is_drained()) {
+            for child in &revision.children {
+                if !child.is_deletion_blocked {
                     let child = child.name.clone();
                     self.actions.push(SliceAction::Delete { child });
                 }
@@ -347,7 +371,7 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
-    fn finish(self, verdict: SliceVerdict) -> SlicePlan {
+    fn finish(self) -> SlicePlan {
         let baselines = self
             .baselines
             .into_iter()
@@ -357,7 +381,7 @@ impl<'a> RolloutWrites<'a> {
                 replicas: None,
             });
         SlicePlan {
-            verdict,
+            verdict: self.verdict,
             actions: baselines.chain(self.actions).collect(),
             events: self.events,
             errors: self.errors,

@@ -2,50 +2,76 @@
 //! directly to its desired replicas.
 
 use super::actions::{Scale, SliceAction, SlicePlan, SliceVerdict};
+use super::creation::{CreationHold, MissingChild};
 use super::revisions::Revisions;
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
 use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
+/// The next change of one role.
+enum RoleScaling<'a> {
+    Create(MissingChild),
+    /// The child is terminating, and its replacement needs the same name.
+    AwaitDeletion,
+    /// The child has no sub-roles, so one patch brings it to these replicas.
+    Resize(&'a ChildSummary, u64),
+    SyncSubRoles(ChildSync),
+}
+
 /// Creates or scales the child of each role, in spec order.
-pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>) -> SlicePlan {
+pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold) -> SlicePlan {
+    let roles: Vec<_> = slice
+        .roles
+        .iter()
+        .map(|role| assess(role, revisions))
+        .collect();
+    let verdict = SliceVerdict::Scaling {
+        is_unfinished: roles.iter().any(RoleScaling::is_unfinished),
+    };
+
     let (mut actions, mut errors) = (Vec::new(), Vec::new());
-    let (mut creates_children, mut is_unfinished) = (false, false);
-    for role in &slice.roles {
-        let Some(child) = revisions.target.get(&role.role) else {
-            creates_children = true;
-            actions.push(SliceAction::Create {
-                role: role.role.clone(),
-                replicas: role.replicas,
-                initial_replicas: role.replicas,
-            });
-            continue;
-        };
-        if child.is_terminating {
-            // The new child needs the same name, so it can be created only after the deletion.
-            is_unfinished = true;
-            continue;
-        }
-        match sync_child(child, &sync_request(role), false) {
-            ChildSync::NoSubRoles => actions.extend(resize(child, role.replicas)),
-            ChildSync::Converged => {}
-            ChildSync::Write(action) => {
-                is_unfinished = true;
-                actions.push(*action);
-            }
-            ChildSync::Wait => is_unfinished = true,
-            ChildSync::Invalid(error) => errors.push(error),
+    for role in roles {
+        match role {
+            RoleScaling::Create(child) => actions.extend(child.create(hold)),
+            RoleScaling::AwaitDeletion => {}
+            RoleScaling::Resize(child, desired) => actions.extend(resize(child, desired)),
+            RoleScaling::SyncSubRoles(sync) => match sync {
+                ChildSync::Write(action) => actions.push(*action),
+                ChildSync::Invalid(error) => errors.push(error),
+                ChildSync::NoSubRoles | ChildSync::Converged | ChildSync::Wait => {}
+            },
         }
     }
     SlicePlan {
-        verdict: SliceVerdict::Scaling {
-            creates_children,
-            is_unfinished,
-        },
+        verdict,
         actions,
         events: Vec::new(),
         errors,
+    }
+}
+
+fn assess<'a>(role: &RoleTarget, revisions: &Revisions<'a>) -> RoleScaling<'a> {
+    let Some(&child) = revisions.target.get(&role.role) else {
+        return RoleScaling::Create(MissingChild::new(role, revisions));
+    };
+    if child.is_terminating {
+        return RoleScaling::AwaitDeletion;
+    }
+    match sync_child(child, &sync_request(role), false) {
+        ChildSync::NoSubRoles => RoleScaling::Resize(child, role.replicas),
+        sync => RoleScaling::SyncSubRoles(sync),
+    }
+}
+
+impl RoleScaling<'_> {
+    /// Checks whether the role needs another reconcile after this one.
+    fn is_unfinished(&self) -> bool {
+        match self {
+            Self::Create(_) | Self::Resize(..) => false,
+            Self::AwaitDeletion => true,
+            Self::SyncSubRoles(sync) => matches!(sync, ChildSync::Write(_) | ChildSync::Wait),
+        }
     }
 }
 

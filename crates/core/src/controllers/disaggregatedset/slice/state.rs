@@ -26,6 +26,8 @@ pub struct Slice {
     pub max_unavailable: Arc<MaxUnavailable>,
     /// The owned children of the slice, of all revisions.
     pub children: Vec<ChildSummary>,
+    /// All groups of the target are ready, but some have not been for `minReadySeconds`.
+    pub is_soaking: bool,
 }
 
 /// The names and counts of one [`DsChild`].
@@ -41,6 +43,8 @@ pub struct ChildSummary {
     pub created: Option<Timestamp>,
     /// The child has a deletion timestamp.
     pub is_terminating: bool,
+    /// Deleting the child now would delete volume claims that must be retained.
+    pub is_deletion_blocked: bool,
     /// `spec.replicas`.
     pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
@@ -56,7 +60,7 @@ pub struct ChildSummary {
 }
 
 impl ChildSummary {
-    /// Summarizes the object. The caller adds what it knows about the pods.
+    /// Summarizes the object. The caller adds what it knows about the pods and claims.
     pub fn new(child: &DsChild) -> Self {
         Self {
             name: child.name().clone(),
@@ -64,6 +68,7 @@ impl ChildSummary {
             revision: child.revision().into(),
             created: child.lws.meta.creation_timestamp,
             is_terminating: child.is_terminating(),
+            is_deletion_blocked: false,
             replicas: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
             counts: None,

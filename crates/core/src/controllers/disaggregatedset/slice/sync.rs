@@ -2,7 +2,7 @@
 
 use super::actions::{SliceAction, SliceError};
 use super::state::ChildSummary;
-use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, SyncStep, sync};
+use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, sync};
 
 /// The result of syncing one child.
 pub(super) enum ChildSync {
@@ -34,7 +34,7 @@ pub(super) fn sync_child(
     match result {
         Ok(SyncResult::NoSubRoles) => ChildSync::NoSubRoles,
         Ok(SyncResult::Converged) => ChildSync::Converged,
-        Ok(SyncResult::InProgress(step)) if step == SyncStep::default() => ChildSync::Wait,
+        Ok(SyncResult::Wait) => ChildSync::Wait,
         Ok(SyncResult::InProgress(step)) => ChildSync::Write(Box::new(SliceAction::SyncSubRoles {
             child: child.name.clone(),
             step,

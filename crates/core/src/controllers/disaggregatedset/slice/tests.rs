@@ -7,17 +7,22 @@ mod sub_roles;
 use super::*;
 use crate::testing::slice::{SliceModel, ready, replicas};
 
+/// Plans a slice whose creations are not held back.
+fn plan(slice: &Slice) -> SlicePlan {
+    super::plan(slice, &CreationHold::default())
+}
+
 /// Starts a slice whose roles have `maxSurge: 1` and `maxUnavailable: 0`.
 fn surging(desired: impl AsRef<[u64]>) -> SliceModel {
     SliceModel::desired(desired).surge_only(1)
 }
 
 fn create(role: &str, replicas: u64, initial_replicas: u64) -> SliceAction {
-    SliceAction::Create {
+    SliceAction::Create(MissingChild {
         role: role.into(),
         replicas,
         initial_replicas,
-    }
+    })
 }
 
 fn child_names(slice: &Slice) -> Vec<&str> {

@@ -7,6 +7,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::counts::{SubRoleCounts, SubRoleCountsError};
+use super::saved_cost::SavedCost;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::planner::{ReplicaCounts, SharedChild, SharedSubRole};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
@@ -80,13 +81,8 @@ impl SubRoleState {
             .get(ds_annotation::SUBROLE_PLAN)
             .or_else(|| annotations.get(ds_annotation::SUBROLE_SCALE_PLAN));
         let (plan, ready_floor) = plan.map(SubRoleCounts::parse_plan).transpose()?.unzip();
-        let marked = Self::keyed(child, observation).filter(|(_, group)| {
-            !group
-                .leader
-                .meta
-                .annotation(ds_annotation::ORIGINAL_DELETION_COST)
-                .is_empty()
-        });
+        let marked = Self::keyed(child, observation)
+            .filter(|(_, group)| SavedCost::read(&group.leader).is_some());
         Ok(Self {
             replicas: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
@@ -302,7 +298,7 @@ impl LabeledGroup {
         self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
-    /// Checks whether the group is *healthy*: ready, and not about to be removed.
+    /// Checks whether the group is healthy, as [`SharedChild`] defines it.
     pub(super) fn is_healthy(&self) -> bool {
         self.is_ready && self.will_remain
     }

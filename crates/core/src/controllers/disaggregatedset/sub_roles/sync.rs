@@ -1,9 +1,9 @@
 //! *Syncs* one child: moves it towards its desired sub-role counts, one step per reconcile.
 //!
 //! A StatefulSet or ReplicaSet cannot be told which groups to remove. A scale-down is therefore
-//! recorded as a *plan* in an annotation first. Then the groups that will remain are relabeled
-//! (Ordinal) or the surplus leaders are *marked* with a low deletion cost (Hash), and only then
-//! `spec.replicas` drops. The plan survives a controller restart.
+//! recorded in an annotation first (see [`SubRoleState`]), which survives a controller restart.
+//! Then the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low
+//! deletion cost (Hash), and only then `spec.replicas` drops.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,11 +32,13 @@ pub enum SyncResult {
     NoSubRoles,
     /// The recorded counts, the labels and `spec.replicas` agree.
     Converged,
-    /// The sync is in progress.
+    /// The leader StatefulSet or Deployment has yet to reach the replica count.
+    Wait,
+    /// The sync continues with these writes.
     InProgress(SyncStep),
 }
 
-/// The writes of one reconcile. Empty while waiting for the leader StatefulSet or Deployment.
+/// The writes of one reconcile.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncStep {
     /// New labels by group key; `None` removes the label.
@@ -197,7 +199,7 @@ fn start_resize(
         Some(floor.map(|name, floor| {
             let keeps_one =
                 request.is_only_revision && target.get(name) > 0 && state.healthy(name) > 0;
-            floor.max(keeps_one.into())
+            if keeps_one { floor.max(1) } else { floor }
         }))
     };
     ChildPatch {
@@ -261,7 +263,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     let is_pending = state.current_counts.as_ref() != Some(counts);
     let has_surplus = state.candidates(counts).count() > assigned.len();
     if !is_observed || (has_surplus && !is_pending) {
-        return SyncResult::InProgress(SyncStep::default());
+        return SyncResult::Wait;
     }
     if is_pending && is_outdated(state, counts) {
         return unchanged(state).without_plan().into();
@@ -270,8 +272,12 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     // Relabel one group at a time. Groups that will be removed keep their label until the last
     // relabeling.
     let mut changes = relabel(state, desired);
-    let mut moves = changes.iter().filter(|(_, to)| to.is_some());
-    if let (Some((&first, _)), Some(_)) = (moves.next(), moves.next()) {
+    let moves: Vec<u64> = changes
+        .iter()
+        .filter(|(_, to)| to.is_some())
+        .map(|(key, _)| *key)
+        .collect();
+    if let [first, _, ..] = moves[..] {
         changes.retain(|key, _| *key == first);
     }
     if !changes.is_empty() {

@@ -3,6 +3,7 @@
 use lws_api::names::{annotation, ds_annotation, ds_label};
 
 use super::counts::SubRoleCounts;
+use super::saved_cost::SavedCost;
 use super::state::SubRoleState;
 use super::sync::{ChildPatch, SyncStep};
 use crate::controllers::disaggregatedset::children::DsChild;
@@ -50,28 +51,25 @@ fn label(group: &ChildGroup, to: Option<&str>) -> Vec<Step> {
         .collect()
 }
 
-/// Returns the annotations that lower the deletion cost of a leader and save the current one. It is
-/// saved as `none` if unset, and as `gated` if it applies only while the leader has its scheduling
-/// gate.
+/// Returns the annotations that lower the deletion cost of a leader and save the current one.
 fn mark_for_removal(leader: &Pod) -> Changes {
     let original = match leader.meta.annotation(annotation::POD_DELETION_COST) {
-        "" => "none",
-        COST_WHILE_GATED if leader.is_gated() => "gated",
-        cost => cost,
+        "" => SavedCost::Unset,
+        COST_WHILE_GATED if leader.is_gated() => SavedCost::WhileGated,
+        cost => SavedCost::Value(cost),
     };
-    cost_annotations(Some(LOWEST_COST), Some(original))
+    cost_annotations(Some(LOWEST_COST), Some(original.encode()))
 }
 
 /// Returns the annotations that restore the deletion cost, unless another client has changed it.
 fn unmark(leader: &Pod) -> Changes {
     let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
-    let cost = match leader
-        .meta
-        .annotation(ds_annotation::ORIGINAL_DELETION_COST)
-    {
-        _ if current != Some(LOWEST_COST) => current,
-        "gated" if leader.is_gated() => Some(COST_WHILE_GATED),
-        original if original.parse::<i32>().is_ok() => Some(original),
+    if current != Some(LOWEST_COST) {
+        return cost_annotations(current, None);
+    }
+    let cost = match SavedCost::read(leader) {
+        Some(SavedCost::WhileGated) if leader.is_gated() => Some(COST_WHILE_GATED),
+        Some(SavedCost::Value(cost)) if cost.parse::<i32>().is_ok() => Some(cost),
         _ => None,
     };
     cost_annotations(cost, None)

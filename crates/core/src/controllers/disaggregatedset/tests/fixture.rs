@@ -15,7 +15,7 @@ use crate::controllers::disaggregatedset::revision::history::{self, DsHistoryEnt
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 
 use crate::model::{CompactMap, Ds, Lws, Revision, RoleScaler};
-use crate::resources::child_lws::{ChildLws, child_lws};
+use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use crate::resources::ds_revision::DsRevision;
 use crate::testing::{self, decode, disaggregated_set, pod, role_scaler};
 
@@ -92,7 +92,7 @@ pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Ds
         content_hash: revision,
         replicas,
         initial_replicas: replicas,
-        budget: (0, 1),
+        limits: ChildLimits::DEFAULT,
     });
     let name = object["metadata"]["name"]
         .as_str()
@@ -198,7 +198,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         target,
         claims: Default::default(),
         name_conflicts: Default::default(),
-        budgets: None,
+        pdbs: None,
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),

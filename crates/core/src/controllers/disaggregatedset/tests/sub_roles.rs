@@ -11,7 +11,7 @@ use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot};
 use crate::model::{Ds, Kind};
 use crate::plan::{Intent, OnError, Reason};
-use crate::testing::{NOW, StepExt, assert_requires_current, format_steps};
+use crate::testing::{NOW, StepExt, assert_requires_current, format_steps, parse_sub_roles};
 
 /// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
 fn sample_ds(sub_roles: Value, patch: Value) -> Ds {
@@ -40,10 +40,10 @@ fn count_annotations(counts: &str) -> Value {
     json!({ds_annotation::SUBROLE_REPLICAS: counts, ds_annotation::INITIAL_SUBROLE_REPLICAS: counts})
 }
 
-/// Builds a snapshot from one string per group with one label per pod; `-` omits the label.
+/// Builds a snapshot from one string per group with one sub-role word per pod.
 fn with_groups(ds: Ds, child: DsChild, groups: &[&str]) -> DsSnapshot {
     let groups = (0..).zip(groups).map(|(ordinal, labels)| {
-        let labels = labels.split(' ').map(|label| label.trim_matches('-'));
+        let labels = parse_sub_roles(labels).map(|word| word.label.unwrap_or_default());
         labeled_group("c", ordinal, &labels.collect::<Vec<_>>())
     });
     let observation = current_observation(child.replicas(), groups.collect());

@@ -1,26 +1,23 @@
-//! Decides what each slice needs, and which of its missing children this reconcile creates.
+//! Decides what each slice needs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use lws_api::disaggregatedset::Role;
-use serde_json::Value;
 
+use super::creations::SliceCreations;
+use super::template_check::DsTemplateCheck;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::slice::{
-    self, ChildSummary, Slice, SliceAction, SliceError, SlicePlan, SliceVerdict,
+    self, ChildSummary, Slice, SliceError, SlicePlan, SliceVerdict,
 };
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
-use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
+use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_slice_soaking, is_soaking};
-use crate::model::Lws;
 use crate::plan::batch::CreateBatch;
-use crate::resources::child_lws::{self, ChildLws};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -29,51 +26,18 @@ const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 pub(crate) struct SliceDecision<'a> {
     pub index: u32,
     pub plan: SlicePlan,
-    /// The outcome of each [`SliceAction::Create`], by role. Empty if the slice is deferred.
-    pub creations: BTreeMap<Arc<str>, ChildCreation<'a>>,
-    /// The missing children are left to a later reconcile, because this one creates enough.
-    pub is_deferred: bool,
-    /// No step is safe while groups wait for `minReadySeconds`.
-    pub awaits_min_ready: bool,
+    pub creations: SliceCreations<'a>,
 }
 
-/// Whether a missing child can be created.
-pub(crate) enum ChildCreation<'a> {
-    New(Box<NewChild<'a>>),
-    /// Another LeaderWorkerSet has the name.
-    NameTaken(&'a Lws),
-}
-
-/// A child that is to be created.
-pub(crate) struct NewChild<'a> {
-    pub name: String,
-    pub input: ChildLws<'a>,
-    /// The object that is built from `input`.
-    pub body: Value,
-}
-
-impl<'a> SliceDecision<'a> {
-    /// Returns the children to create, in the order of the spec's roles.
-    pub fn new_children(&self) -> impl Iterator<Item = &NewChild<'a>> {
-        self.plan.actions.iter().filter_map(|action| {
-            let SliceAction::Create { role, .. } = action else {
-                return None;
-            };
-            match self.creations.get(role)? {
-                ChildCreation::New(child) => Some(&**child),
-                ChildCreation::NameTaken(_) => None,
-            }
-        })
-    }
-
+impl SliceDecision<'_> {
     pub fn is_in_progress(&self) -> bool {
-        self.plan.verdict.needs_requeue() || self.is_deferred
+        self.plan.verdict.needs_requeue() || self.creations.is_deferred
     }
 
     /// Returns whether the slice counts for the alert about blocked rollouts, which a long
     /// `minReadySeconds` must not fire.
     pub fn is_blocked(&self) -> bool {
-        self.plan.verdict == SliceVerdict::Blocked && !self.awaits_min_ready
+        self.plan.verdict == SliceVerdict::Blocked
     }
 
     /// Explains why the existing children cannot be planned.
@@ -87,17 +51,17 @@ impl<'a> SliceDecision<'a> {
     }
 }
 
-/// Decides about each slice independently.
+/// Decides which children may be created, and then plans each slice independently.
 pub(super) fn decide<'a>(
     snapshot: &'a DsSnapshot,
     targets: &[RoleTarget],
     now: Timestamp,
-) -> Vec<SliceDecision<'a>> {
+) -> (Vec<SliceDecision<'a>>, DsTemplateCheck) {
     let max_unavailable = Arc::new(MaxUnavailable::recorded(&snapshot.ds));
     let mut batch = CreateBatch::default();
-    let mut decisions = Vec::new();
+    let mut slices = Vec::new();
     for index in snapshot.children.slices_to_reconcile(snapshot.slices()) {
-        let plan = slice::plan(&Slice {
+        let slice = Slice {
             policy: snapshot.ds.spec.scale_down_policy(),
             revision: snapshot.target.revision.as_str().into(),
             roles: targets.to_vec(),
@@ -107,71 +71,25 @@ pub(super) fn decide<'a>(
                 .in_slice(index)
                 .map(|child| summarize(snapshot, child, now))
                 .collect(),
-        });
-        // One reconcile creates a limited number of children. Defer whole slices, because a slice
-        // can serve only with all its roles.
-        let is_deferred = batch.is_full() && plan.verdict.creates_children();
-        let creations = if is_deferred {
-            BTreeMap::new()
-        } else {
-            creations(snapshot, targets, index, &plan.actions)
+            is_soaking: is_slice_soaking(snapshot, index, now),
         };
-        let decision = SliceDecision {
-            index,
-            creations,
-            is_deferred,
-            awaits_min_ready: plan.verdict == SliceVerdict::Blocked
-                && is_slice_soaking(snapshot, index, now),
-            plan,
-        };
-        for child in decision.new_children() {
-            batch.record(&child.body);
-        }
-        decisions.push(decision);
+        let creations = SliceCreations::decide(snapshot, index, &slice, &mut batch);
+        slices.push((index, slice, creations));
     }
-    decisions
-}
 
-fn creations<'a>(
-    snapshot: &'a DsSnapshot,
-    targets: &[RoleTarget],
-    slice: u32,
-    actions: &[SliceAction],
-) -> BTreeMap<Arc<str>, ChildCreation<'a>> {
-    let (ds, target) = (&*snapshot.ds, &snapshot.target);
-    let mut creations = BTreeMap::new();
-    for action in actions {
-        let SliceAction::Create {
-            role: role_name,
-            replicas,
-            initial_replicas,
-        } = action
-        else {
-            continue;
-        };
-        let Some((role, desired)) = role_and_replicas(snapshot, targets, role_name) else {
-            continue;
-        };
-        let name = child_lws::name(&ds.key().name, slice, &target.revision, &role.name);
-        if let Some(other) = snapshot.name_conflicts.get(name.as_str()) {
-            creations.insert(role_name.clone(), ChildCreation::NameTaken(other));
-            continue;
-        }
-        let input = ChildLws {
-            ds,
-            role,
-            slice,
-            revision: &target.revision,
-            content_hash: &target.hash,
-            replicas: saturating_u32(*replicas),
-            initial_replicas: saturating_u32(*initial_replicas),
-            budget: resolve_limits(Some((role, desired))),
-        };
-        let body = child_lws::child_lws(&input);
-        let child = NewChild { name, input, body };
-        creations.insert(role_name.clone(), ChildCreation::New(Box::new(child)));
-    }
-    creations
+    let new_children = slices
+        .iter()
+        .flat_map(|(_, _, creations)| &creations.new_children);
+    let templates = DsTemplateCheck::decide(snapshot, new_children);
+    let decisions = slices
+        .into_iter()
+        .map(|(index, slice, creations)| SliceDecision {
+            index,
+            plan: slice::plan(&slice, &creations.hold(&templates)),
+            creations,
+        })
+        .collect();
+    (decisions, templates)
 }
 
 /// Converts a child and the observed state of its pods into the input of slice planning.
@@ -194,6 +112,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
     });
     ChildSummary {
         counts,
+        is_deletion_blocked: snapshot.claims.block_deletion(child),
         is_unscheduled: known.is_some_and(Observation::is_unscheduled),
         has_unschedulable_pod: unschedulable_since
             .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
@@ -218,31 +137,4 @@ fn sub_role_state(
         .map(|(key, _)| key)
         .collect();
     Some(SubRoleState::new(child, observation).map(|state| SubRoleState { soaking, ..state }))
-}
-
-/// Returns a role of the spec and its desired replicas.
-pub(crate) fn role_and_replicas<'a>(
-    snapshot: &'a DsSnapshot,
-    targets: &[RoleTarget],
-    name: &str,
-) -> Option<(&'a Role, u64)> {
-    let role = snapshot.role(name)?;
-    let target = targets.iter().find(|target| *target.role == *name)?;
-    Some((role, target.replicas))
-}
-
-/// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
-/// (`None`) gets the defaults.
-pub(crate) fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let limits = role.map_or(RoleLimits::DEFAULT, |(role, desired)| {
-        RoleLimits::resolve(role.spec.as_ref(), desired)
-    });
-    (
-        saturating_u32(limits.max_surge),
-        saturating_u32(limits.max_unavailable),
-    )
-}
-
-pub(crate) fn saturating_u32(number: u64) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -54,6 +54,9 @@ impl<'a> DsWrites<'a> {
     }
 
     /// Builds the plan, which starts with the checks that its [`StaleSpecRisk`] requires.
+    ///
+    /// The checks are built last, because they depend on whether any write is needed at all. Each
+    /// write declares its risk when it is added, so no step is inspected.
     pub fn into_checked_plan(self, scalers: &Scalers, requeue_after: Option<Duration>) -> Plan {
         let mut steps = self.staleness_checks(scalers);
         steps.extend(self.plan.steps);

@@ -11,7 +11,7 @@ use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::verdict::{resolve_limits, role_and_replicas};
-use crate::resources::child_lws::budget_patch;
+use crate::resources::child_lws::limits_patch;
 use crate::resources::{int32, to_json};
 
 /// Returns the merge patches for the fields in which `child` differs from its role. Old revisions
@@ -54,12 +54,13 @@ fn limits_patch_if_changed(
 ) -> Option<Value> {
     let limits = |spec: &LeaderWorkerSetSpec| [spec.max_surge(), spec.max_unavailable()];
     let resolved = resolve_limits(Some((role, desired)));
-    let integers = [resolved.0, resolved.1].map(|limit| IntOrString::Int(int32(limit)));
+    let integers =
+        [resolved.max_surge, resolved.max_unavailable].map(|limit| IntOrString::Int(int32(limit)));
     let is_current = [limits(role.spec.as_ref()?), integers].contains(&limits(child));
     if is_current {
         return None;
     }
-    Some(budget_patch(resolved))
+    Some(limits_patch(resolved))
 }
 
 /// Returns the patch for the restart, failure, disruption and replacement policies, if

@@ -1,6 +1,6 @@
 //! Turns the actions of each slice into API writes and events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,15 +17,15 @@ use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::verdict::{
-    ChildCreation, DsTemplateCheck, NewChild, SliceDecision, resolve_limits, role_and_replicas,
-    saturating_u32,
+    DsTemplateCheck, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
 use crate::model::{Kind, Lws, Target, state};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, PlanError, Precondition, Propagation, Purpose, Reason, Step};
-use crate::resources::child_lws::budget_patch;
+use crate::resources::child_lws::limits_patch;
 use crate::resources::{int32, spec_patch};
+use crate::status::template_check;
 
 /// The retry delay while another object has the name of a child.
 const CONFLICT_RETRY: Duration = Duration::from_secs(30);
@@ -35,13 +35,12 @@ impl<'a> DsWrites<'a> {
     /// slices.
     pub fn reconcile_slices(
         &mut self,
-        slices: Vec<SliceDecision<'a>>,
+        slices: &[SliceDecision<'_>],
         targets: &[RoleTarget],
         templates: &DsTemplateCheck,
     ) {
-        let mut dry_runs = templates.dry_runs(self.snapshot, &slices);
         for decision in slices {
-            self.report_slice(&decision, templates);
+            self.report_slice(decision);
             let mut slice = SliceWrites {
                 batch: decision.index + 1,
                 on_error: decision.plan.verdict.on_error(),
@@ -52,13 +51,34 @@ impl<'a> DsWrites<'a> {
                     .in_slice(decision.index)
                     .map(|child| (child.name().clone(), child))
                     .collect(),
-                creations: decision.creations,
                 patches: PendingPatches::default(),
                 others: Vec::new(),
                 is_destructive: false,
             };
-            for action in decision.plan.actions {
-                self.add_action(action, templates, &mut dry_runs, &mut slice);
+            for action in &decision.plan.actions {
+                match action {
+                    SliceAction::Create(missing) => {
+                        let Some(child) = decision.creations.new_child(&missing.role) else {
+                            continue;
+                        };
+                        if templates.precedes(child) {
+                            // These are not part of the batch: if one fails, no slice may continue.
+                            slice.others.extend(self.dry_runs(slices));
+                        }
+                        slice.push_creation(self.create_child(child));
+                    }
+                    SliceAction::Update {
+                        child,
+                        initial,
+                        replicas,
+                    } => self.update_child(child, *initial, *replicas, &mut slice),
+                    SliceAction::SyncSubRoles {
+                        child,
+                        step,
+                        emits_event,
+                    } => self.sync_sub_roles(child, step, *emits_event, &mut slice),
+                    SliceAction::Delete { child } => self.remove_drained(child, &mut slice),
+                }
             }
             self.sync_in_place_fields(&mut slice);
             if slice.is_destructive || slice.patches.changes_a_child() {
@@ -81,22 +101,21 @@ impl<'a> DsWrites<'a> {
     }
 
     /// Adds the errors of a slice, and the events that depend on no write.
-    fn report_slice(&mut self, slice: &SliceDecision<'_>, templates: &DsTemplateCheck) {
+    fn report_slice(&mut self, slice: &SliceDecision<'_>) {
         for error in &slice.plan.errors {
             let message = format!("slice {}: {error}", slice.index);
             self.plan.errors.push(PlanError::new(message));
         }
-        // A deferred rollout is announced later, and one with a rejected template already was.
-        let announces_start = !slice.is_deferred && templates.rejection().is_none();
         for event in &slice.plan.events {
-            if *event != SliceEvent::Started || announces_start {
-                self.plan.events.push(self.build_event(slice, event));
-            }
+            self.plan.events.push(self.build_event(slice.index, event));
+        }
+        for other in &slice.creations.name_conflicts {
+            self.report_child_conflict(other);
         }
     }
 
-    fn build_event(&self, decision: &SliceDecision<'_>, event: &SliceEvent) -> Event {
-        let (ds, slice) = (self.ds(), decision.index);
+    fn build_event(&self, slice: u32, event: &SliceEvent) -> Event {
+        let ds = self.ds();
         let revision = &self.snapshot.target.revision;
         match event {
             SliceEvent::Started => events::rollout_started(ds, slice, revision),
@@ -114,82 +133,45 @@ impl<'a> DsWrites<'a> {
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }
-            SliceEvent::DrainBlocked { reason } if decision.awaits_min_ready => {
-                let reason = format!("{reason} (waiting for minReadySeconds)");
-                events::drain_blocked(ds, slice, &reason)
-            }
             SliceEvent::DrainBlocked { reason } => events::drain_blocked(ds, slice, reason),
         }
     }
 
-    /// Adds the writes of `action`. The first creation of a child takes the `dry_runs`.
-    fn add_action(
+    fn update_child(
         &mut self,
-        action: SliceAction,
-        templates: &DsTemplateCheck,
-        dry_runs: &mut Vec<Step>,
+        name: &str,
+        initial: Option<u64>,
+        replicas: Option<Scale>,
         slice: &mut SliceWrites<'a, '_>,
     ) {
-        match action {
-            SliceAction::Create { role, .. } => match slice.creations.remove(&role) {
-                Some(ChildCreation::New(child)) if templates.allows_creation() => {
-                    // These are not part of the batch: if one fails, no slice may continue.
-                    slice.others.append(dry_runs);
-                    slice.push_creation(self.create_child(*child));
-                }
-                Some(ChildCreation::NameTaken(other)) => self.report_child_conflict(other),
-                // The template is invalid, or the slice is deferred.
-                Some(ChildCreation::New(_)) | None => {}
-            },
-            SliceAction::Update {
-                child,
-                initial,
-                replicas,
-            } => {
-                let Some(child) = slice.by_name.get(&child).copied() else {
-                    return;
-                };
-                if let Some(initial) = initial {
-                    let current = child.initial_replicas();
-                    self.shrinks_a_role |= current.is_some_and(|full| initial < u64::from(full));
-                    let entry = state::encode_initial_replicas(initial);
-                    let body = MetadataPatch::annotations([entry]).body();
-                    slice.patches.merge(child, &body, patch_reason(replicas));
-                }
-                if let Some(scale) = replicas {
-                    self.shrinks_a_role |= scale.to < scale.from;
-                    self.scale(child, scale, slice);
-                }
-            }
-            SliceAction::SyncSubRoles {
-                child,
-                step,
-                emits_event,
-            } => {
-                if let Some(child) = slice.by_name.get(&child).copied() {
-                    self.shrinks_a_role = true;
-                    self.add_sub_role_writes(child, &step, emits_event, slice);
-                }
-            }
-            SliceAction::Delete { child } => {
-                if let Some(child) = slice.by_name.get(&child)
-                    && !self.snapshot.claims.block_deletion(child)
-                {
-                    let event = events::deleted_drained(self.ds(), child);
-                    slice.push(delete(child, Reason::RevisionDrained, event));
-                }
-            }
+        let Some(&child) = slice.by_name.get(name) else {
+            return;
+        };
+        if let Some(initial) = initial {
+            let current = child.initial_replicas();
+            self.shrinks_a_role |= current.is_some_and(|full| initial < u64::from(full));
+            let entry = state::encode_initial_replicas(initial);
+            let body = MetadataPatch::annotations([entry]).body();
+            slice.patches.merge(child, &body, patch_reason(replicas));
+        }
+        if let Some(scale) = replicas {
+            self.shrinks_a_role |= scale.to < scale.from;
+            self.scale(child, scale, slice);
         }
     }
 
     /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
-    fn add_sub_role_writes(
-        &self,
-        child: &'a DsChild,
+    fn sync_sub_roles(
+        &mut self,
+        name: &str,
         step: &SyncStep,
         emits_event: bool,
         slice: &mut SliceWrites<'a, '_>,
     ) {
+        let Some(&child) = slice.by_name.get(name) else {
+            return;
+        };
+        self.shrinks_a_role = true;
         if let Some(observation) = self.snapshot.observation(child) {
             for patch in sub_roles::writes::pod_patches(child, observation, step) {
                 slice.push(patch);
@@ -211,10 +193,34 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    fn create_child(&self, child: NewChild<'_>) -> Step {
+    fn remove_drained(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
+        if let Some(child) = slice.by_name.get(name) {
+            let event = events::deleted_drained(self.ds(), child);
+            slice.push(delete(child, Reason::RevisionDrained, event));
+        }
+    }
+
+    /// Returns the dry runs for the templates of all new children.
+    fn dry_runs(&self, slices: &[SliceDecision<'_>]) -> Vec<Step> {
+        let (ds, revision) = (self.ds(), self.snapshot.target.revision.as_str());
+        let mut checked_roles = BTreeSet::new();
+        let mut steps = Vec::new();
+        for child in slices
+            .iter()
+            .flat_map(|slice| &slice.creations.new_children)
+        {
+            // All slices share a role's template.
+            if checked_roles.insert(&child.input.role.name) {
+                steps.extend(template_check::steps(ds, &child.input.to_lws(), revision));
+            }
+        }
+        steps
+    }
+
+    fn create_child(&self, child: &NewChild<'_>) -> Step {
         let (ds, name) = (self.ds(), &child.name);
         let foreign = events::foreign_child(ds, name);
-        let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body, foreign);
+        let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body.clone(), foreign);
         Step::new(Reason::ChildMissing, intent)
             .purpose(Purpose::DsCreate)
             .event_on_failure(events::child_not_created(ds, name))
@@ -249,7 +255,7 @@ impl<'a> DsWrites<'a> {
         }
         // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
         if has_percentages(&child.lws.spec) {
-            let body = budget_patch(resolve_limits(role_and_replicas(
+            let body = limits_patch(resolve_limits(role_and_replicas(
                 self.snapshot,
                 slice.targets,
                 child.role(),
@@ -277,7 +283,6 @@ struct SliceWrites<'a, 'b> {
     on_error: OnError,
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a DsChild>,
-    creations: BTreeMap<Arc<str>, ChildCreation<'a>>,
     patches: PendingPatches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
     others: Vec<Step>,

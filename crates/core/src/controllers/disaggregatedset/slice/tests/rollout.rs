@@ -301,3 +301,26 @@ fn spec_without_roles_reports_no_start_of_a_rollout() {
     slice.roles.clear();
     assert!(!plan(&slice).events.contains(&SliceEvent::Started));
 }
+
+#[test]
+fn held_back_children_are_not_created() {
+    let slice = surging([2, 2]).old(ready([2, 2])).with_children();
+    let hold = CreationHold {
+        roles: ["a".into()].into(),
+        suppresses_start_event: true,
+    };
+    let slice_plan = crate::controllers::disaggregatedset::slice::plan(&slice, &hold);
+    assert_eq!(slice_plan.verdict, SliceVerdict::CreatingTarget);
+    assert_eq!(slice_plan.actions, [create("b", 0, 2)]);
+    assert_eq!(slice_plan.events, []);
+}
+
+#[test]
+fn drained_child_stays_while_its_deletion_is_blocked() {
+    let mut slice = surging([2, 2])
+        .old(ready([0, 0]))
+        .target(ready([2, 2]))
+        .with_children();
+    slice.child("1-a").is_deletion_blocked = true;
+    assert_eq!(plan(&slice).actions, [delete("1-b")]);
+}

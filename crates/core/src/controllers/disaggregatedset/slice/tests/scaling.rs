@@ -16,7 +16,7 @@ fn creates_missing_children_at_full_size() {
 
 #[test]
 fn creates_children_only_if_one_is_missing() {
-    let creates = |slice: SliceModel| plan(&slice.with_children()).verdict.creates_children();
+    let creates = |slice: SliceModel| !missing_children(&slice.with_children()).is_empty();
     assert!(creates(surging([2])));
     assert!(!creates(surging([2]).target(ready([2]))));
     assert!(creates(surging([2]).old(ready([2]))));

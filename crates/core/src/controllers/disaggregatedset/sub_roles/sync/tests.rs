@@ -1,14 +1,13 @@
-//! The steps that change the sub-role counts of one child LeaderWorkerSet. In a list of labels such
-//! as `a a? -`, each word is one group: ready in sub-role `a`, unready in it, and unlabeled.
+//! The steps that change the sub-role counts of one child LeaderWorkerSet.
 
 use super::*;
+use crate::testing::{SubRoleWord, parse_sub_roles};
 
 fn counts(value: &str) -> SubRoleCounts {
     SubRoleCounts::parse(value).unwrap()
 }
 
-/// Builds a converged child with one label per ordinal. `-` is an unlabeled group, and `?` marks
-/// an unready one.
+/// Builds a converged child with one [`SubRoleWord`] per ordinal.
 fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
     let current_counts = counts(current_counts);
     SubRoleState {
@@ -23,14 +22,11 @@ fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
 }
 
 fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
-    let group = |label: &str| LabeledGroup {
-        is_ready: !label.ends_with('?'),
-        ..LabeledGroup::healthy(match label {
-            "-" => None,
-            name => Some(name.trim_end_matches('?').into()),
-        })
+    let group = |word: SubRoleWord<'_>| LabeledGroup {
+        is_ready: word.is_ready,
+        ..LabeledGroup::healthy(word.label.map(Into::into))
     };
-    (0..).zip(labels.split_whitespace().map(group)).collect()
+    (0..).zip(parse_sub_roles(labels).map(group)).collect()
 }
 
 /// Builds a request to scale to the counts of the spec.
@@ -72,10 +68,8 @@ impl SubRoleState {
             );
             match sync(self, request).unwrap() {
                 SyncResult::NoSubRoles | SyncResult::Converged => return reconciles,
-                SyncResult::InProgress(step) => {
-                    assert_ne!(step, SyncStep::default(), "stalled: {self:?}");
-                    self.apply(&step);
-                }
+                SyncResult::Wait => panic!("stalled: {self:?}"),
+                SyncResult::InProgress(step) => self.apply(&step),
             }
         }
         panic!("does not converge: {self:?}");
@@ -229,10 +223,7 @@ fn recreated_group_gets_the_sub_role_that_lacks_a_group() {
 fn waits_until_the_workload_observes_its_replicas() {
     let mut state = with_sub_roles(r#"{"a":1}"#, "a");
     state.is_observed = false;
-    assert_eq!(
-        sync(&state, &SyncRequest::default()),
-        Ok(relabel_step(BTreeMap::new()))
-    );
+    assert_eq!(sync(&state, &SyncRequest::default()), Ok(SyncResult::Wait));
 }
 
 #[test]
@@ -369,10 +360,11 @@ fn hash_scale_down_converges_whichever_leader_the_replica_set_removes() {
         state.is_hash = true;
         // Record the plan, lower a leader's deletion cost, scale down, and wait for the ReplicaSet.
         for (replicas, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
-            let Ok(SyncResult::InProgress(step)) = sync(&state, &sync_request(desired)) else {
-                panic!("{state:?}")
-            };
-            state.apply(&step);
+            match sync(&state, &sync_request(desired)) {
+                Ok(SyncResult::InProgress(step)) => state.apply(&step),
+                Ok(SyncResult::Wait) => {}
+                other => panic!("{other:?}: {state:?}"),
+            }
             assert_eq!(
                 (state.replicas, Vec::from_iter(state.marked.clone())),
                 (replicas, marked)

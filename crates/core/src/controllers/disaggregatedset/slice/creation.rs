@@ -1,0 +1,59 @@
+//! The children of the target revision that a slice lacks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::actions::SliceAction;
+use super::revisions::Revisions;
+use super::state::Slice;
+use crate::controllers::disaggregatedset::targets::RoleTarget;
+
+/// A child of the target revision that does not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingChild {
+    /// The name of its role in the spec.
+    pub role: Arc<str>,
+    /// `spec.replicas` to start with.
+    pub replicas: u64,
+    /// Annotation `initial-replicas`.
+    pub initial_replicas: u64,
+}
+
+/// The creations that must wait for a reason outside the slice. The default holds back nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CreationHold {
+    /// The roles whose missing child is not created in this reconcile.
+    pub roles: BTreeSet<Arc<str>>,
+    /// The start of the rollout is not announced in this reconcile.
+    pub suppresses_start_event: bool,
+}
+
+/// Lists the missing children in the order of the spec's roles.
+pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingChild> {
+    slice
+        .roles
+        .iter()
+        .filter(|role| !revisions.target.contains_key(&role.role))
+        .map(|role| MissingChild::new(role, revisions))
+        .collect()
+}
+
+impl MissingChild {
+    pub(super) fn new(role: &RoleTarget, revisions: &Revisions<'_>) -> Self {
+        // In a rollout, only the planner's steps add groups.
+        let is_rollout = !revisions.old.is_empty();
+        Self {
+            role: role.role.clone(),
+            replicas: if is_rollout { 0 } else { role.replicas },
+            initial_replicas: role.replicas,
+        }
+    }
+
+    /// Returns the action that creates the child, unless it is held back.
+    pub(super) fn create(self, hold: &CreationHold) -> Option<SliceAction> {
+        if hold.roles.contains(&self.role) {
+            return None;
+        }
+        Some(SliceAction::Create(self))
+    }
+}

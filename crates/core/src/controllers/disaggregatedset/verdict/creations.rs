@@ -1,0 +1,76 @@
+//! Decides which missing children of a slice this reconcile creates.
+
+use std::sync::Arc;
+
+use super::new_child::NewChild;
+use super::template_check::DsTemplateCheck;
+use crate::controllers::disaggregatedset::slice::{self, CreationHold, Slice};
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
+use crate::model::Lws;
+use crate::plan::batch::CreateBatch;
+use crate::resources::child_lws;
+
+/// The missing children of one slice, in the order of the spec's roles.
+#[derive(Default)]
+pub(crate) struct SliceCreations<'a> {
+    /// The children that are created if the template check allows it.
+    pub new_children: Vec<NewChild<'a>>,
+    /// The LeaderWorkerSets that have the name of a missing child.
+    pub name_conflicts: Vec<&'a Lws>,
+    /// The missing children are left to a later reconcile, because this one creates enough.
+    pub is_deferred: bool,
+    missing_roles: Vec<Arc<str>>,
+}
+
+impl<'a> SliceCreations<'a> {
+    /// Builds the children that fit into this reconcile, and records them in `batch`.
+    pub(super) fn decide(
+        snapshot: &'a DsSnapshot,
+        index: u32,
+        slice: &Slice,
+        batch: &mut CreateBatch,
+    ) -> Self {
+        let missing = slice::missing_children(slice);
+        let mut creations = Self {
+            // Whole slices are deferred, because a slice can serve only with all its roles.
+            is_deferred: !missing.is_empty() && batch.is_full(),
+            missing_roles: missing.iter().map(|child| child.role.clone()).collect(),
+            ..Self::default()
+        };
+        if creations.is_deferred {
+            return creations;
+        }
+        for child in &missing {
+            let name =
+                child_lws::name(&snapshot.ds.key().name, index, &slice.revision, &child.role);
+            if let Some(other) = snapshot.name_conflicts.get(name.as_str()) {
+                creations.name_conflicts.push(other);
+            } else if let Some(new) = NewChild::new(snapshot, &slice.roles, index, name, child) {
+                batch.record(&new.body);
+                creations.new_children.push(new);
+            }
+        }
+        creations
+    }
+
+    /// Returns what the plan of the slice must leave out.
+    pub(super) fn hold(&self, templates: &DsTemplateCheck) -> CreationHold {
+        let is_created = |role: &str| templates.allows_creation() && self.new_child(role).is_some();
+        CreationHold {
+            roles: self
+                .missing_roles
+                .iter()
+                .filter(|role| !is_created(role))
+                .cloned()
+                .collect(),
+            // A deferred rollout is announced later, and one with a rejected template already was.
+            suppresses_start_event: self.is_deferred || templates.rejection().is_some(),
+        }
+    }
+
+    pub fn new_child(&self, role: &str) -> Option<&NewChild<'a>> {
+        self.new_children
+            .iter()
+            .find(|child| child.input.role.name == role)
+    }
+}
