@@ -70,7 +70,8 @@ impl<'a> GroupContext<'a> {
         self.spec.leader_worker_template.recreates_groups()
     }
 
-    /// Returns the current failure policy, or `None` if the group is never recreated after a failure.
+    /// Returns the current failure policy, or `None` if the group is never recreated after a
+    /// failure.
     pub(super) fn failure_policy(&self) -> Option<&'a FailurePolicy> {
         if !self.recreates_on_failure() {
             return None;
