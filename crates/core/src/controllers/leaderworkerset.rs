@@ -10,38 +10,40 @@
 //! # Reading order
 //!
 //! 1. `reconcile` lists every step of a reconcile, in order.
-//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the current
-//!    revision, which [`revisions`] selects.
+//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the [`limits`]
+//!    and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
 //!    identities share. They append to the plan in `builder`.
-//! 5. `status` reports the result.
+//! 5. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
 mod builder;
 mod children;
-pub(crate) mod claims;
+mod claims;
 pub(crate) mod context;
 mod events;
 pub(crate) mod hash;
 pub mod history;
 pub(crate) mod leader_workload;
+pub mod limits;
 pub mod ordinal;
+mod output;
 mod ownership;
 mod reconcile;
 pub mod revisions;
 mod scheduling;
 mod snapshot;
 mod status;
+mod summary;
 mod template_check;
 
 pub use leader_workload::Applied;
+pub use output::LwsPlan;
 pub use reconcile::plan;
-pub(crate) use snapshot::retention::RetentionPolicy;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};
 pub use status::health::incomplete_owners;
-pub use status::input::LwsPlan;
 pub use status::{StatusPlan, plan_status};
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::context::current_revision;
 use crate::controllers::leaderworkerset::hash::baseline::baseline;
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
-use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::{GroupView, Kind, Pod};
 
 /// The numbers of groups that a change affects.

@@ -12,9 +12,10 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::context::current_revision;
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::controllers::leaderworkerset::limits::{InvalidLimit, RolloutLimits};
 use crate::controllers::leaderworkerset::ordinal::groups::{self, sts_state};
 use crate::controllers::leaderworkerset::ordinal::rollout::{
-    self, GroupState, GroupStates, InvalidLimit, RolloutLimits, RolloutStep, StsState,
+    self, GroupState, GroupStates, RolloutStep, StsState,
 };
 use crate::model::{Kind, Lws};
 use crate::resources::revision::revision_data;

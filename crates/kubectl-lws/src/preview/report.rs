@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
-use lws_core::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
 use lws_core::model::{Ds, Lws};
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::hash::HashPreview;

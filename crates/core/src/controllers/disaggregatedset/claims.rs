@@ -12,8 +12,7 @@ use lws_api::names::{annotation, ds_label};
 
 use super::children::{DsChild, DsChildren};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::RetentionPolicy;
-use crate::controllers::leaderworkerset::claims::is_deleted_with;
+use crate::controllers::claim_retention::{RetentionPolicy, is_deleted_with};
 use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};

@@ -12,7 +12,7 @@ use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartPolicy};
 use lws_api::names::{annotation, label};
 
 use super::snapshot::GroupSnapshot;
-use crate::controllers::leaderworkerset::revisions::{RestoreError, placement_of, restore};
+use crate::controllers::stored_revisions::{RestoreError, placement_of, restore};
 use crate::model::membership::worker_ordinal_of;
 use crate::model::state::RestartCounts;
 use crate::model::{GroupView, Lws, Pod};

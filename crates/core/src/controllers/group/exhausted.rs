@@ -10,7 +10,7 @@ use super::failure::RecordedFailure;
 use super::node_loss::FOREGROUND_FINALIZER;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
-use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
+use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::model::state::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;

@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
-use crate::controllers::leaderworkerset::revisions::by_key;
+use crate::controllers::stored_revisions::by_key;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod,
     ReplicaSet, Revision, Service, StatefulSet, Uid,

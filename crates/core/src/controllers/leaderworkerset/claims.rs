@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 
 use super::snapshot::LwsSnapshot;
 use super::snapshot::retention::Retention;
-use crate::model::{Kind, Lws, StatefulSet, Uid, VolumeClaim, state};
+use crate::controllers::claim_retention::group_of;
+use crate::model::{Kind, Lws, StatefulSet, VolumeClaim, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
 use crate::plan::{Intent, OnError, Reason, Step};
@@ -134,7 +135,7 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
         .collect();
     let (key, value) = state::encode_deleted_when_scaled(policy_owner);
     // In a merge patch, null removes the annotation.
-    let annotation = should_annotate.then_some(value);
+    let annotation = if should_annotate { Some(value) } else { None };
     let body = json!({"metadata": {
         "ownerReferences": owners,
         "labels": labels,
@@ -150,31 +151,6 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     };
     let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, &claim.meta, body);
     Step::new(Reason::ClaimDiffers, intent).on_error(on_error)
-}
-
-/// Returns whether the LWS or one of its StatefulSets controls the claim.
-pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
-    claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
-}
-
-/// Returns the group index of a claim that the LWS manages. `policy_owner` is the UID of the LWS or
-/// DisaggregatedSet that the policy refers to.
-fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
-    let (template, group) = claim.origin()?;
-    let is_owned = match &claim.meta.controller_ref {
-        Some(owner) if owner.kind == Kind::StatefulSet.name() => {
-            owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
-        }
-        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *policy_owner,
-        None => {
-            let templates = lws.spec.leader_worker_template.claim_templates();
-            templates.iter().any(|known| known.name() == template)
-        }
-    };
-    if !is_owned || claim.meta.is_terminating() {
-        return None;
-    }
-    Some(group)
 }
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
@@ -205,8 +181,8 @@ pub(super) fn keep_templates(
     stored: &StatefulSet,
     desired: &mut Value,
 ) -> Option<Event> {
-    let templates = lws.spec.leader_worker_template.claim_templates().iter();
-    if normalized(templates.map(|template| template.as_value()))
+    let templates = lws.spec.leader_worker_template.claim_templates();
+    if normalized(templates.iter().map(ClaimTemplate::as_value))
         == normalized(&stored.claim_templates)
     {
         return None;

@@ -6,9 +6,10 @@ use lws_api::names::label;
 use serde_json::Value;
 
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use super::ordinal::rollout::{InvalidLimit, RolloutLimits};
+use super::limits::{InvalidLimit, RolloutLimits};
 use super::revisions::{self, CurrentRevision, RevisionObject};
 use super::snapshot::LwsSnapshot;
+use crate::controllers::stored_revisions::by_key;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
 use crate::plan::events::Reference;
 use crate::resources;
@@ -145,7 +146,7 @@ fn running_revision(
     fallback: RevisionObject,
 ) -> CurrentRevision {
     let key = workload.meta.label(label::REVISION);
-    let object = match revisions::by_key(&snapshot.revisions, &snapshot.lws.meta.uid, key) {
+    let object = match by_key(&snapshot.revisions, &snapshot.lws.meta.uid, key) {
         Some(stored) => RevisionObject::Existing(stored.clone()),
         None => fallback,
     };

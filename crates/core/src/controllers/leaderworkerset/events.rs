@@ -1,12 +1,11 @@
 //! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
 //! exact wording.
 
-use super::ordinal::rollout::{RolloutStep, StsState};
 use super::revisions::RevisionReason;
-use crate::model::{Kind, Lws, Pod};
+use crate::model::{Kind, Lws};
 use crate::plan::events::{Action, Event, Reference};
 
-/// Reports that a revision could not be created. The cause is appended.
+/// Reports that a revision could not be created. The error is appended.
 pub(super) fn revision_not_created(lws: &Lws) -> Event {
     Event::warning(
         lws,
@@ -41,13 +40,13 @@ pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Eve
     Event::normal(lws, "GroupsProgressing", Action::Create, message).related(revision)
 }
 
-/// Reports that the leader workload could not be created. The cause is appended.
+/// Reports that the leader workload could not be created. The error is appended.
 pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Event {
     let message = format!("Failed to create {}", leader_workload(lws, kind));
     Event::warning(lws, "FailedCreate", Action::Create, message)
 }
 
-/// Reports that the leader workload could not be updated. The cause is appended.
+/// Reports that the leader workload could not be updated. The error is appended.
 pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Event {
     let message = format!("Failed to update {}", leader_workload(lws, kind));
     Event::warning(lws, "FailedUpdate", Action::Update, message)
@@ -61,7 +60,7 @@ fn lowercase_kind(kind: Kind) -> String {
     kind.name().to_lowercase()
 }
 
-/// Reports that the Service could not be written. The cause is appended.
+/// Reports that the Service could not be written. The error is appended.
 pub(super) fn service_not_created(lws: &Lws) -> Event {
     let message = "Failed to create headless service for error";
     Event::warning(lws, "FailedCreate", Action::Create, message)
@@ -84,53 +83,4 @@ pub(super) fn service_name_conflict(lws: &Lws) -> String {
         "service {key} is not controlled by LeaderWorkerSet {}",
         key.name
     )
-}
-
-/// Reports the groups that a lower partition lets Kubernetes update, or `None` if it is not lower.
-pub(super) fn updating(
-    lws: &Lws,
-    current: StsState,
-    new: RolloutStep,
-    revision: Reference,
-) -> Option<Event> {
-    if new.partition >= current.partition {
-        return None;
-    }
-    let last = current.partition - 1;
-    let message = if new.partition == last {
-        format!("Updating replica {last}")
-    } else {
-        format!("Updating replicas {} to {last} (inclusive)", new.partition)
-    };
-    Some(Event::normal(lws, "GroupsUpdating", Action::Update, message).related(revision))
-}
-
-/// Reports that the controller itself deleted the leader of an old group.
-pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Event {
-    let message = format!("Deleted the outdated leader of replica {index} to continue the rollout");
-    Event::normal(lws, "GroupsUpdating", Action::Delete, message).related(leader)
-}
-
-/// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge
-/// replicas in an ordinary scale-down.
-pub(super) fn scaling_down(lws: &Lws, current: StsState, new: RolloutStep) -> Option<Event> {
-    let name = &lws.key().name;
-    if new.replicas >= current.replicas {
-        return None;
-    }
-    let last = current.replicas - 1;
-    let message = if new.replicas == last {
-        format!("deleting surge replica {name}-{last}")
-    } else {
-        format!(
-            "deleting surge replicas from {name}-{} to {name}-{last}",
-            new.replicas
-        )
-    };
-    Some(Event::normal(
-        lws,
-        "GroupsProgressing",
-        Action::Delete,
-        message,
-    ))
 }

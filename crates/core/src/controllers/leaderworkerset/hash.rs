@@ -9,14 +9,11 @@
 //! - [`restart_counts`]: which restart counts they inherit.
 
 pub(crate) mod baseline;
-mod leaders;
 mod min_ready;
 mod replacement;
 mod restart_counts;
 pub(super) mod status;
 pub(super) mod writes;
-
-pub(crate) use leaders::{is_replaced, is_surplus};
 
 #[cfg(test)]
 mod tests;

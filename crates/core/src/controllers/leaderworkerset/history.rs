@@ -12,7 +12,7 @@ use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::revisions::{eligible, placement_of, restore};
+use crate::controllers::stored_revisions::{eligible, placement_of, restore};
 use crate::model::{Lws, Pod, Revision};
 use crate::resources::revision::revision_data;
 use crate::resources::to_json;

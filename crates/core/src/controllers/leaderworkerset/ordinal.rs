@@ -3,6 +3,7 @@
 //! `groups` reads the state of the groups, [`rollout`] chooses the next step from it, `writes`
 //! carries that step out, and `status` reports the result.
 
+mod events;
 pub(crate) mod groups;
 pub mod rollout;
 pub(super) mod status;

@@ -6,7 +6,7 @@ use lws_api::names::label;
 use super::builder::LwsPlanBuilder;
 use super::context::LwsContext;
 use super::ordinal::rollout::RolloutStep;
-use super::revisions::{by_key, eligible, restore};
+use crate::controllers::stored_revisions::{by_key, eligible, restore};
 use crate::scheduling::condition::SchedulingStatus;
 use crate::scheduling::{GangReadiness, LwsInput, Ordinals, SchedulingError, SchedulingReason};
 

@@ -4,9 +4,7 @@
 //! Cleanup requires a reconcile without failures.
 
 pub(super) mod health;
-pub(super) mod input;
 mod results;
-pub(super) mod summary;
 pub(super) mod update;
 
 use std::collections::BTreeSet;
@@ -17,15 +15,16 @@ use lws_api::progress::RolloutProgress;
 use serde::Deserialize;
 use serde_json::Value;
 
-use self::input::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use self::results::{WorkloadResult, WriteResults};
-use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
 use super::builder::write_restart_counts;
 use super::leader_workload::{Applied, LeaderWorkload};
+use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
-use super::{hash, ordinal, revisions};
+use super::summary::StatusSummary;
+use super::{hash, ordinal};
 use crate::controllers::disruption;
+use crate::controllers::stored_revisions::by_key;
 use crate::model::state::{RestartCounts, recent_failures};
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
@@ -231,7 +230,7 @@ fn can_delete_old_revisions(
 /// Gives the current revision the highest number and the current `kubernetes.io/change-cause`.
 fn promote_revision(snapshot: &LwsSnapshot, revision_key: &str) -> Option<Step> {
     let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
-    let current = revisions::by_key(revisions, &lws.uid, revision_key)?;
+    let current = by_key(revisions, &lws.uid, revision_key)?;
     history::promote(revisions, current, lws)
 }
 

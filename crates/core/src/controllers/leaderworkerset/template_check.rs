@@ -13,8 +13,8 @@ use super::claims::with_stored_templates;
 use super::context::LwsContext;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
 use super::ordinal::groups::effective_partition;
-use super::revisions::{by_key, placement_of, restore};
 use super::snapshot::LwsSnapshot;
+use crate::controllers::stored_revisions::{by_key, placement_of, restore};
 use crate::model::{Deployment, Lws};
 use crate::status::template_check::{self, Rejection};
 

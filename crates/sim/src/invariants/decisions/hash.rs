@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
-use lws_core::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
 use lws_core::model::{Kind, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 

@@ -4,7 +4,7 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, record_baseline};
-use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::revisions::{self, CurrentRevision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{Deployment, GroupView, Pod};

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DeploymentSpec;
 use serde_json::Value;
 
-use super::leaders::{LeaderState, in_revision};
+use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::availability::available_at;
 use crate::model::{GroupView, Pod};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::label;
 
-use super::leaders::{LeaderCounts, LeaderState, age, replica_set_key};
+use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
 use crate::model::{GroupView, Pod, state};
 
 /// The pods and limits of a LeaderWorkerSet.

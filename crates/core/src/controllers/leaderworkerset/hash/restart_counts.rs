@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::leaders::{LeaderCounts, LeaderState, in_revision};
-use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, in_revision};
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::Pod;
 use crate::model::state::RestartCounts;
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::leaders::{LeaderState, in_revision};
+use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::status::summary::{
+use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::rollout::{GroupState, GroupStates, RolloutLimits, StsState};
+use super::rollout::{GroupState, GroupStates, StsState};
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::revisions;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{GroupView, Pod, StatefulSet};

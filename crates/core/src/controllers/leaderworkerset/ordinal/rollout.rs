@@ -1,8 +1,7 @@
 //! Chooses the next replicas and partition of the leader StatefulSet in a rollout of a
 //! LeaderWorkerSet (LWS) with `groupIdentity: Ordinal`.
 //!
-//! The *baseline* is the number of groups before the rollout, and the *floor* is the baseline minus
-//! `maxUnavailable`. As in a Deployment, no step takes either of two counts below the floor:
+//! As in a Deployment, no step takes either of two counts below the [floor](RolloutLimits::floor):
 //!
 //! - *Serving*: the ready groups. This preserves capacity.
 //! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
@@ -14,135 +13,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
-use crate::model::{IntOrPercent, Round};
-
-/// The largest value of an `int32` API field.
-pub(super) const API_MAX: u32 = i32::MAX.unsigned_abs();
-
-/// The rolling update configuration, resolved to numbers of groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RolloutLimits {
-    /// `spec.replicas`.
-    pub desired_replicas: u32,
-    /// The partition in the spec. Groups below it keep their revision.
-    pub user_partition: u32,
-    /// `maxUnavailable`, rounded down.
-    pub max_unavailable: u32,
-    /// `maxUnavailable`, if it is a percentage.
-    pub unavailable_percent: Option<u32>,
-    /// `maxSurge`, rounded up and capped at the desired replicas.
-    pub max_surge: u32,
-}
-
-/// An invalid `maxUnavailable` or `maxSurge`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: invalid value {value:?}: neither a number nor a percentage")]
-pub struct InvalidLimit {
-    field: &'static str,
-    value: String,
-}
-
-impl RolloutLimits {
-    /// Resolves the limits of a spec. Negative values count as zero.
-    ///
-    /// # Errors
-    /// Fails if a limit is a string that is not a percentage.
-    pub fn from_spec(spec: &LeaderWorkerSetSpec) -> Result<Self, InvalidLimit> {
-        let desired_replicas = non_negative(spec.replicas());
-        let unavailable = resolve(
-            "maxUnavailable",
-            &spec.max_unavailable(),
-            desired_replicas,
-            Round::Down,
-        )?;
-        let max_surge = resolve("maxSurge", &spec.max_surge(), desired_replicas, Round::Up)?
-            .min(desired_replicas);
-        // Both limits can resolve to zero after a change through the scale subresource, which
-        // bypasses validation. No group could ever be replaced, so allow one, as a Deployment does.
-        let cannot_progress = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
-        let max_unavailable = if cannot_progress { 1 } else { unavailable };
-        Ok(Self {
-            desired_replicas,
-            user_partition: non_negative(spec.partition()),
-            max_unavailable,
-            unavailable_percent: match &spec.max_unavailable() {
-                IntOrString::Int(_) => None,
-                percent => IntOrPercent::resolve(percent, 100, Round::Down),
-            },
-            max_surge,
-        })
-    }
-
-    /// Returns how many groups must stay ready in a rollout that started with `baseline` groups.
-    ///
-    /// Groups added since then do not count: they may need the resources of the old ones.
-    pub fn floor(self, baseline: Option<u32>) -> u32 {
-        let groups = baseline.unwrap_or(u32::MAX).min(self.desired_replicas);
-        let unavailable = self
-            .unavailable_percent
-            .map_or(self.max_unavailable, |percent| {
-                u32::try_from(u64::from(percent) * u64::from(groups) / 100).unwrap_or(u32::MAX)
-            });
-        // Without surge, progress requires at least one unavailable group.
-        groups.saturating_sub(unavailable.max(u32::from(self.max_surge == 0)))
-    }
-
-    /// Raises a rollout's baseline to `ready` groups, but not beyond the desired replicas.
-    pub(crate) fn raise_baseline(self, baseline: u32, ready: u32) -> u32 {
-        baseline.max(ready.min(self.desired_replicas))
-    }
-
-    /// Returns the desired replicas plus `maxSurge`.
-    pub fn max_replicas(self) -> u32 {
-        self.desired_replicas
-            .saturating_add(self.max_surge)
-            .min(API_MAX)
-    }
-
-    /// Returns how many groups to run while `unready` desired groups are missing, unready or old.
-    ///
-    /// Towards the end of a rollout, surge shrinks to what `maxUnavailable` does not cover.
-    pub fn replicas_for(self, unready: u32) -> u32 {
-        if unready > self.max_surge {
-            return self.max_replicas();
-        }
-        self.desired_replicas
-            .saturating_add(unready.saturating_sub(self.max_unavailable))
-            .min(API_MAX)
-    }
-
-    /// Returns `maxUnavailable` for the leader StatefulSet.
-    ///
-    /// It includes the surge because the StatefulSet counts starting surge leaders as unavailable.
-    /// The partition enforces the actual limit.
-    pub fn sts_max_unavailable(self) -> u32 {
-        self.max_unavailable
-            .saturating_add(self.max_surge)
-            .clamp(1, API_MAX)
-    }
-}
-
-fn non_negative(number: i32) -> u32 {
-    u32::try_from(number).unwrap_or_default()
-}
-
-fn resolve(
-    field: &'static str,
-    value: &IntOrString,
-    total: u32,
-    round: Round,
-) -> Result<u32, InvalidLimit> {
-    IntOrPercent::resolve(value, total, round).ok_or_else(|| InvalidLimit {
-        field,
-        value: match value {
-            IntOrString::Int(number) => number.to_string(),
-            IntOrString::String(text) => text.clone(),
-        },
-    })
-}
+use crate::controllers::leaderworkerset::limits::{API_MAX, RolloutLimits};
 
 /// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -243,7 +114,7 @@ pub fn next_step(
         next.partition > limits.user_partition || groups.values().any(|group| group.is_old());
     RolloutStep {
         partition: next.partition.max(limits.user_partition),
-        baseline: is_rolling.then_some(baseline),
+        baseline: if is_rolling { Some(baseline) } else { None },
         ..next
     }
 }
@@ -428,7 +299,8 @@ impl Rollout<'_> {
         // Failures can push a count below the floor. Steps that do not lower it further are still
         // allowed, so that a broken revision can be replaced.
         let serving = self.floor.min(self.serving(current));
-        // Failed groups are not kept once only the restored revision serves; see `rollback`.
+        // Failed groups are not kept once only the restored revision serves. See
+        // `revisions::is_rollback`.
         let is_restored = is_rollback && self.done() > 0 && self.serving(current) == self.done();
         let kept = if is_restored {
             0

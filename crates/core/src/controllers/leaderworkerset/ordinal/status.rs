@@ -2,9 +2,9 @@
 //! groups.
 
 use super::groups::OrdinalGroup;
-use super::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::status::summary::{
+use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };

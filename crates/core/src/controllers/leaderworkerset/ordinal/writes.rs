@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
+use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
-use crate::controllers::leaderworkerset::{claims, events};
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
@@ -191,7 +192,10 @@ impl<'a> OrdinalRollout<'a> {
         let Some(current) = self.current else {
             return Vec::new();
         };
-        let mut on_update = Vec::from_iter(events::scaling_down(lws, current, next));
+        let mut on_update = Vec::new();
+        if let Some(event) = events::scaling_down(lws, current, next) {
+            on_update.push(event);
+        }
         // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
         if !context.revision.template_changed && !current.on_delete {
             on_update.extend(events::updating(

@@ -2,36 +2,11 @@
 
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::ds_label;
 
 use crate::cache::Cache;
+use crate::controllers::claim_retention::RetentionPolicy;
 use crate::model::{Ds, Kind, Lws, Meta};
-
-/// The settings of a retention policy that are `Delete`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RetentionPolicy {
-    pub when_deleted: bool,
-    pub when_scaled: bool,
-}
-
-impl RetentionPolicy {
-    fn new(spec: &LeaderWorkerSetSpec) -> Self {
-        let policy = &spec
-            .leader_worker_template
-            .persistent_volume_claim_retention_policy;
-        policy.as_ref().map_or_else(Self::default, |policy| Self {
-            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
-            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
-        })
-    }
-
-    /// Returns the current policy of a role, or `None` if the role was removed.
-    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
-        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
-        role.spec.as_ref().map(Self::new)
-    }
-}
 
 /// The retention policy in effect for a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,9 +6,11 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
-use super::summary::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
+use crate::controllers::leaderworkerset::summary::{
+    AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
+};
 use crate::model::{GroupView, Kind, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};

@@ -5,7 +5,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
-use super::summary::{DesiredCondition, NOT_UPDATING, PROGRESSING, StatusSummary};
+use crate::controllers::leaderworkerset::summary::{
+    DesiredCondition, NOT_UPDATING, PROGRESSING, StatusSummary,
+};
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{ConditionDetail, put, set_or_remove};
@@ -177,7 +179,7 @@ fn selector(lws: &Lws) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::leaderworkerset::status::summary::{
+    use crate::controllers::leaderworkerset::summary::{
         AVAILABLE, DEGRADED, NOT_DEGRADED, UPDATING,
     };
     use crate::testing::{NOW, default_lws, format_conditions, parse_conditions};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
-use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::{LwsPlan, LwsSnapshot, StatusPlan, plan, plan_status};
 use crate::model::{Lws, Revision, Service, StatefulSet};
 use crate::plan::executor::{Executor, Request};

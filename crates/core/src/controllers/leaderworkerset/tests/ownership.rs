@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use super::fixture::{Replicas, leader_sts, reconcile, running};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{claims, incomplete_owners, observe, plan};
+use crate::controllers::claim_retention;
+use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
 use crate::model::StatefulSet;
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
@@ -658,7 +659,7 @@ fn claims_of_a_child_follow_the_policy_of_its_role() {
 fn claim_without_an_owner_is_not_deleted_with_the_lws() {
     for (controller, expected) in [(THIS_LWS, true), (None, false)] {
         let claim = decode(claim("1", controller, None));
-        let is_deleted = claims::is_deleted_with(&lws_with_claim("1Gi"), &claim);
+        let is_deleted = claim_retention::is_deleted_with(&lws_with_claim("1Gi"), &claim);
         assert_eq!(is_deleted, expected);
     }
 }

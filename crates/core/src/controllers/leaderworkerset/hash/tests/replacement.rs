@@ -15,7 +15,7 @@ use lws_api::names::{annotation, label};
 use proptest::prelude::*;
 
 use super::*;
-use crate::controllers::leaderworkerset::hash::leaders::LeaderState;
+use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
     GateDecision, ReplacementInput, decide,
 };

@@ -8,9 +8,9 @@
 use serde_json::Value;
 
 use super::*;
+use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
-use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
-use crate::controllers::leaderworkerset::ordinal::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 use crate::model::state::RestartCounts;
 

@@ -8,7 +8,7 @@ use crate::model::Pod;
 
 /// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LeaderState {
+pub(super) enum LeaderState {
     /// Its group exceeded `maxGroupRestarts`. A finalizer keeps the pod, which is usually
     /// terminating, and it keeps its slot.
     Exhausted,
@@ -21,7 +21,7 @@ pub(crate) enum LeaderState {
 }
 
 impl LeaderState {
-    pub(crate) fn from_pod(leader: &Pod) -> Self {
+    pub(super) fn from_pod(leader: &Pod) -> Self {
         if leader.is_exhausted() {
             Self::Exhausted
         } else if leader.meta.is_terminating() {
@@ -34,12 +34,12 @@ impl LeaderState {
     }
 
     /// Returns whether the leader is *live*: its group is running or is expected to run.
-    pub(crate) fn is_live(self) -> bool {
+    pub(super) fn is_live(self) -> bool {
         matches!(self, Self::Gated | Self::Admitted)
     }
 
     /// Returns whether the group still uses its restart count, so that no replacement inherits it.
-    pub(crate) fn owns_restart_count(self) -> bool {
+    pub(super) fn owns_restart_count(self) -> bool {
         self != Self::Terminating
     }
 }
@@ -103,7 +103,7 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
 /// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
 ///
 /// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
-pub(crate) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
+pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
         leaders
             .iter()
@@ -122,7 +122,7 @@ pub(crate) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas:
 
 /// Returns whether a newer ReplicaSet of the same revision supersedes an exhausted leader, as a new
 /// revision would.
-pub(crate) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
+pub(super) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {
         let (revision, template) = replica_set_key(leader);
         let (own_revision, own_template) = replica_set_key(exhausted_leader);

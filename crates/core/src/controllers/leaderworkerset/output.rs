@@ -1,8 +1,8 @@
 //! The result of planning, which the status stage combines with the outcome of the writes.
 
-use crate::controllers::leaderworkerset::children::WorkloadWrite;
-use crate::controllers::leaderworkerset::hash::status::HashStatusInput;
-use crate::controllers::leaderworkerset::ordinal::status::OrdinalStatusInput;
+use super::children::WorkloadWrite;
+use super::hash::status::HashStatusInput;
+use super::ordinal::status::OrdinalStatusInput;
 use crate::model::Uid;
 use crate::plan::Plan;
 use crate::scheduling::condition::SchedulingStatus;

@@ -1,0 +1,58 @@
+//! Reads `persistentVolumeClaimRetentionPolicy`, and identifies the PersistentVolumeClaims (claims)
+//! of a LeaderWorkerSet (LWS) to which it applies.
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+
+use crate::model::{Ds, Kind, Lws, Uid, VolumeClaim};
+use crate::plan::ownership::group_name;
+
+/// The settings of a retention policy that are `Delete`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RetentionPolicy {
+    pub when_deleted: bool,
+    pub when_scaled: bool,
+}
+
+impl RetentionPolicy {
+    /// Returns the policy of a LeaderWorkerSet or of the template of a role.
+    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
+        let policy = &spec
+            .leader_worker_template
+            .persistent_volume_claim_retention_policy;
+        policy.as_ref().map_or_else(Self::default, |policy| Self {
+            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
+            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
+        })
+    }
+
+    /// Returns the current policy of a role, or `None` if the role was removed.
+    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
+        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
+        role.spec.as_ref().map(Self::new)
+    }
+}
+
+/// Returns whether the LWS or one of its StatefulSets controls the claim.
+pub(super) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
+    claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
+}
+
+/// Returns the group index of a claim that the LWS manages. `policy_owner` is the UID of the LWS or
+/// DisaggregatedSet that the policy refers to.
+pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
+    let (template, group) = claim.origin()?;
+    let is_owned = match &claim.meta.controller_ref {
+        Some(owner) if owner.kind == Kind::StatefulSet.name() => {
+            owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
+        }
+        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *policy_owner,
+        None => {
+            let templates = lws.spec.leader_worker_template.claim_templates();
+            templates.iter().any(|known| known.name() == template)
+        }
+    };
+    if !is_owned || claim.meta.is_terminating() {
+        return None;
+    }
+    Some(group)
+}

@@ -1,0 +1,55 @@
+//! Events about the steps of an Ordinal rollout. Those that upstream (kubernetes-sigs/lws) also
+//! emits keep its exact wording.
+
+use super::rollout::{RolloutStep, StsState};
+use crate::model::{Lws, Pod};
+use crate::plan::events::{Action, Event, Reference};
+
+/// Reports the groups that a lower partition lets Kubernetes update, or `None` if it is not lower.
+pub(super) fn updating(
+    lws: &Lws,
+    current: StsState,
+    new: RolloutStep,
+    revision: Reference,
+) -> Option<Event> {
+    if new.partition >= current.partition {
+        return None;
+    }
+    let last = current.partition - 1;
+    let message = if new.partition == last {
+        format!("Updating replica {last}")
+    } else {
+        format!("Updating replicas {} to {last} (inclusive)", new.partition)
+    };
+    Some(Event::normal(lws, "GroupsUpdating", Action::Update, message).related(revision))
+}
+
+/// Reports that the controller itself deleted the leader of an old group.
+pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Event {
+    let message = format!("Deleted the outdated leader of replica {index} to continue the rollout");
+    Event::normal(lws, "GroupsUpdating", Action::Delete, message).related(leader)
+}
+
+/// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge
+/// replicas in an ordinary scale-down.
+pub(super) fn scaling_down(lws: &Lws, current: StsState, new: RolloutStep) -> Option<Event> {
+    let name = &lws.key().name;
+    if new.replicas >= current.replicas {
+        return None;
+    }
+    let last = current.replicas - 1;
+    let message = if new.replicas == last {
+        format!("deleting surge replica {name}-{last}")
+    } else {
+        format!(
+            "deleting surge replicas from {name}-{} to {name}-{last}",
+            new.replicas
+        )
+    };
+    Some(Event::normal(
+        lws,
+        "GroupsProgressing",
+        Action::Delete,
+        message,
+    ))
+}

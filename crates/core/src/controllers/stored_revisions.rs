@@ -1,0 +1,150 @@
+//! Finds the ControllerRevisions of a LeaderWorkerSet (LWS), and restores the spec that one stores.
+
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::{
+    DisruptionPolicy, LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig,
+};
+use lws_api::names::annotation;
+use lws_api::placement::GroupPlacement;
+use serde::Deserialize as _;
+
+use crate::model::{CompactMap, Lws, Revision, Uid, state};
+use crate::revision::LEADER_GATE;
+
+/// Returns the newest eligible revision with `key`.
+pub(super) fn by_key<'a>(
+    revisions: &'a [Arc<Revision>],
+    lws_uid: &Uid,
+    key: &str,
+) -> Option<&'a Arc<Revision>> {
+    if key.is_empty() {
+        return None;
+    }
+    eligible(revisions, lws_uid)
+        .filter(|revision| revision.key() == key)
+        .max_by_key(|revision| revision.number)
+}
+
+/// Returns the revisions that the LWS controls or can adopt.
+///
+/// A StatefulSet deleted with `--cascade=orphan` leaves its own revisions behind, with the same
+/// labels. They are recognized by their missing `leaderWorkerTemplate`.
+pub(super) fn eligible<'a>(
+    revisions: &'a [Arc<Revision>],
+    lws_uid: &Uid,
+) -> impl Iterator<Item = &'a Arc<Revision>> {
+    revisions
+        .iter()
+        .filter(move |revision| match &revision.meta.controller_ref {
+            Some(owner) => owner.uid == *lws_uid,
+            None => revision
+                .data
+                .pointer("/spec/leaderWorkerTemplate")
+                .is_some(),
+        })
+}
+
+/// Returns the live spec with the template, network configuration and placement of `revision`.
+///
+/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout. A
+/// revision records only whether `disruptionPolicy` added a readiness gate to the leaders. If so,
+/// the result has an empty policy.
+///
+/// # Errors
+/// Fails if the revision has no template or cannot be decoded.
+pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, RestoreError> {
+    let name = || revision.meta.key.name.to_string();
+    let unreadable = |source| RestoreError::Unreadable {
+        name: name(),
+        source,
+    };
+    let stored = |field: &str| {
+        revision
+            .data
+            .pointer(&format!("/spec/{field}"))
+            .filter(|value| !value.is_null())
+    };
+    let template =
+        stored("leaderWorkerTemplate").ok_or_else(|| RestoreError::NoTemplate { name: name() })?;
+    // Deserialization ignores the stored `$patch` directive.
+    let template = LeaderWorkerTemplate::deserialize(template).map_err(unreadable)?;
+    let network_config = match stored("networkConfig") {
+        Some(network) => Some(NetworkConfig::deserialize(network).map_err(unreadable)?),
+        None => lws.spec.network_config.clone(),
+    };
+    let live = &lws.spec.leader_worker_template;
+    let leader_worker_template = LeaderWorkerTemplate {
+        max_group_restarts: live.max_group_restarts,
+        restart_backoff: live.restart_backoff.clone(),
+        ..template
+    };
+    let disruption_policy = if revision.data.get(LEADER_GATE).is_some() {
+        Some(DisruptionPolicy::default())
+    } else {
+        None
+    };
+    Ok(LeaderWorkerSetSpec {
+        leader_worker_template,
+        network_config,
+        placement_policy: placement_of(lws, revision, None),
+        disruption_policy,
+        ..lws.spec.clone()
+    })
+}
+
+/// Returns the `placementPolicy` of a revision.
+///
+/// Revisions written by upstream v1.0.0 do not record it. It is then read from `leader`, the
+/// annotations of a leader or leader template of that revision, so that a migration restarts
+/// nothing. Without them, the live placement is assumed.
+pub(super) fn placement_of(
+    lws: &Lws,
+    revision: &Revision,
+    leader: Option<&CompactMap>,
+) -> Option<GroupPlacement> {
+    let recorded = revision.data.pointer("/spec/placementPolicy");
+    if recorded.is_some() || state::records_placement(&revision.meta) {
+        let policy = GroupPlacement::deserialize(recorded?).ok()?;
+        return GroupPlacement::exclusive(policy.group_topology(), policy.subgroup_topology());
+    }
+    let Some(leader) = leader else {
+        return lws.spec.placement_policy.clone();
+    };
+    let group = revision.data.pointer("/spec/leaderWorkerTemplate")?;
+    let template = group.get("leaderTemplate").or(group.get("workerTemplate"));
+    let in_template = template.and_then(|template| template.pointer("/metadata/annotations"));
+    // A value from the user's own pod template was not set through the LWS's placement.
+    let level = |key: &str, live: Option<&str>| {
+        let in_template = in_template.and_then(|in_template| in_template.get(key)?.as_str());
+        leader
+            .get(key)
+            .filter(|value| Some(*value) != in_template || Some(*value) == live)
+    };
+    GroupPlacement::exclusive(
+        level(annotation::EXCLUSIVE_TOPOLOGY, lws.spec.group_topology()),
+        level(
+            annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+            lws.spec.subgroup_topology(),
+        ),
+    )
+}
+
+/// A failure to decode the data of a ControllerRevision.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RestoreError {
+    /// The data has no `spec.leaderWorkerTemplate`.
+    #[error("revision {name} stores no template")]
+    NoTemplate {
+        /// The name of the ControllerRevision.
+        name: String,
+    },
+    /// A field does not match the API schema.
+    #[error("reading revision {name}")]
+    Unreadable {
+        /// The name of the ControllerRevision.
+        name: String,
+        /// The error, which names the expected type.
+        source: serde_json::Error,
+    },
+}
