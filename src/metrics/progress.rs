@@ -1,13 +1,14 @@
 //! Derives rollout, group startup and recreation metrics from finished reconciles.
 
 use std::collections::BTreeMap;
+use std::mem::{Discriminant, discriminant};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{GroupView, ObjectKey, Uid};
 use lws_core::plan::outcome::Outcome;
-use lws_core::plan::{CauseEvent, Intent, Intervention, Plan, PodFailureCause};
+use lws_core::plan::{Intervention, Plan, PodFailureKind};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use lws_core::status::conditions::find_true;
 use lws_webhook::Registrar;
@@ -34,27 +35,28 @@ pub(super) enum Counter {
 }
 
 impl Counter {
-    /// Returns the counter of an intervention. `cause` is the pod failure that led to it.
-    fn new(intervention: Intervention, cause: Option<&PodFailureCause>) -> Option<Self> {
+    /// Returns the counter of an intervention.
+    fn new(intervention: &Intervention) -> Self {
         let (reason, cause) = match intervention {
-            Intervention::Backoff => return Some(Self::Backoffs),
-            Intervention::Exhaustion => return Some(Self::Exhaustions),
+            Intervention::Backoff => return Self::Backoffs,
+            Intervention::Exhaustion => return Self::Exhaustions,
             Intervention::RecreationOfSplitGang => ("UpgradeSplit", "gang_split"),
             Intervention::RecreationAfterNodeLoss => ("NodeLost", "node_lost"),
-            Intervention::RecreationAfterFailure | Intervention::RecreationAfterLeaderExit => {
-                let cause = match cause?.event {
-                    CauseEvent::Restarted => "container_restarted",
-                    CauseEvent::StartupDeadline => "startup_deadline",
-                    CauseEvent::UnreadyDeadline => "unready_deadline",
-                    CauseEvent::Disrupted(_) => "pod_disrupted",
-                    CauseEvent::Deleted | CauseEvent::WorkerLost => "pod_deleted",
-                    CauseEvent::Terminated => "pod_over",
-                    CauseEvent::BackoffEnded => "backoff_ended",
+            Intervention::RecreationAfterFailure(kind)
+            | Intervention::RecreationAfterLeaderExit(kind) => {
+                let cause = match kind {
+                    PodFailureKind::Restarted => "container_restarted",
+                    PodFailureKind::StartupDeadline => "startup_deadline",
+                    PodFailureKind::UnreadyDeadline => "unready_deadline",
+                    PodFailureKind::Disrupted(_) => "pod_disrupted",
+                    PodFailureKind::Deleted | PodFailureKind::WorkerLost => "pod_deleted",
+                    PodFailureKind::Terminated => "pod_over",
+                    PodFailureKind::BackoffEnded => "backoff_ended",
                 };
                 ("PodRestart", cause)
             }
         };
-        Some(Self::Recreations { reason, cause })
+        Self::Recreations { reason, cause }
     }
 }
 
@@ -74,7 +76,7 @@ struct State {
     /// Counter values by LeaderWorkerSet.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
-    counted: BTreeMap<ObjectKey, (Uid, Intervention)>,
+    counted: BTreeMap<ObjectKey, (Uid, Discriminant<Intervention>)>,
     /// The result of [`Progress::blocked`], as of the last reconcile of each DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
@@ -118,9 +120,11 @@ impl Progress {
             }
             Planned::Group(snapshot, planned) => {
                 self.observe_group(key, snapshot, now);
-                if let Some(lws) = &snapshot.lws {
+                if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) {
                     self.record_group_writes(
                         lws.key(),
+                        leader.key(),
+                        &leader.meta.uid,
                         &planned.plan,
                         reconcile.executor.outcome(),
                     );
@@ -226,36 +230,27 @@ impl Progress {
     }
 
     /// Increments the [`Counter`] of each successful write in the reconcile of a group of `lws`.
-    fn record_group_writes(&self, lws: &ObjectKey, plan: &Plan, outcome: &Outcome) {
+    fn record_group_writes(
+        &self,
+        lws: &ObjectKey,
+        leader: &ObjectKey,
+        leader_uid: &Uid,
+        plan: &Plan,
+        outcome: &Outcome,
+    ) {
         for (step, result) in outcome.results_of(&plan.steps) {
             if result.response().is_none() {
                 continue;
             }
-            let Some(intervention) = step.intervention else {
-                continue;
-            };
-            let Some(counter) = Counter::new(intervention, step.cause.as_ref()) else {
-                continue;
-            };
-            let (Intent::Delete {
-                target,
-                precondition,
-                ..
-            }
-            | Intent::Patch {
-                target,
-                precondition,
-                ..
-            }) = &step.intent
-            else {
+            let Some(intervention) = &step.intervention else {
                 continue;
             };
             let mut state = self.state.lock();
-            let action = (precondition.uid.clone(), intervention);
-            let last_counted = state.counted.insert(target.key.clone(), action.clone());
+            let action = (leader_uid.clone(), discriminant(intervention));
+            let last_counted = state.counted.insert(leader.clone(), action.clone());
             if last_counted != Some(action) {
                 let counters = state.counters.entry(lws.clone()).or_default();
-                *counters.entry(counter).or_default() += 1;
+                *counters.entry(Counter::new(intervention)).or_default() += 1;
             }
         }
     }
@@ -281,7 +276,7 @@ impl Progress {
 mod tests {
     use lws_core::model::{Kind, Target};
     use lws_core::plan::outcome::StepResult;
-    use lws_core::plan::{Precondition, Propagation, Step};
+    use lws_core::plan::{Intent, Precondition, Propagation, Step};
 
     use super::*;
 
@@ -308,13 +303,11 @@ mod tests {
             ("c", Intervention::Exhaustion, false),
             ("d", Intervention::RecreationOfSplitGang, true),
         ] {
+            let (leader, leader_uid) = (lws.sibling("x-0"), Uid::from(leader_uid));
             let intent = Intent::Delete {
-                target: Target {
-                    kind: Kind::Pod,
-                    key: lws.sibling("x-0"),
-                },
+                target: Target::new(Kind::Pod, leader.clone()),
                 precondition: Precondition {
-                    uid: leader_uid.into(),
+                    uid: leader_uid.clone(),
                     resource_version: None,
                 },
                 propagation: Propagation::Foreground,
@@ -333,7 +326,7 @@ mod tests {
                 results: vec![result],
                 ..Outcome::default()
             };
-            progress.record_group_writes(&lws, &plan, &outcome);
+            progress.record_group_writes(&lws, &leader, &leader_uid, &plan, &outcome);
         }
         let split = Counter::Recreations {
             reason: "UpgradeSplit",

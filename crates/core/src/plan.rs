@@ -20,7 +20,7 @@ mod step;
 
 use std::time::Duration;
 
-pub use self::cause::{CauseEvent, PodFailureCause};
+pub use self::cause::{PodFailureCause, PodFailureKind};
 use self::denial::ApiDenial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
@@ -28,6 +28,7 @@ pub use self::intervention::Intervention;
 pub use self::reason::Reason;
 pub use self::requirement::Requirement;
 pub use self::step::{OnError, Purpose, Step};
+use crate::model::Target;
 
 /// The decisions that a controller derived from one snapshot.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -60,8 +61,8 @@ impl Plan {
 /// A write that failed or could not be attempted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedWrite {
-    /// The purpose of the write, if it has one.
-    pub purpose: Option<Purpose>,
+    /// The identity, which is the same for every attempt of the write.
+    pub id: WriteId,
     /// The event that names the write, without the error.
     pub event: Event,
     /// The message of the API server, or the reason why no request was sent.
@@ -70,11 +71,15 @@ pub struct FailedWrite {
     pub denial: Option<ApiDenial>,
 }
 
-impl FailedWrite {
-    /// Returns whether `other` is another attempt of this write, whatever its error.
-    pub fn is_same_write(&self, other: &Self) -> bool {
-        self.purpose == other.purpose && self.event == other.event
-    }
+/// The identity of a write across reconciles, whatever its body and its result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteId {
+    /// The role of the write for the status.
+    pub purpose: Purpose,
+    /// The kind and name of the written object.
+    pub target: Target,
+    /// Whether the write creates the object, as opposed to changing or deleting it.
+    pub is_create: bool,
 }
 
 /// An error found during planning. It is logged and the key is requeued.

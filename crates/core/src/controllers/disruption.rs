@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::{ds_label, label};
 
@@ -23,7 +23,7 @@ use crate::plan::ownership::{
 };
 use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
 use crate::resources::{disruption_budget, string_map};
-use crate::status::conditions::{ConditionDetail, put};
+use crate::status::conditions::{ConditionDetail, announce};
 
 /// The condition that is true while a PodDisruptionBudget covers every scope.
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
@@ -71,7 +71,7 @@ enum Coverage<'a> {
 }
 
 /// A write that the budgets of an owner need.
-pub(super) enum BudgetWrite<'a> {
+pub(super) enum PdbWrite<'a> {
     /// Creates the budget with this name.
     Create(&'a str, PodDisruptionBudgetSpec),
     /// Checks that the cached owner is current. It precedes each adoption.
@@ -81,7 +81,7 @@ pub(super) enum BudgetWrite<'a> {
     Delete(&'a Pdb),
 }
 
-impl<'a> BudgetWrite<'a> {
+impl<'a> PdbWrite<'a> {
     /// Returns the write that gives `pdb` the `desired` spec. One with an edited selector is
     /// deleted, and a later reconcile recreates it.
     fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
@@ -255,18 +255,9 @@ impl DisruptionBudgets {
         }
     }
 
-    /// Returns the steps of [`Self::writes`].
-    #[cfg(test)]
-    pub(super) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
-        self.writes(replicas)
-            .into_iter()
-            .map(|write| self.step(write))
-            .collect()
-    }
-
     /// Decides on the writes. `replicas` maps a role to its desired groups per slice, if they are
     /// known.
-    pub(super) fn writes(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<BudgetWrite<'_>> {
+    pub(super) fn writes(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<PdbWrite<'_>> {
         let mut writes = Vec::new();
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
@@ -276,18 +267,18 @@ impl DisruptionBudgets {
             match self.coverage(name, scope) {
                 Coverage::Missing => {
                     if let Some(spec) = desired {
-                        writes.push(BudgetWrite::Create(name, spec));
+                        writes.push(PdbWrite::Create(name, spec));
                     }
                 }
                 Coverage::Owned(pdb) => {
                     needed.insert(name.as_str());
                     // While the desired size is unknown, the last limit stays in force.
                     if let Some(spec) = desired {
-                        writes.extend(BudgetWrite::update(pdb, spec));
+                        writes.extend(PdbWrite::update(pdb, spec));
                     }
                 }
                 Coverage::Orphaned(pdb) => {
-                    writes.extend([BudgetWrite::CheckOwner, BudgetWrite::Adopt(pdb)]);
+                    writes.extend([PdbWrite::CheckOwner, PdbWrite::Adopt(pdb)]);
                 }
                 Coverage::Leftover | Coverage::UserProvided(_) | Coverage::NameConflict => {}
             }
@@ -298,28 +289,28 @@ impl DisruptionBudgets {
                 && name.ends_with("-groups")
                 && pdb.meta.label(label::WORKER_INDEX) == "0"
         });
-        writes.extend(obsolete.filter_map(|(_, pdb)| BudgetWrite::delete(pdb)));
+        writes.extend(obsolete.filter_map(|(_, pdb)| PdbWrite::delete(pdb)));
         // The watch events of these writes trigger the reconcile that does the rest.
         writes.truncate(BATCH_SIZE);
         writes
     }
 
     /// Builds the step that carries out `write`.
-    pub(super) fn step(&self, write: BudgetWrite<'_>) -> Step {
+    pub(super) fn step(&self, write: PdbWrite<'_>) -> Step {
         let kind = Kind::PodDisruptionBudget;
         let (pdb, step) = match write {
-            BudgetWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
-            BudgetWrite::Create(name, spec) => return self.create(name, spec),
-            BudgetWrite::Adopt(pdb) => {
+            PdbWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
+            PdbWrite::Create(name, spec) => return self.create(name, spec),
+            PdbWrite::Adopt(pdb) => {
                 let owner = controller_reference(self.owner_kind, &self.owner);
                 (pdb, adopt(kind, &pdb.meta, vec![owner]))
             }
-            BudgetWrite::Update(pdb, spec) => {
+            PdbWrite::Update(pdb, spec) => {
                 let intent =
                     Intent::patch_unchanged(kind, &pdb.meta, disruption_budget::patch(&spec));
                 (pdb, Step::new(Reason::PdbDiffers, intent))
             }
-            BudgetWrite::Delete(pdb) => {
+            PdbWrite::Delete(pdb) => {
                 let intent = Intent::delete_unchanged(kind, &pdb.meta);
                 (pdb, Step::new(Reason::PdbObsolete, intent))
             }
@@ -420,24 +411,15 @@ pub(super) fn update_condition(
         conditions.retain(|condition| condition.type_ != DISRUPTION_PROTECTED);
         return None;
     };
-    let ConditionDetail { reason, message } = ConditionDetail::new(protection.into(), message);
-    let is_new = conditions
-        .iter()
-        .all(|old| old.type_ != DISRUPTION_PROTECTED || old.message != message);
-    let condition = Condition {
-        type_: DISRUPTION_PROTECTED.to_owned(),
-        status: if protection.limits_evictions() {
-            "True"
-        } else {
-            "False"
-        }
-        .to_owned(),
-        reason,
-        message: message.clone(),
-        observed_generation: Some(budgets.owner.generation),
-        last_transition_time: Time(now),
-    };
-    put(conditions, condition);
+    let detail = ConditionDetail::new(protection.into(), message);
+    let is_new = announce(
+        conditions,
+        DISRUPTION_PROTECTED,
+        protection.limits_evictions(),
+        &detail,
+        budgets.owner.generation,
+        now,
+    );
     if !is_new || !protection.ignores_policy() {
         return None;
     }
@@ -445,7 +427,7 @@ pub(super) fn update_condition(
         budgets.reference(),
         "DisruptionPolicyIgnored",
         Action::Ignore,
-        message,
+        detail.message,
     ))
 }
 

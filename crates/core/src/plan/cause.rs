@@ -19,14 +19,15 @@ pub struct PodFailureCause {
     /// The node it was bound to, empty if none.
     pub node: Box<str>,
     /// The type of failure.
-    pub event: CauseEvent,
+    #[serde(rename = "event")]
+    pub kind: PodFailureKind,
     /// The container that restarted, if any.
     pub container: Option<Restart>,
 }
 
 /// The type of a pod failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CauseEvent {
+pub enum PodFailureKind {
     /// A container restarted.
     Restarted,
     /// The pod did not become ready within the startup deadline.
@@ -48,18 +49,18 @@ pub enum CauseEvent {
 impl PodFailureCause {
     /// Returns the termination reason of the container or pod, for the log.
     pub fn reason(&self) -> &str {
-        match &self.event {
-            CauseEvent::Restarted => self
+        match &self.kind {
+            PodFailureKind::Restarted => self
                 .container
                 .as_ref()
                 .map_or("", |container| &container.reason),
-            CauseEvent::StartupDeadline => "StartupDeadlineExceeded",
-            CauseEvent::UnreadyDeadline => "UnreadyDeadlineExceeded",
-            CauseEvent::Disrupted(reason) => reason,
-            CauseEvent::Deleted => "Deleted",
-            CauseEvent::Terminated => "Failed",
-            CauseEvent::BackoffEnded => "BackoffEnded",
-            CauseEvent::WorkerLost => "WorkerLost",
+            PodFailureKind::StartupDeadline => "StartupDeadlineExceeded",
+            PodFailureKind::UnreadyDeadline => "UnreadyDeadlineExceeded",
+            PodFailureKind::Disrupted(reason) => reason,
+            PodFailureKind::Deleted => "Deleted",
+            PodFailureKind::Terminated => "Failed",
+            PodFailureKind::BackoffEnded => "BackoffEnded",
+            PodFailureKind::WorkerLost => "WorkerLost",
         }
     }
 
@@ -91,18 +92,20 @@ impl fmt::Display for PodFailureCause {
             "" => String::new(),
             node => format!(" on node {node}"),
         };
-        match &self.event {
-            CauseEvent::Restarted => f.write_str(&self.describe_container()),
-            CauseEvent::StartupDeadline => f.write_str("not ready within startupDeadlineSeconds"),
-            CauseEvent::UnreadyDeadline => f.write_str("unready for unreadyDeadlineSeconds"),
-            CauseEvent::Disrupted(reason) => write!(f, "{reason}{on_node}"),
-            CauseEvent::Deleted if self.container.is_some() => {
+        match &self.kind {
+            PodFailureKind::Restarted => f.write_str(&self.describe_container()),
+            PodFailureKind::StartupDeadline => {
+                f.write_str("not ready within startupDeadlineSeconds")
+            }
+            PodFailureKind::UnreadyDeadline => f.write_str("unready for unreadyDeadlineSeconds"),
+            PodFailureKind::Disrupted(reason) => write!(f, "{reason}{on_node}"),
+            PodFailureKind::Deleted if self.container.is_some() => {
                 write!(f, "Deleted{on_node}, {}", self.describe_container())
             }
-            CauseEvent::Deleted => write!(f, "Deleted{on_node}"),
-            CauseEvent::Terminated => write!(f, "Failed{on_node}"),
-            CauseEvent::BackoffEnded => f.write_str("restart backoff ended"),
-            CauseEvent::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
+            PodFailureKind::Deleted => write!(f, "Deleted{on_node}"),
+            PodFailureKind::Terminated => write!(f, "Failed{on_node}"),
+            PodFailureKind::BackoffEnded => f.write_str("restart backoff ended"),
+            PodFailureKind::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
         }
     }
 }

@@ -145,10 +145,10 @@ impl Event {
         self
     }
 
-    /// Appends `: <cause>` to the note.
+    /// Appends `: <error>` to the note.
     #[must_use]
-    pub fn with_cause(mut self, cause: &str) -> Self {
-        self.note = format!("{}: {cause}", self.note);
+    pub fn with_error(mut self, error: &str) -> Self {
+        self.note = format!("{}: {error}", self.note);
         self
     }
 }

@@ -324,7 +324,7 @@ impl Executor {
             Intent::DryRun {
                 on_unauthorized, ..
             } if denial == ApiDenial::MissingPermission => {
-                let warning = on_unauthorized.clone().with_cause(&failure.message);
+                let warning = on_unauthorized.clone().with_error(&failure.message);
                 self.outcome.events.push(warning);
                 return self.handle_success(step, Value::Null);
             }
@@ -417,7 +417,7 @@ impl Executor {
         if let Some(event) = &step.on_failure {
             self.outcome
                 .events
-                .push(event.clone().with_cause(&failure.message));
+                .push(event.clone().with_error(&failure.message));
         }
         self.fail(step, failure, denial);
     }

@@ -15,7 +15,7 @@ pub struct Step {
     pub purpose: Option<Purpose>,
     /// The action on a group that takes effect with this write, if there is one.
     pub intervention: Option<Intervention>,
-    /// The pod failure that caused the write, for the log and for a metric label.
+    /// The pod failure that caused the write, for the log.
     pub cause: Option<PodFailureCause>,
     /// The events to record if this reconcile performs the write.
     pub on_success: Vec<Event>,
@@ -48,9 +48,10 @@ impl Step {
 
     /// Creates the step with which `intervention` takes effect.
     pub fn intervene(intervention: Intervention, intent: Intent) -> Self {
+        let reason = intervention.reason();
         Self {
             intervention: Some(intervention),
-            ..Self::new(intervention.reason(), intent)
+            ..Self::new(reason, intent)
         }
     }
 
@@ -92,9 +93,15 @@ impl Step {
     /// Sets the failure event to a `FailedUpdate` warning about `owner` that names the target.
     #[must_use]
     pub fn warn_on_failure(self, owner: impl Into<Reference>) -> Self {
+        let warning = self.generic_warning(owner);
+        self.event_on_failure(warning)
+    }
+
+    /// Returns a `FailedUpdate` warning about `owner` that names the target.
+    pub(crate) fn generic_warning(&self, owner: impl Into<Reference>) -> Event {
         let Target { kind, key } = self.intent.target();
         let note = format!("Failed to reconcile {} {}", kind.name(), key.name);
-        self.event_on_failure(Event::warning(owner, "FailedUpdate", Action::Update, note))
+        Event::warning(owner, "FailedUpdate", Action::Update, note)
     }
 
     /// Sets the prefix of the error message.
@@ -142,6 +149,9 @@ pub enum Purpose {
     LeaderWorkload,
     /// Writes the Service without which the pods cannot resolve each other.
     SharedService,
+    /// Writes a revision or the PodDisruptionBudget of a LeaderWorkerSet, or corrects the ownership
+    /// of a child. A failure sets `ReplicaFailure`.
+    LwsChild,
     /// Writes the gang scheduling Workload that the leader workload requires.
     GangWorkload,
     /// Writes a PodGroup that the leader workload requires.

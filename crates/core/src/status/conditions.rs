@@ -23,7 +23,7 @@ pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
 
-/// The reason and message of a true condition.
+/// The reason and message of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionDetail {
     /// The reason, in CamelCase.
@@ -49,26 +49,48 @@ pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Cond
         .find(|condition| condition.type_ == kind && condition.status == "True")
 }
 
-/// Sets the condition of type `kind` to true, or removes it if there is no cause.
+/// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.
 pub fn set_or_remove(
     conditions: &mut Vec<Condition>,
     kind: &str,
-    cause: Option<ConditionDetail>,
+    detail: Option<ConditionDetail>,
     generation: i64,
     now: Timestamp,
 ) {
-    let Some(ConditionDetail { reason, message }) = cause else {
-        return conditions.retain(|condition| condition.type_ != kind);
-    };
-    let condition = Condition {
+    match detail {
+        Some(detail) => {
+            announce(conditions, kind, true, &detail, generation, now);
+        }
+        None => conditions.retain(|condition| condition.type_ != kind),
+    }
+}
+
+/// Sets the condition of type `kind`. Returns whether its status, reason or message is new, so that
+/// the caller emits an event once and not in every reconcile. A new generation alone is no news.
+pub fn announce(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    is_true: bool,
+    detail: &ConditionDetail,
+    generation: i64,
+    now: Timestamp,
+) -> bool {
+    let new = Condition {
         type_: kind.to_owned(),
-        status: "True".to_owned(),
-        reason,
-        message,
+        status: if is_true { "True" } else { "False" }.to_owned(),
+        reason: detail.reason.clone(),
+        message: detail.message.clone(),
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };
-    put(conditions, condition);
+    let is_known = conditions.iter().any(|old| {
+        old.type_ == new.type_
+            && old.status == new.status
+            && old.reason == new.reason
+            && old.message == new.message
+    });
+    put(conditions, new);
+    !is_known
 }
 
 /// Adds or replaces a condition like `meta.SetStatusCondition`, and returns whether that changed

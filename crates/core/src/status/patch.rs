@@ -143,5 +143,8 @@ fn status_patch(status: impl Serialize) -> Value {
 }
 
 fn non_empty<T: Default + PartialEq>(value: &T) -> Option<&T> {
-    (*value != T::default()).then_some(value)
+    if *value == T::default() {
+        return None;
+    }
+    Some(value)
 }

@@ -45,7 +45,10 @@ impl ObservedRollout {
         deadline: Option<i32>,
         now: Timestamp,
     ) -> Option<RolloutProgress> {
-        deadline?;
+        #[allow(clippy::question_mark, reason = "the value is not needed")]
+        if deadline.is_none() {
+            return None;
+        }
         let stored = stored.filter(|stored| stored.target == self.target);
         let running = stored.filter(|stored| stored.last_progress_time.is_some());
         let was_complete = stored.is_some() && running.is_none();
@@ -110,22 +113,22 @@ pub fn exceeded(
     Some(ConditionDetail::new(DEADLINE_EXCEEDED, message))
 }
 
-/// Sets `Progressing` to false with `cause`. Returns whether the reason is new.
+/// Sets `Progressing` to false with `detail`. Returns whether the reason is new.
 ///
 /// Call it instead of setting the ordinary `Progressing` condition. Setting both would change the
 /// transition time in every reconcile.
 pub fn set_not_progressing(
     conditions: &mut Vec<Condition>,
-    cause: &ConditionDetail,
+    detail: &ConditionDetail,
     generation: i64,
     now: Timestamp,
 ) -> bool {
-    let is_new = conditions.iter().all(|old| old.reason != cause.reason);
+    let is_new = conditions.iter().all(|old| old.reason != detail.reason);
     let condition = Condition {
         type_: "Progressing".to_owned(),
         status: "False".to_owned(),
-        reason: cause.reason.clone(),
-        message: cause.message.clone(),
+        reason: detail.reason.clone(),
+        message: detail.message.clone(),
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };

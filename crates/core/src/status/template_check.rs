@@ -20,7 +20,7 @@ use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::controller_reference;
-use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step};
+use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
@@ -48,7 +48,7 @@ pub(crate) struct Rejection {
 /// The status fields that report the dry runs of a revision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {
-    /// The cause of the `Stalled` condition.
+    /// The reason and message of the `Stalled` condition.
     pub stalled: Option<ConditionDetail>,
     /// The next `status.dryRunFailure`, or `None` to remove it.
     pub failure: Option<DryRunFailure>,
@@ -101,8 +101,9 @@ fn prefix(revision: &str) -> String {
 
 /// Returns the stored rejection of `revision`, unless the spec changed since.
 ///
-/// `failure` is absent if an earlier version of the manager wrote the status. The rejection then
-/// stands until the next dry run shows whether it is permanent.
+/// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`, or if the previous build
+/// of the manager wrote the status. The rejection then stands until the next dry run shows whether
+/// it is permanent.
 pub(crate) fn recorded(
     object: &Meta,
     conditions: &[Condition],
@@ -211,7 +212,11 @@ impl DryRunResult {
             return None;
         };
         Some(FailedWrite {
-            purpose: None,
+            id: WriteId {
+                purpose: Purpose::TemplateCheck,
+                target: Target::of(Kind::LeaderWorkerSet, &lws.meta),
+                is_create: false,
+            },
             event: Event::warning(lws, "FailedUpdate", Action::Update, prefix(revision)),
             error: error.clone(),
             denial: None,
@@ -284,15 +289,15 @@ fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
     });
     let template = lws.spec.leader_worker_template.leader_template();
     let containers = template.as_value().pointer("/spec/containers");
-    let leader = json!({
+    let pod = json!({
         "metadata": {"name": leader, "labels": labels},
         "spec": {"hostname": leader, "subdomain": &*lws.key().name, "containers": containers},
     });
-    let leader = Pod::from(serde_json::from_value::<wire::WirePod>(leader).ok()?);
+    let leader_pod = Pod::from(serde_json::from_value::<wire::WirePod>(pod).ok()?);
     Some(worker_sts(&WorkerSts {
         lws,
         spec: &lws.spec,
-        leader: &leader,
+        leader: &leader_pod,
         topology: None,
         pod_group: None,
     }))

@@ -9,7 +9,7 @@ use crate::status::conditions;
 use crate::status::conditions::ConditionDetail;
 
 impl Unsupported {
-    /// Sets or removes the condition. Returns an event if its message is new.
+    /// Sets or removes the condition. Returns an event if it is new or changed.
     pub(crate) fn report(
         &self,
         object: impl Into<Reference>,
@@ -22,22 +22,21 @@ impl Unsupported {
             return None;
         }
         let detail = ConditionDetail::new(UNSUPPORTED_FIELDS, self.message());
-        let event = match conditions::find_true(conditions, UNSUPPORTED_FIELDS) {
-            Some(known) if known.message == detail.message => None,
-            Some(_) | None => Some(Event::warning(
-                object,
-                UNSUPPORTED_FIELDS,
-                Action::Ignore,
-                detail.message.as_str(),
-            )),
-        };
-        conditions::set_or_remove(
+        if !conditions::announce(
             conditions,
             UNSUPPORTED_FIELDS,
-            Some(detail),
+            true,
+            &detail,
             generation,
             now,
-        );
-        event
+        ) {
+            return None;
+        }
+        Some(Event::warning(
+            object,
+            UNSUPPORTED_FIELDS,
+            Action::Ignore,
+            detail.message,
+        ))
     }
 }

@@ -18,7 +18,7 @@ use super::scalers::Scalers;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
-use crate::controllers::disruption::BudgetWrite;
+use crate::controllers::disruption::PdbWrite;
 use crate::model::{Kind, Meta, RoleScaler, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -135,17 +135,17 @@ impl DsWrites<'_> {
         };
         for write in pdbs.writes(replicas) {
             match write {
-                BudgetWrite::CheckOwner => self.push_guarded(pdbs.step(write)),
-                BudgetWrite::Create(..) => {
+                PdbWrite::CheckOwner => self.push_guarded(pdbs.step(write)),
+                PdbWrite::Create(..) => {
                     self.push_creation(pdbs.step(write).purpose(Purpose::DsCreate))
                 }
-                BudgetWrite::Adopt(_) => {
+                PdbWrite::Adopt(_) => {
                     self.push_guarded(pdbs.step(write).purpose(Purpose::DsUpdate))
                 }
-                BudgetWrite::Update(..) => {
+                PdbWrite::Update(..) => {
                     self.push_change(pdbs.step(write).purpose(Purpose::DsUpdate))
                 }
-                BudgetWrite::Delete(_) => self.push_change(pdbs.step(write)),
+                PdbWrite::Delete(_) => self.push_change(pdbs.step(write)),
             }
         }
     }

@@ -7,6 +7,16 @@ use crate::testing::{
     Builder, CacheExt, StepExt, controlled_by, demo_with, leader, merged, step_reasons,
 };
 
+impl DisruptionBudgets {
+    /// Returns the steps of [`Self::writes`].
+    pub(crate) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
+        self.writes(replicas)
+            .into_iter()
+            .map(|write| self.step(write))
+            .collect()
+    }
+}
+
 fn lws(policy: Value) -> Arc<Lws> {
     let mut lws = demo_with(json!({}));
     let template = json!({"workerTemplate": {"metadata": {"labels": {"app": "llm"}}}});

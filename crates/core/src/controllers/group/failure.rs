@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::model::state::recent_failures::truncate;
 use crate::model::state::{Annotation, UidBinding};
 use crate::model::{Pod, Restart};
-use crate::plan::{CauseEvent, PodFailureCause};
+use crate::plan::{PodFailureCause, PodFailureKind};
 
 /// The failure of one pod, before the failure policy has selected an action for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -71,26 +71,26 @@ impl<'a> PodFailure<'a> {
     /// Describes the failure for events, logs and the status.
     pub(super) fn cause(&self) -> PodFailureCause {
         let pod = self.pod;
-        let event = match self.kind {
-            FailureKind::Restarted => CauseEvent::Restarted,
-            FailureKind::StartupDeadline => CauseEvent::StartupDeadline,
-            FailureKind::UnreadyDeadline => CauseEvent::UnreadyDeadline,
-            FailureKind::Deleted if pod.reason.is_empty() => CauseEvent::Deleted,
-            FailureKind::Terminal if pod.reason.is_empty() => CauseEvent::Terminated,
+        let kind = match self.kind {
+            FailureKind::Restarted => PodFailureKind::Restarted,
+            FailureKind::StartupDeadline => PodFailureKind::StartupDeadline,
+            FailureKind::UnreadyDeadline => PodFailureKind::UnreadyDeadline,
+            FailureKind::Deleted if pod.reason.is_empty() => PodFailureKind::Deleted,
+            FailureKind::Terminal if pod.reason.is_empty() => PodFailureKind::Terminated,
             FailureKind::Deleted | FailureKind::Terminal => {
-                CauseEvent::Disrupted(pod.reason.clone())
+                PodFailureKind::Disrupted(pod.reason.clone())
             }
-            FailureKind::RecreatePending => CauseEvent::BackoffEnded,
-            FailureKind::WorkerLost => CauseEvent::WorkerLost,
+            FailureKind::RecreatePending => PodFailureKind::BackoffEnded,
+            FailureKind::WorkerLost => PodFailureKind::WorkerLost,
         };
-        let container = match event {
-            CauseEvent::Disrupted(_) => None,
+        let container = match kind {
+            PodFailureKind::Disrupted(_) => None,
             _ => self.restart.cloned(),
         };
         PodFailureCause {
             pod: pod.key().name.clone(),
             node: pod.node.clone(),
-            event,
+            kind,
             container,
         }
     }
@@ -148,7 +148,7 @@ pub(super) fn status_entry(
     // A time before the leader's creation or after `observed` comes from a node with a wrong clock.
     let lifetime = leader.meta.creation_timestamp.unwrap_or_default()..=observed;
     let time = match restart.and_then(|restart| restart.finished) {
-        Some(time) if cause.event == CauseEvent::Restarted && lifetime.contains(&time) => time,
+        Some(time) if cause.kind == PodFailureKind::Restarted && lifetime.contains(&time) => time,
         _ => observed,
     };
     RecentFailure {

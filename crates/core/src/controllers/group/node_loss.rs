@@ -16,7 +16,7 @@ use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::{
-    CauseEvent, Intent, OnError, PodFailureCause, Propagation, Reason, Requirement, Step,
+    Intent, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Requirement, Step,
 };
 
 /// The finalizer that keeps an object until the garbage collector has deleted its dependents.
@@ -41,7 +41,7 @@ impl<'a> LostPod<'a> {
         PodFailureCause {
             pod: self.pod.key().name.clone(),
             node: self.pod.node.clone(),
-            event: CauseEvent::Disrupted("NodeLost".into()),
+            kind: PodFailureKind::Disrupted("NodeLost".into()),
             container: None,
         }
     }

@@ -132,11 +132,9 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
-            plan.steps.extend(recreate::after_failure(
-                group,
-                cause,
-                Intervention::RecreationAfterFailure,
-            ));
+            let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
+            plan.steps
+                .extend(recreate::after_failure(group, cause, intervention));
         }
         Response::StartBackoff {
             cause,

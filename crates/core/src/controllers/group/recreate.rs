@@ -10,7 +10,7 @@ use super::steps;
 use crate::model::{Kind, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::{
-    CauseEvent, Intent, Intervention, OnError, PodFailureCause, Propagation, Reason, Step,
+    Intent, Intervention, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Step,
 };
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
@@ -38,11 +38,11 @@ impl Recreation<'_> {
     /// Builds the deletion, preceded by the checks that its reason still holds.
     pub(super) fn steps(&self, group: &GroupContext<'_>) -> Vec<Step> {
         match self {
-            Self::LeaderTerminated => after_failure(
-                group,
-                terminal_cause(group),
-                Intervention::RecreationAfterLeaderExit,
-            ),
+            Self::LeaderTerminated => {
+                let cause = terminal_cause(group);
+                let intervention = Intervention::RecreationAfterLeaderExit(cause.kind.clone());
+                after_failure(group, cause, intervention)
+            }
             Self::NodeLost(lost) => {
                 let mut steps = vec![steps::verify_failure_policy(group.lws), lost.verify_node()];
                 steps.extend(after_failure(
@@ -134,7 +134,7 @@ pub(super) fn delete_group(
 fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
     let policy = group.lws.spec.failure_policy.as_ref()?;
     let seconds = policy.termination_grace_period_seconds?;
-    if RecordedFailure::read(group.leader)?.cause.event != CauseEvent::Restarted {
+    if RecordedFailure::read(group.leader)?.cause.kind != PodFailureKind::Restarted {
         return None;
     }
     // With 0, the pods would be removed while their containers still run.

@@ -7,7 +7,7 @@ use crate::model::{Kind, Meta};
 use crate::plan::batch::truncate_messages;
 use crate::plan::events::Event;
 use crate::plan::ownership::check_owner;
-use crate::plan::{FailedWrite, Intent, OnError, Plan, PlanError, Purpose, Reason, Step};
+use crate::plan::{FailedWrite, Intent, OnError, Plan, PlanError, Purpose, Reason, Step, WriteId};
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
 pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);
@@ -21,7 +21,6 @@ pub(crate) struct LwsPlanBuilder<'a> {
     /// Whether a step so far patches the LWS. Each such patch fails if the cached LWS is stale, and
     /// then skips the remaining steps.
     is_spec_checked: bool,
-    patches_counts: bool,
 }
 
 impl<'a> LwsPlanBuilder<'a> {
@@ -30,7 +29,6 @@ impl<'a> LwsPlanBuilder<'a> {
             lws,
             plan: Plan::default(),
             is_spec_checked: false,
-            patches_counts: false,
         }
     }
 
@@ -86,24 +84,18 @@ impl<'a> LwsPlanBuilder<'a> {
                 .purpose(Purpose::RestartCounts)
                 .on_error(OnError::SkipToStatus),
         );
-        self.patches_counts = true;
         self.mark_spec_checked();
     }
 
-    /// Returns whether [`Self::push_counts_patch`] was called.
-    pub fn patches_counts(&self) -> bool {
-        self.patches_counts
-    }
-
     /// Reports a write that cannot be attempted, and schedules a retry.
-    pub fn report_blocked(&mut self, purpose: Purpose, event: Event, error: String) {
-        self.plan.events.push(event.clone().with_cause(&error));
+    pub fn report_blocked(&mut self, id: WriteId, event: Event, error: String) {
+        self.plan.events.push(event.clone().with_error(&error));
         self.plan.errors.push(PlanError::with_retry_after(
             error.clone(),
             BLOCKED_RETRY_DELAY,
         ));
         self.plan.blocked_writes.push(FailedWrite {
-            purpose: Some(purpose),
+            id,
             event,
             error,
             denial: None,

@@ -11,12 +11,12 @@ use super::context::LwsContext;
 use super::events;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
 use super::revisions::{RevisionObject, RevisionReason};
-use crate::controllers::disruption::BudgetWrite;
+use crate::controllers::disruption::PdbWrite;
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, classify, controller};
 use crate::plan::{
-    Intent, OnAlreadyExists, OnError, Precondition, Purpose, Reason, Step, Subresource,
+    Intent, OnAlreadyExists, OnError, Precondition, Purpose, Reason, Step, Subresource, WriteId,
 };
 use crate::resources;
 use crate::resources::service::{repair, shared_selector, shared_service};
@@ -46,6 +46,7 @@ pub(super) fn create_revision(context: &LwsContext<'_>, builder: &mut LwsPlanBui
     };
     let intent = Intent::create(target, body, on_already_exists);
     let step = Step::new(Reason::RevisionMissing, intent)
+        .purpose(Purpose::LwsChild)
         .event_on_success(event)
         .event_on_failure(events::revision_not_created(lws));
     // After a controller failover, the cache may lack both a new revision and the edit of the LWS
@@ -56,16 +57,36 @@ pub(super) fn create_revision(context: &LwsContext<'_>, builder: &mut LwsPlanBui
     builder.push(step.on_error(OnError::SkipToStatus));
 }
 
-/// Creates or applies the leader workload unless it is up to date. `on_update` holds the events
-/// to emit after a successful apply, and `removes_groups` says whether it lets Kubernetes
-/// delete groups even if the template is unchanged.
-pub(super) fn write_workload(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
+/// The desired leader workload, and the change that it requires.
+pub(super) struct WorkloadVerdict<'a> {
+    change: WorkloadChange<'a>,
+    desired: Value,
+    desired_hash: u64,
+}
+
+enum WorkloadChange<'a> {
+    Unchanged,
+    Create,
+    Apply(LeaderWorkload<'a>),
+    /// The workload cannot be created, with the explanation for the user.
+    Blocked(String),
+}
+
+impl WorkloadVerdict<'_> {
+    /// Returns whether the workload is to be created or applied.
+    pub fn needs_write(&self) -> bool {
+        match self.change {
+            WorkloadChange::Create | WorkloadChange::Apply(_) => true,
+            WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,
+        }
+    }
+}
+
+/// Decides how the leader workload becomes `desired`.
+pub(super) fn assess_workload<'a>(
+    context: &LwsContext<'a>,
     mut desired: Value,
-    on_update: Vec<Event>,
-    removes_groups: bool,
-) -> WorkloadWrite {
+) -> WorkloadVerdict<'a> {
     let (lws, kind) = (context.lws, context.kind);
     // A template with unsupported values must not be rolled out, so keep the stored one.
     let is_paused = lws.unsupported.blocks_rollout();
@@ -79,45 +100,63 @@ pub(super) fn write_workload(
         *template = crate::revision::without_nulls(stored);
     }
     let desired_hash = hash(&desired);
-    let is_planned = match context.workload {
+    let change = match context.workload {
         WorkloadOwnership::Owned(workload)
             if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash) =>
         {
-            false
+            WorkloadChange::Unchanged
         }
-        WorkloadOwnership::Owned(workload) => {
+        WorkloadOwnership::Owned(workload) => WorkloadChange::Apply(workload),
+        WorkloadOwnership::Missing if is_paused => {
+            WorkloadChange::Blocked(lws.unsupported.message())
+        }
+        WorkloadOwnership::Missing => WorkloadChange::Create,
+        WorkloadOwnership::Foreign => {
+            WorkloadChange::Blocked(events::workload_name_conflict(lws, kind))
+        }
+    };
+    WorkloadVerdict {
+        change,
+        desired,
+        desired_hash,
+    }
+}
+
+/// Carries out `verdict`. `on_update` holds the events to emit after a successful apply, and
+/// `removes_groups` says whether it lets Kubernetes delete groups even if the template is
+/// unchanged.
+pub(super) fn write_workload(
+    context: &LwsContext<'_>,
+    builder: &mut LwsPlanBuilder<'_>,
+    verdict: WorkloadVerdict<'_>,
+    on_update: Vec<Event>,
+    removes_groups: bool,
+) -> WorkloadWrite {
+    let (lws, kind) = (context.lws, context.kind);
+    let write = WorkloadWrite {
+        is_planned: verdict.needs_write(),
+        desired_hash: verdict.desired_hash,
+    };
+    match verdict.change {
+        WorkloadChange::Unchanged => {}
+        WorkloadChange::Create => create_workload(context, builder, verdict.desired),
+        WorkloadChange::Apply(workload) => {
             check_before_adoption(context, builder, workload);
             if removes_groups || context.revision.template_changed {
                 builder.require_current_spec();
             }
-            apply_workload(context, builder, workload, desired, on_update);
-            true
+            apply_workload(context, builder, workload, verdict.desired, on_update);
         }
-        WorkloadOwnership::Missing if is_paused => {
-            builder.report_blocked(
-                Purpose::LeaderWorkload,
-                events::leaders_not_created(lws, kind),
-                lws.unsupported.message(),
-            );
-            false
+        WorkloadChange::Blocked(error) => {
+            let id = WriteId {
+                purpose: Purpose::LeaderWorkload,
+                target: Target::new(kind, lws.key().clone()),
+                is_create: true,
+            };
+            builder.report_blocked(id, events::leaders_not_created(lws, kind), error);
         }
-        WorkloadOwnership::Missing => {
-            create_workload(context, builder, desired);
-            true
-        }
-        WorkloadOwnership::Foreign => {
-            builder.report_blocked(
-                Purpose::LeaderWorkload,
-                events::leaders_not_created(lws, kind),
-                events::workload_name_conflict(lws, kind),
-            );
-            false
-        }
-    };
-    WorkloadWrite {
-        is_planned,
-        desired_hash,
     }
+    write
 }
 
 /// Verifies that the cached LWS is current before it adopts `workload`. The LWS may just have
@@ -206,7 +245,11 @@ pub(super) fn ensure_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuil
         Ownership::Owned | Ownership::Leftover => builder.requeue_after(LEFTOVER_REQUEUE_DELAY),
         Ownership::Foreign if service.is_reusable_for(&shared_selector(lws)) => {}
         Ownership::Foreign => builder.report_blocked(
-            Purpose::SharedService,
+            WriteId {
+                purpose: Purpose::SharedService,
+                target: Target::new(Kind::Service, lws.key().clone()),
+                is_create: true,
+            },
             events::service_not_created(lws),
             events::service_name_conflict(lws),
         ),
@@ -251,25 +294,36 @@ pub(super) fn reconcile_disruption_budget(
     context: &LwsContext<'_>,
     builder: &mut LwsPlanBuilder<'_>,
 ) {
-    let Some(budgets) = &context.snapshot.budgets else {
+    let Some(pdbs) = &context.snapshot.pdbs else {
         return;
     };
     let replicas = u32::try_from(context.lws.spec.replicas()).ok();
-    for write in budgets.writes(|_| replicas) {
+    for write in pdbs.writes(|_| replicas) {
         match write {
-            // A stale spec could weaken the budget.
-            BudgetWrite::Update(..) | BudgetWrite::Delete(_) => builder.require_current_spec(),
-            BudgetWrite::CheckOwner => builder.mark_spec_checked(),
-            BudgetWrite::Create(..) | BudgetWrite::Adopt(_) => {}
+            PdbWrite::CheckOwner => {
+                builder.push(pdbs.step(write));
+                builder.mark_spec_checked();
+            }
+            PdbWrite::Create(..) | PdbWrite::Adopt(_) => {
+                builder.push(pdbs.step(write).purpose(Purpose::LwsChild));
+            }
+            PdbWrite::Update(..) | PdbWrite::Delete(_) => {
+                // A stale spec could weaken the budget.
+                builder.require_current_spec();
+                builder.push(pdbs.step(write).purpose(Purpose::LwsChild));
+            }
         }
-        builder.push(budgets.step(write));
     }
 }
 
 /// Reports a template change that is not rolled out because the spec has unsupported values.
 pub(super) fn report_withheld_template(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
     builder.report_blocked(
-        Purpose::LeaderWorkload,
+        WriteId {
+            purpose: Purpose::LeaderWorkload,
+            target: Target::new(context.kind, context.lws.key().clone()),
+            is_create: false,
+        },
         events::leaders_not_updated(context.lws, context.kind),
         context.lws.unsupported.message(),
     );

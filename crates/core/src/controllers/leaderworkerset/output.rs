@@ -38,9 +38,6 @@ pub(crate) struct LwsStatusInput {
     pub revision_key: String,
     /// The groups, compared with that revision.
     pub group_input: GroupStatusInput,
-    /// Whether a step stores or checks the restart counts, which shows that the cached LWS is
-    /// current.
-    pub patches_counts: bool,
     /// `None` if gang scheduling blocks the leader workload.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.

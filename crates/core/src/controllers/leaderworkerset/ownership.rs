@@ -19,7 +19,7 @@ use crate::model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet, state
 use crate::plan::ownership::{
     adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
 };
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 use crate::resources::claims::retain_always;
 use crate::resources::service::shared_selector;
 
@@ -45,7 +45,7 @@ pub(super) fn reconcile(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'
         .chain(resolve_orphans(snapshot));
     for correction in corrections {
         builder.require_current_spec();
-        builder.push(correction.warn_on_failure(lws));
+        builder.push(correction.purpose(Purpose::LwsChild).warn_on_failure(lws));
     }
 }
 

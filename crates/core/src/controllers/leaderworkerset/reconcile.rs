@@ -76,7 +76,6 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let status_input = LwsStatusInput {
         revision_key: context.revision.key.clone(),
         group_input: rollout.status_input(&context),
-        patches_counts: builder.patches_counts(),
         workload: emitted.workload,
         scheduling: emitted.scheduling,
     };

@@ -53,7 +53,7 @@ pub struct LwsSnapshot {
     /// Candidates for adoption.
     pub orphans: LwsOrphans,
     /// The state of `disruptionPolicy`, if the LWS has or needs a PodDisruptionBudget.
-    pub budgets: Option<DisruptionBudgets>,
+    pub pdbs: Option<DisruptionBudgets>,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
@@ -121,7 +121,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
-        budgets: DisruptionBudgets::for_lws(&lws, cache),
+        pdbs: DisruptionBudgets::for_lws(&lws, cache),
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         leaders,

@@ -56,7 +56,7 @@ pub fn plan_status(
         return StatusPlan::default();
     };
     let (lws, key) = (&*snapshot.lws, status_input.revision_key.as_str());
-    let results = WriteResults::new(&plan.plan, outcome);
+    let results = WriteResults::new(lws, &plan.plan, outcome);
     let response = results.workload.response();
 
     // Summarize the groups, then add the reasons why they do not match the spec.
@@ -72,7 +72,10 @@ pub fn plan_status(
     } else {
         summary.progress = track_progress(snapshot, status_input, &summary, now);
     }
-    let mut failed_writes = Vec::from_iter(results.dry_run.failed_write(lws, key));
+    let mut failed_writes = Vec::new();
+    if let Some(write) = results.dry_run.failed_write(lws, key) {
+        failed_writes.push(write);
+    }
     failed_writes.extend_from_slice(&results.failed_writes);
     let reported_write = health::write_to_report(snapshot, &failed_writes);
     health::diagnose(
@@ -103,7 +106,7 @@ pub fn plan_status(
     if is_update_done && can_delete_old_revisions(snapshot, status_input, response) {
         let obsolete = obsolete_revisions(snapshot, status_input);
         // Either patch fails if the cached LWS is stale, and so replaces the check.
-        let is_spec_checked = status_input.patches_counts || writes_status;
+        let is_spec_checked = results.patches_counts || writes_status;
         if !obsolete.is_empty() && !is_spec_checked {
             steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
@@ -176,13 +179,15 @@ fn desired_status(
         Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
         None => None,
     };
-    let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
+    let ignored_policy = disruption::update_condition(snapshot.pdbs.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
-    let warnings = [scheduling_event, unsupported, ignored_policy, node_lost];
-    update.warnings.extend(warnings.into_iter().flatten());
+    update.warnings.extend(scheduling_event);
+    update.warnings.extend(unsupported);
+    update.warnings.extend(ignored_policy);
+    update.warnings.extend(node_lost);
     update
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
-    /// Returns the cause to report if the rollout has exceeded its progress deadline.
+    /// Returns the detail to report if the rollout has exceeded its progress deadline.
     pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
         exceeded(
             self.progress.as_ref(),

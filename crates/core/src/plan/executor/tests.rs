@@ -1,5 +1,4 @@
-//! Requests and outcomes for each kind of step. The expected controller has the UID `lws-uid`, and
-//! an object with another controller is *foreign*.
+//! Requests and outcomes for each kind of step. The expected controller has the UID `lws-uid`.
 
 use super::*;
 use crate::model::ObjectKey;

@@ -41,7 +41,7 @@ impl Obstacle {
             Self::Event(event) => plan.events.push(*event),
             Self::Error(error) => plan.errors.push(error),
             Self::NameConflict { failure, message } => {
-                plan.events.push(failure.with_cause(&message));
+                plan.events.push(failure.with_error(&message));
                 plan.errors.push(PlanError::with_retry_after(
                     message,
                     CONFLICT_RETRY_INTERVAL,

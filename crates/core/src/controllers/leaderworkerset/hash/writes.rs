@@ -113,8 +113,9 @@ impl<'a> HashRollout<'a> {
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         // During a rollout, the limits decide how many old groups the Deployment removes.
         let removes_groups = scales_down || self.baseline.is_some();
+        let verdict = children::assess_workload(context, desired);
         let workload =
-            children::write_workload(context, builder, desired, Vec::new(), removes_groups);
+            children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
         children::ensure_service(context, builder);
         workload
     }

@@ -92,12 +92,14 @@ impl<'a> OrdinalRollout<'a> {
         let removes_groups = self.current.is_some_and(|current| {
             self.next.replicas < current.replicas || self.next.partition < current.partition
         });
-        let workload =
-            children::write_workload(context, builder, desired, on_update, removes_groups);
-        children::ensure_service(context, builder);
+        let verdict = children::assess_workload(context, desired);
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
-        if !workload.is_planned {
+        let may_delete_leaders = !verdict.needs_write();
+        let workload =
+            children::write_workload(context, builder, verdict, on_update, removes_groups);
+        children::ensure_service(context, builder);
+        if may_delete_leaders {
             self.replace_blocked_groups(context, builder);
         }
         workload

@@ -1,5 +1,7 @@
 //! Lookup and comparison of the ControllerRevisions of a LeaderWorkerSet (LWS).
 
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::annotation;
 use serde_json::json;
 
 use super::*;

@@ -1,7 +1,6 @@
 //! A LeaderWorkerSet with Kubernetes-native gang scheduling (Workload and PodGroup).
 //!
-//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. The
-//! *level* is what one PodGroup covers: the whole LeaderWorkerSet (`lws`) or one group (`replica`).
+//! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
 mod volcano;
 

@@ -10,13 +10,12 @@ use lws_api::names::label;
 use crate::cache::Cache;
 use crate::model::{Lws, Pod};
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, NODE_LOST, find_true, set_or_remove};
+use crate::status::conditions::{ConditionDetail, NODE_LOST, announce, set_or_remove};
 
 /// The number of nodes that a message names.
 const MAX_NAMED_NODES: usize = 3;
 
-/// The effect of lost nodes on one LeaderWorkerSet. A node is *lost* if it is not Ready or was
-/// deleted.
+/// The effect on one LeaderWorkerSet of the nodes that are not Ready or were deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeLoss {
     /// The lost nodes that have a pod of the LeaderWorkerSet.
@@ -55,7 +54,7 @@ impl NodeLoss {
             && (self.nodes.contains(&pod.node) || waits_for_workers)
     }
 
-    /// Sets or removes the `NodeLost` condition. Returns an event if its message is new.
+    /// Sets or removes the `NodeLost` condition. Returns an event if it is new or changed.
     pub(crate) fn report(
         &self,
         lws: &Lws,
@@ -67,23 +66,26 @@ impl NodeLoss {
             set_or_remove(conditions, NODE_LOST, None, generation, now);
             return None;
         }
-        let cause = self.cause(lws);
-        let event = match find_true(conditions, NODE_LOST) {
-            Some(stored) if stored.message == cause.message => None,
-            _ => Some(Event::warning(
-                lws,
-                "NodeLost",
-                Action::Update,
-                &cause.message,
-            )),
-        };
-        set_or_remove(conditions, NODE_LOST, Some(cause), generation, now);
-        event
+        let detail = self.detail(lws);
+        if !announce(conditions, NODE_LOST, true, &detail, generation, now) {
+            return None;
+        }
+        Some(Event::warning(
+            lws,
+            "NodeLost",
+            Action::Update,
+            detail.message,
+        ))
     }
 
-    fn cause(&self, lws: &Lws) -> ConditionDetail {
-        let named = self.nodes.iter().take(MAX_NAMED_NODES);
-        let mut nodes = Vec::from_iter(named.map(|name| &**name)).join(", ");
+    fn detail(&self, lws: &Lws) -> ConditionDetail {
+        let named: Vec<&str> = self
+            .nodes
+            .iter()
+            .take(MAX_NAMED_NODES)
+            .map(|name| &**name)
+            .collect();
+        let mut nodes = named.join(", ");
         if self.nodes.len() > MAX_NAMED_NODES {
             nodes.push_str(" and others");
         }
@@ -130,7 +132,7 @@ mod tests {
                 nodes: nodes.split(' ').map(Box::<str>::from).collect(),
                 ..NodeLoss::default()
             };
-            let message = loss.cause(&demo_with(json!({}))).message;
+            let message = loss.detail(&demo_with(json!({}))).message;
             assert!(message.contains(expected), "{message}");
         }
     }

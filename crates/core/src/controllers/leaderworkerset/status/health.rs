@@ -59,7 +59,7 @@ pub(super) fn diagnose(
     // Without their Service, ready pods cannot resolve each other.
     let lacks_service = failed_writes
         .iter()
-        .any(|write| write.purpose == Some(Purpose::SharedService))
+        .any(|write| write.id.purpose == Purpose::SharedService)
         || other_failure.is_some_and(|failure| failure.kind == Kind::Service);
     if lacks_service {
         for condition in summary.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
@@ -86,7 +86,7 @@ pub(super) fn write_to_report(
     let generation = snapshot.lws.meta.generation;
     if let Some(reported) = &snapshot.reported_write
         && reported.generation == generation
-        && reported.write.is_same_write(write)
+        && reported.write.id == write.id
     {
         return Some(reported.clone());
     }
@@ -137,17 +137,17 @@ pub(super) fn set_conditions(
     } else {
         None
     };
-    for (kind, cause) in [
+    for (kind, detail) in [
         (REPLICA_FAILURE, summary.failure.clone()),
         (QUOTA_EXCEEDED, quota),
         (STALLED, summary.stalled.clone()),
         (RECONCILING, reconciling(summary)),
     ] {
-        set_or_remove(conditions, kind, cause, generation, now);
+        set_or_remove(conditions, kind, detail, generation, now);
     }
 }
 
-/// Returns the cause of `Reconciling`, or `None` if the set is stalled or available.
+/// Returns the detail of `Reconciling`, or `None` if the set is stalled or available.
 fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {

@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
+use crate::model::Lws;
 use crate::plan::outcome::{Outcome, StepResult};
-use crate::plan::{FailedWrite, Plan, Purpose};
+use crate::plan::{FailedWrite, Intent, Plan, Purpose, Step, WriteId};
 use crate::scheduling::condition::Prerequisites;
 use crate::status::template_check;
 
@@ -13,11 +14,13 @@ pub(super) struct WriteResults<'a> {
     pub succeeded: bool,
     /// The resource version of the LeaderWorkerSet after the patch of its restart counts.
     pub lws_version: Option<&'a str>,
+    /// Whether a step stores or checks the restart counts, which fails if the cached
+    /// LeaderWorkerSet is stale.
+    pub patches_counts: bool,
     pub workload: WorkloadResult<'a>,
     pub dry_run: template_check::DryRunResult,
     pub gang_prerequisites: Prerequisites,
-    /// The blocked and failed writes that count as a `ReplicaFailure`: those with a failure event.
-    /// Gang scheduling has a condition of its own.
+    /// The blocked and failed writes that count as a `ReplicaFailure`.
     pub failed_writes: Vec<FailedWrite>,
 }
 
@@ -43,8 +46,9 @@ impl<'a> WorkloadResult<'a> {
 }
 
 impl<'a> WriteResults<'a> {
-    pub fn new(plan: &'a Plan, outcome: &'a Outcome) -> Self {
+    pub fn new(lws: &Lws, plan: &'a Plan, outcome: &'a Outcome) -> Self {
         let mut lws_version = None;
+        let mut patches_counts = false;
         let mut workload = WorkloadResult::NoResponse;
         let mut failed_writes = plan.blocked_writes.clone();
         for (step, result) in outcome.results_of(&plan.steps) {
@@ -60,22 +64,43 @@ impl<'a> WriteResults<'a> {
                 }
                 _ => {}
             }
-            if let (Some(error), Some(event)) = (result.error(), &step.on_failure) {
-                failed_writes.push(FailedWrite {
-                    purpose: step.purpose,
-                    event: event.clone(),
-                    error: error.to_owned(),
-                    denial: result.denial(),
-                });
+            if step.purpose == Some(Purpose::RestartCounts) {
+                patches_counts = true;
             }
+            failed_writes.extend(replica_failure(lws, step, result));
         }
         Self {
             succeeded: plan.errors.is_empty() && outcome.is_complete(),
             lws_version,
+            patches_counts,
             workload,
             dry_run: template_check::DryRunResult::new(&plan.steps, outcome),
             gang_prerequisites: Prerequisites::new(&plan.steps, outcome),
             failed_writes,
         }
     }
+}
+
+/// Returns the failure of a step that writes a child of `lws`. Gang scheduling and the dry run have
+/// conditions of their own.
+fn replica_failure(lws: &Lws, step: &Step, result: &StepResult) -> Option<FailedWrite> {
+    let Some(purpose @ (Purpose::LeaderWorkload | Purpose::SharedService | Purpose::LwsChild)) =
+        step.purpose
+    else {
+        return None;
+    };
+    let error = result.error()?;
+    Some(FailedWrite {
+        id: WriteId {
+            purpose,
+            target: step.intent.target().clone(),
+            is_create: matches!(step.intent, Intent::Create { .. }),
+        },
+        event: step
+            .on_failure
+            .clone()
+            .unwrap_or_else(|| step.generic_warning(lws)),
+        error: error.to_owned(),
+        denial: result.denial(),
+    })
 }

@@ -10,7 +10,7 @@ use crate::controllers::leaderworkerset::summary::{
 };
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, put, set_or_remove};
+use crate::status::conditions::{ConditionDetail, announce, put};
 use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
 
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -36,21 +36,26 @@ pub(crate) fn build_status(
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
     let mut changed = false;
-    let mut warning = None;
+    let mut warnings = Vec::new();
     for condition in &summary.conditions {
         if condition.kind == PROGRESSING.kind
-            && let Some(cause) = summary.missed_deadline(lws, now)
+            && let Some(detail) = summary.missed_deadline(lws, now)
         {
-            if set_not_progressing(&mut conditions, &cause, generation, now) {
-                warning = Some(Event::warning(
+            if set_not_progressing(&mut conditions, &detail, generation, now) {
+                warnings.push(Event::warning(
                     lws,
                     DEADLINE_EXCEEDED,
                     Action::Update,
-                    cause.message,
+                    detail.message,
                 ));
             }
         } else if *condition == PROGRESSING && summary.unschedulable > 0 {
-            warning = set_unschedulable(&mut conditions, lws, summary.unschedulable, now);
+            warnings.extend(set_unschedulable(
+                &mut conditions,
+                lws,
+                summary.unschedulable,
+                now,
+            ));
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
         }
@@ -79,7 +84,7 @@ pub(crate) fn build_status(
     StatusUpdate {
         status,
         event,
-        warnings: Vec::from_iter(warning),
+        warnings,
     }
 }
 
@@ -124,16 +129,15 @@ fn set_unschedulable(
     now: Timestamp,
 ) -> Option<Event> {
     let message = format!("The leader pods of {count} group(s) cannot be scheduled");
-    let is_new = conditions.iter().all(|stored| stored.message != message);
-    let cause = ConditionDetail::new(UNSCHEDULABLE, &message);
-    set_or_remove(
+    let detail = ConditionDetail::new(UNSCHEDULABLE, &message);
+    if !announce(
         conditions,
         PROGRESSING.kind,
-        Some(cause),
+        true,
+        &detail,
         lws.meta.generation,
         now,
-    );
-    if !is_new {
+    ) {
         return None;
     }
     Some(Event::warning(lws, UNSCHEDULABLE, Action::Update, message))

@@ -1,5 +1,4 @@
-//! Reconciles that cannot write the leader StatefulSet. A *leftover* is terminating or belongs to a
-//! deleted owner of the same name. A *foreign* one is unrelated to the LeaderWorkerSet.
+//! Reconciles that cannot write the leader StatefulSet.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
 //! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.

@@ -48,7 +48,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         service: None,
         claims: Vec::new(),
         retention: None,
-        budgets: None,
+        pdbs: None,
         orphans: Default::default(),
         leaders: Vec::new(),
         availability: Default::default(),

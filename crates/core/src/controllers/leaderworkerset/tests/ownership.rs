@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::fixture::{Replicas, leader_sts, reconcile, running};
 use crate::cache::Cache;
 use crate::controllers::claim_retention;
-use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
+use crate::controllers::leaderworkerset::{claims, incomplete_owners, observe, plan};
 use crate::model::StatefulSet;
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};

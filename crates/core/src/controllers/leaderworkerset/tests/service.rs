@@ -1,5 +1,4 @@
-//! The shared headless Service. A *leftover* is terminating or belongs to a deleted owner of the
-//! same name.
+//! The shared headless Service.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 

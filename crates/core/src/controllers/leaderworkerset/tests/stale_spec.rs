@@ -59,7 +59,7 @@ fn added_disruption_budget_is_not_deleted() {
         .plan(|_| Some(2));
     cache.put_json(Kind::PodDisruptionBudget, creation[0].body());
     let mut snapshot = steady_state();
-    snapshot.budgets = DisruptionBudgets::for_lws(&snapshot.lws, &cache);
+    snapshot.pdbs = DisruptionBudgets::for_lws(&snapshot.lws, &cache);
     assert_requires_current_spec(&snapshot, Reason::PdbObsolete);
 }
 

@@ -1,5 +1,4 @@
-//! Group states and conditions with `groupIdentity: Ordinal`. An *exhausted* group is stopped
-//! because it exceeded `maxGroupRestarts`.
+//! Group states and conditions with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. A
 //! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.

@@ -225,7 +225,7 @@ fn denied_template_that_turns_out_to_be_invalid_is_not_retried() {
     assert!(!runs_dry_run(&reconcile(&snapshot)));
 }
 
-/// An earlier version of the manager stored only the condition.
+/// An outdated CRD prunes `status.dryRunFailure`, which leaves only the condition.
 #[test]
 fn stalled_condition_alone_keeps_the_previous_revision() {
     for (kind, message, is_retried) in [

@@ -15,7 +15,7 @@ fn new_event(name: &str, reason: &'static str, text: &str) -> Event {
 
 /// Records `count` different events and returns how many are posted.
 fn flood(correlator: &mut EventCorrelator, template: &Event, count: u32, now: Duration) -> usize {
-    let events = (0..count).map(|index| template.clone().with_cause(&index.to_string()));
+    let events = (0..count).map(|index| template.clone().with_error(&index.to_string()));
     events
         .filter_map(|event| correlator.record(event, now))
         .count()

@@ -1,10 +1,6 @@
 //! Complete reconciles of a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
 //!
-//! The [parent module](super) builds the pods; `r0` is an outdated revision. An *admitted* leader
-//! has no scheduling gate. A *held* one keeps it because there are enough groups, a *deferred* one
-//! until other groups are gone. A *leftover* is terminating or belongs to a deleted owner of the
-//! same name. A *foreign* object has an unrelated owner. The *baseline* is the number of groups
-//! before a rollout.
+//! The [parent module](super) builds the pods; `r0` is an outdated revision.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 

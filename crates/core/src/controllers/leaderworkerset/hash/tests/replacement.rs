@@ -1,8 +1,6 @@
 //! Removal of the scheduling gate from leaders.
 //!
-//! [`pods_from`] parses the pod lists. A *gated* leader has the gate and an *admitted* one has not.
-//! An *exhausted* one is stopped because its group exceeded `maxGroupRestarts`. A *slot* is one of
-//! the `spec.replicas` places for a group.
+//! [`pods_from`] parses the pod lists.
 //!
 //! The decision `admit` removes the gate, `hold` keeps it because the leader has no slot, and
 //! `defer` keeps it until other groups are gone.

@@ -1,9 +1,7 @@
 //! Inheritance and pruning of restart counts, and removal of exhausted leaders.
 //!
 //! [`pods_from`] names the groups `g0`, `g1` and so on; `x`, `y` and `z` are deleted groups. Counts
-//! are written as `<revision>/<group>=<count>`, and `r1` is the current revision. An *exhausted*
-//! group is stopped because it exceeded `maxGroupRestarts`. A *gated* leader has a scheduling gate.
-//! A *slot* is one of the `spec.replicas` places for a group.
+//! are written as `<revision>/<group>=<count>`, and `r1` is the current revision.
 
 use serde_json::Value;
 

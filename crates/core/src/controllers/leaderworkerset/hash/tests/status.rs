@@ -1,7 +1,4 @@
 //! Replica counts and conditions with `groupIdentity: Hash`.
-//!
-//! An *admitted* leader has no scheduling gate. An *exhausted* group is stopped because it exceeded
-//! `maxGroupRestarts`.
 
 use std::sync::Arc;
 

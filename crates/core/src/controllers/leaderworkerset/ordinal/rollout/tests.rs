@@ -5,10 +5,6 @@
 //! `(replicas, partition)`, the groups, and the expected next `(replicas, partition)`.
 //!
 //! `config(4, 1, 0)` is `replicas: 4`, `maxUnavailable: 1` and `maxSurge: 0`.
-//!
-//! The *baseline* is the number of groups before the rollout, and the *floor* is the baseline minus
-//! `maxUnavailable`. An old group is *released* for its update once it is at or above the
-//! partition.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
