@@ -310,7 +310,8 @@ pub enum OnAlreadyExists {
     AcceptUnlessTerminating {
         /// The owner that the existing object must have.
         controller: ExpectedController,
-        /// The event for a foreign object. It replaces [`Step::on_failure`].
+        /// The event for a foreign object. It replaces
+        /// [`Step::on_failure`](super::Step::on_failure).
         foreign: Box<Event>,
     },
     /// Accepts a ControllerRevision with the expected controller and the same `data`.

@@ -11,7 +11,7 @@
 //! remain and 1 `generate` group serves:
 //!
 //! - 1/4 of `decode` is replaced, so its [floor](Rename::floor) is 4 - 1 - `maxUnavailable` = 2.
-//! - 1/4 of `decode` is drained, so the [size](Rename::max_replicas) of `generate` may be 1 + `maxSurge` = 1.
+//! - 1/4 of `decode` is drained, so `generate` [may have](Rename::max_replicas) 1 + `maxSurge` = 1.
 //!
 //! The next step drains `decode` to 2, and the one after it grows `generate` to 2.
 
