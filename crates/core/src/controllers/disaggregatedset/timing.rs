@@ -34,10 +34,10 @@ pub(super) fn is_soaking(
 /// Checks whether all new groups of a slice are ready and some are soaking.
 pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
     let mut has_soaking = false;
-    for child in snapshot
-        .target_children()
-        .filter(|child| child.slice == slice)
-    {
+    for child in snapshot.children.in_slice(slice) {
+        if !snapshot.is_target(child) {
+            continue;
+        }
         let Some(observation) = snapshot.observation(child) else {
             return false;
         };
