@@ -1,6 +1,7 @@
 //! The three controllers.
 //!
-//! In each, `snapshot` reads the cache, `plan` decides the writes, and `status` derives the status.
+//! In each, `observe` takes a snapshot of the cache and `plan` decides the writes. For the two
+//! kinds of set, `plan_status` then derives the status from their outcome.
 //!
 //! No controller imports from another. What several of them need is in the other modules here.
 

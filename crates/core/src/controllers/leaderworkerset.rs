@@ -10,8 +10,8 @@
 //! # Reading order
 //!
 //! 1. `reconcile` lists every step of a reconcile, in order.
-//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the [`limits`]
-//!    and the current revision, which [`revisions`] selects.
+//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the
+//!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
 //!    identities share. They append to the plan in `builder`.

@@ -2,8 +2,8 @@
 //!
 //! A manager can stop at any time, so whatever a later reconcile must know is stored in an
 //! annotation or a status field. Each value has a function that reads it and, next to it, one named
-//! `encode` or `encode_*` that returns the [`Annotation`] to write. A value that is valid for only one
-//! pod has a [`UidBinding`]. A reader named `raw_*` returns the stored text, for a caller that
+//! `encode` or `encode_*` that returns the [`Annotation`] to write. A value that is valid for only
+//! one pod has a [`UidBinding`]. A reader named `raw_*` returns the stored text, for a caller that
 //! copies it or must notice every change to it.
 //!
 //! The formats are part of the API: running groups keep their annotations across an upgrade, and

@@ -1,7 +1,8 @@
 //! Decides whether the controller may modify an existing object.
 //!
-//! Ownership is determined by the UID in the controller reference. An object without a controller
-//! is adopted only if its name, labels and selector all match. No other object is modified.
+//! Ownership is determined by the UID in the controller reference. An *orphan*, an object without
+//! a controller, is adopted only if its name, labels and selector all match. No other object is
+//! modified.
 
 use std::collections::BTreeMap;
 
@@ -180,7 +181,7 @@ pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> S
     Step::new(Reason::OrphanAdopted, intent)
 }
 
-/// Returns the selector of the *leader workload*: the StatefulSet (`groupIdentity: Ordinal`) or
+/// Returns the selector of the leader workload: the StatefulSet (`groupIdentity: Ordinal`) or
 /// Deployment (`Hash`) that creates the leader pods.
 pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
     BTreeMap::from([

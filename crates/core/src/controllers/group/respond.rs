@@ -75,8 +75,7 @@ pub(super) fn choose(
     };
     let leader = &group.leader.meta;
     let (revision, index) = (leader.label(label::REVISION), group.index());
-    // This leader's restart is already counted, but its deletion failed or was
-    // interrupted.
+    // This leader's restart is already counted, but its deletion failed or was interrupted.
     if counts.is_charged(revision, index, &leader.uid) {
         return uncounted(cause);
     }

@@ -138,8 +138,8 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   [`respond::choose`] may delay the recreation or stop the group instead. Under a
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
-/// - Cases 1, 3 and 6 are a [`Recreation`], which neither waits nor counts as a restart, and applies
-///   under every `restartPolicy`.
+/// - Cases 1, 3 and 6 are a [`Recreation`], which neither waits nor counts as a restart, and
+///   applies under every `restartPolicy`.
 ///
 /// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
 /// StatefulSet or ReplicaSet replaces it. The garbage collector deletes the workers, unless

@@ -289,7 +289,7 @@ pub(crate) fn reconcile_with(
     reconcile_at(snapshot, 0, fails)
 }
 
-/// Runs [`reconcile_with`] `seconds` after [`NOW`].
+/// Runs [`reconcile_with`] `seconds` after [`NOW`](crate::testing::NOW).
 pub(crate) fn reconcile_at(
     snapshot: &LwsSnapshot,
     seconds: i64,
