@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_shared_cluster, wait_for};
 use serde_json::json;
 
 /// The name and `groupIdentity` of the sets that [`create_parallel_sets`] creates.
@@ -24,8 +24,19 @@ async fn create_parallel_sets(ctx: &TestContext) -> Result<()> {
 
 /// Deletes objects with `--cascade=orphan`, and asserts that no pod is deleted as a result.
 async fn assert_orphaning_keeps_pods(ctx: &TestContext, objects: &str) -> Result<()> {
-    ctx.kubectl_line(&format!("delete {objects} --cascade=orphan"))
+    // kubectl waits by name, and so forever if a controller recreates the object in time.
+    ctx.kubectl_line(&format!("delete {objects} --cascade=orphan --wait=false"))
         .await?;
+    wait_for(
+        "the garbage collector has orphaned the dependents",
+        async || {
+            let finalizers = ctx
+                .kubectl_line("get lws,dset,sts,deployment,replicaset -o jsonpath={..finalizers}")
+                .await?;
+            Ok(!finalizers.contains("orphan"))
+        },
+    )
+    .await?;
     ctx.wait_for_steady_state().await?;
     let state = ctx.state();
     let deleted: Vec<_> = state
@@ -54,7 +65,7 @@ async fn orphaning_deletion_of_a_set_keeps_its_pods() -> Result<()> {
             Ok(())
         };
         set_finalizers(&["example.com/other"]).await?;
-        assert_orphaning_keeps_pods(ctx, "lws/ordinal lws/hash --wait=false").await?;
+        assert_orphaning_keeps_pods(ctx, "lws/ordinal lws/hash").await?;
         set_finalizers(&[]).await?;
         assert_eq!(ctx.state().names(Kind::Pod).len(), 12);
         Ok(())

@@ -51,12 +51,13 @@ fn uid_counts(state: &NamespaceState) -> Vec<usize> {
 
 #[tokio::test]
 async fn deleted_worker_recreates_the_group() -> Result<()> {
-    check_recreation_after_kubectl("delete pod demo-0-1").await
+    check_recreation_after_kubectl("delete pod demo-0-1 --wait=false").await
 }
 
 #[tokio::test]
 async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
-    check_recreation_after_kubectl("delete pod demo-0-1 --force --grace-period=0").await
+    check_recreation_after_kubectl("delete pod demo-0-1 --force --grace-period=0 --wait=false")
+        .await
 }
 
 async fn check_recreation_after_kubectl(line: &str) -> Result<()> {

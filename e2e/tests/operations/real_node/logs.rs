@@ -65,7 +65,7 @@ pub fn check(cluster: &Cluster, image: &str) -> Result<()> {
     let _ = in_shell(cluster, "log-1-1", "kill 1");
     expect("[log-1-1/main] main run 2", 1)?;
     assert_eq!(logs(cluster, &["1", "--previous"])?, first_run("log-1-1"));
-    cluster.kubectl(&["delete", "pod", "log-1"])?;
+    cluster.kubectl(&["delete", "pod", "log-1", "--wait=false"])?;
     expect("[log-1/main] main run 1", 2)?;
     expect("[log-1-1/main] main run 1", 2)?;
     assert!(!follow.output()?.contains("[log-0"));
