@@ -103,7 +103,7 @@ impl Cache {
             .map(|(_, lws)| lws)
     }
 
-    /// Returns the StatefulSet with this key, whoever owns it.
+    /// Returns the StatefulSet with this key, regardless of its owner.
     pub fn stateful_set(&self, key: &ObjectKey) -> Option<&Arc<StatefulSet>> {
         self.stateful_sets.get(key)
     }
@@ -141,17 +141,17 @@ impl Cache {
         self.stateful_sets.get(self.stateful_set_keys.get(uid)?)
     }
 
-    /// Returns the Deployment with this key, whoever owns it.
+    /// Returns the Deployment with this key, regardless of its owner.
     pub fn deployment(&self, key: &ObjectKey) -> Option<&Arc<Deployment>> {
         self.deployments.get(key)
     }
 
-    /// Returns the ReplicaSet with this key, whoever owns it.
+    /// Returns the ReplicaSet with this key, regardless of its owner.
     pub fn replica_set(&self, key: &ObjectKey) -> Option<&Arc<ReplicaSet>> {
         self.replica_sets.get(key)
     }
 
-    /// Returns the Service with this key, whoever owns it.
+    /// Returns the Service with this key, regardless of its owner.
     pub fn service(&self, key: &ObjectKey) -> Option<&Arc<Service>> {
         self.services.get(key)
     }
@@ -297,7 +297,7 @@ impl Cache {
         self.revisions_by_ds.lookup(ds, &self.revisions)
     }
 
-    /// Returns the DisaggregatedSetRoleScaler with this key, whoever owns it.
+    /// Returns the DisaggregatedSetRoleScaler with this key, regardless of its owner.
     pub fn scaler(&self, key: &ObjectKey) -> Option<&Arc<RoleScaler>> {
         self.scalers.get(key)
     }

@@ -49,7 +49,7 @@ impl<T> Default for PodGroups<T> {
 }
 
 impl<T> PodGroups<T> {
-    /// Returns the PodGroup with this key, whoever owns it.
+    /// Returns the PodGroup with this key, regardless of its owner.
     pub fn get(&self, key: &ObjectKey) -> Option<&Arc<T>> {
         self.objects.get(key)
     }
@@ -104,7 +104,7 @@ impl Cache {
         self.gangs.capabilities = capabilities;
     }
 
-    /// Returns the Workload with this key, whoever owns it.
+    /// Returns the Workload with this key, regardless of its owner.
     pub fn workload(&self, key: &ObjectKey) -> Option<&Arc<Workload>> {
         self.gangs.workloads.get(key)
     }
