@@ -20,6 +20,7 @@ use self::check::{check, check_with_sub_roles};
 pub use self::scale_down::deferred_replicas;
 pub use self::state::{
     ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout, StepKind,
+    SubRoleGroups,
 };
 use self::sub_roles::SubRoleDrain;
 

@@ -171,12 +171,28 @@ pub struct SharedChild {
 pub struct SharedSubRole {
     /// Position in [`SliceRollout::roles`].
     pub role: usize,
+    /// Its groups in the child.
+    pub groups: SubRoleGroups,
+}
+
+/// The groups of one sub-role in one child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SubRoleGroups {
     /// Its part of the child's replicas.
     pub replicas: u64,
     /// Its healthy groups.
     pub healthy: u64,
     /// Its unready groups that are known to be above the child's highest ready ordinal.
     pub unready_tail: u64,
+}
+
+impl SubRoleGroups {
+    /// Returns the healthy groups that the sub-role would be sure to keep at `replicas` if it had a
+    /// child of its own.
+    pub fn healthy_at(self, replicas: u64) -> u64 {
+        let lost = self.replicas.saturating_sub(replicas + self.unready_tail);
+        self.healthy.saturating_sub(lost).min(replicas)
+    }
 }
 
 /// The next replica counts of a slice.

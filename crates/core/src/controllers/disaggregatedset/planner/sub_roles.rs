@@ -85,7 +85,10 @@ fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
         }
         for sub_role in &child.sub_roles {
             if let Some(count) = counts.get_mut(sub_role.role) {
-                let unhealthy = sub_role.replicas.saturating_sub(sub_role.healthy);
+                let unhealthy = sub_role
+                    .groups
+                    .replicas
+                    .saturating_sub(sub_role.groups.healthy);
                 *count = (*count).max(unhealthy);
             }
         }
@@ -96,13 +99,7 @@ fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
 /// Checks whether a drain to `counts` can leave a sub-role of `child` with too few healthy groups.
 fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: &[u64]) -> bool {
     let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
-    // The healthy groups that a sub-role would keep if it had a child of its own.
-    let expected = |sub_role: &SharedSubRole| {
-        let lost = sub_role
-            .replicas
-            .saturating_sub(next(sub_role) + sub_role.unready_tail);
-        sub_role.healthy.saturating_sub(lost).min(next(sub_role))
-    };
+    let expected = |sub_role: &SharedSubRole| sub_role.groups.healthy_at(next(sub_role));
     let replicas: u64 = child.sub_roles.iter().map(next).sum();
     let remaining: u64 = child
         .healthy_positions
@@ -129,7 +126,7 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::disaggregatedset::planner::StepKind;
+    use crate::controllers::disaggregatedset::planner::{StepKind, SubRoleGroups};
     use crate::testing::slice::{SliceModel, ready, replicas};
 
     /// Builds the sub-roles `x` and `y`. Old ordinals 0 and 1 are broken groups of `x`, and 2 and 3
@@ -137,9 +134,11 @@ mod tests {
     fn with_broken_low_ordinals(slice: SliceModel) -> SliceRollout {
         let sub_role = |role, healthy| SharedSubRole {
             role,
-            replicas: 2,
-            healthy,
-            unready_tail: 0,
+            groups: SubRoleGroups {
+                replicas: 2,
+                healthy,
+                unready_tail: 0,
+            },
         };
         let old = replicas([2, 2]).ready([0, 2]).baseline([2, 2]);
         SliceRollout {

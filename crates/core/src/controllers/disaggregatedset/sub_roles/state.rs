@@ -9,7 +9,9 @@ use lws_api::names::{ds_annotation, ds_label};
 use super::counts::{SubRoleCounts, SubRoleCountsError};
 use super::saved_cost::SavedCost;
 use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::planner::{ReplicaCounts, SharedChild, SharedSubRole};
+use crate::controllers::disaggregatedset::planner::{
+    ReplicaCounts, SharedChild, SharedSubRole, SubRoleGroups,
+};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
 /// Returns `spec.replicas` of `child` per sub-role, or `None` if the annotation is missing or
@@ -162,12 +164,7 @@ impl SubRoleState {
 
     /// Returns the healthy groups that each sub-role is sure to keep when scaled down to `counts`.
     pub fn floor_at(&self, counts: &SubRoleCounts) -> SubRoleCounts {
-        counts.map(|name, count| {
-            let lost = self
-                .replicas_of(name)
-                .saturating_sub(count + self.unready_tail(name));
-            self.healthy(name).saturating_sub(lost).min(count)
-        })
+        counts.map(|name, count| self.groups_of(name).healthy_at(count))
     }
 
     /// Returns the planner's counts for a sub-role, or for `None` those of the groups that belong
@@ -220,14 +217,20 @@ impl SubRoleState {
         };
         let sub_role = |(role, name)| SharedSubRole {
             role,
-            replicas: self.replicas_of(name),
-            healthy: self.healthy(name),
-            unready_tail: self.unready_tail(name),
+            groups: self.groups_of(name),
         };
         SharedChild {
             revision,
             sub_roles: sub_roles.map(sub_role).collect(),
             healthy_positions,
+        }
+    }
+
+    fn groups_of(&self, sub_role: &str) -> SubRoleGroups {
+        SubRoleGroups {
+            replicas: self.replicas_of(sub_role),
+            healthy: self.healthy(sub_role),
+            unready_tail: self.unready_tail(sub_role),
         }
     }
 
