@@ -57,6 +57,14 @@ impl DsSnapshot {
         child.revision() == self.target.revision
     }
 
+    /// Returns whether some child belongs to another revision than the target.
+    pub(super) fn has_old_children(&self) -> bool {
+        self.children
+            .list
+            .iter()
+            .any(|child| !self.is_target(child))
+    }
+
     /// Lists the children of the target revision, except those of removed slices.
     pub(super) fn target_children(&self) -> impl Iterator<Item = &DsChild> {
         self.children

@@ -26,7 +26,8 @@ pub struct Slice {
     pub max_unavailable: Arc<MaxUnavailable>,
     /// The owned children of the slice, of all revisions.
     pub children: Vec<ChildSummary>,
-    /// All groups of the target are ready, but some have not been for `minReadySeconds`.
+    /// All groups of the target are ready, but some have not been for `minReadySeconds`. Only a
+    /// rollout reads this, so it is false outside of one.
     pub is_soaking: bool,
 }
 

@@ -58,6 +58,7 @@ pub(super) fn decide<'a>(
     now: Timestamp,
 ) -> (Vec<SliceDecision<'a>>, DsTemplateCheck) {
     let max_unavailable = Arc::new(MaxUnavailable::recorded(&snapshot.ds));
+    let is_rollout = snapshot.has_old_children();
     let mut batch = CreateBatch::default();
     let mut slices = Vec::new();
     for index in snapshot.children.slices_to_reconcile(snapshot.slices()) {
@@ -71,7 +72,7 @@ pub(super) fn decide<'a>(
                 .in_slice(index)
                 .map(|child| summarize(snapshot, child, now))
                 .collect(),
-            is_soaking: is_slice_soaking(snapshot, index, now),
+            is_soaking: is_rollout && is_slice_soaking(snapshot, index, now),
         };
         let creations = SliceCreations::decide(snapshot, index, &slice, &mut batch);
         slices.push((index, slice, creations));

@@ -31,12 +31,7 @@ impl DsTemplateCheck {
             return Self::NotNeeded;
         };
         let ds = &snapshot.ds;
-        let is_rollout = snapshot
-            .children
-            .list
-            .iter()
-            .any(|child| !snapshot.is_target(child));
-        if template_check::is_skipped(&ds.meta) || !is_rollout {
+        if template_check::is_skipped(&ds.meta) || !snapshot.has_old_children() {
             return Self::NotNeeded;
         }
         let first_child = first.name.clone();
