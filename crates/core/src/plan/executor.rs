@@ -331,10 +331,6 @@ impl Executor {
             Intent::DryRun { .. } if !denial.is_template_error() => {
                 return self.handle_success(step, Value::Null);
             }
-            Intent::DryRun { .. } => {
-                let context = step.context.as_deref().unwrap_or_default();
-                self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
-            }
             Intent::Create { target, .. } if denial.exceeds_quota() => {
                 self.over_quota.push(target.kind);
             }

@@ -73,8 +73,6 @@ pub struct Outcome {
     pub results: Vec<StepResult>,
     /// The first failure, whose message starts with the [`Step::context`].
     pub failure: Option<Failure>,
-    /// The reason for which the API server rejected a dry run.
-    pub rejected_dry_run: Option<String>,
     /// Whether a write conflicted because the cache was stale.
     pub conflict: bool,
     /// Whether the reconcile was aborted, in which case no status is written.

@@ -18,7 +18,7 @@ use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
-use crate::plan::outcome::Outcome;
+use crate::plan::outcome::{Outcome, StepResult};
 use crate::plan::ownership::controller_reference;
 use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
 use crate::resources::group_size;
@@ -140,22 +140,23 @@ impl DryRunResult {
         let dry_runs: Vec<_> = outcome
             .results_of(steps)
             .filter(|(step, _)| step.purpose == Some(Purpose::TemplateCheck))
-            .map(|(_, result)| result)
             .collect();
-        let Some(last) = dry_runs.last() else {
+        let Some((_, last)) = dry_runs.last() else {
             return Self::NotPlanned;
         };
-        if let Some(message) = &outcome.rejected_dry_run {
-            let denial = dry_runs.iter().rev().find_map(|result| result.denial());
-            return Self::Rejected(Rejection {
-                message: message.clone(),
-                is_permanent: denial == Some(ApiDenial::Invalid),
-            });
+        for (step, result) in dry_runs.iter().rev() {
+            if let StepResult::Rejected(denial, message) = result {
+                let context = step.context.as_deref().unwrap_or_default();
+                return Self::Rejected(Rejection {
+                    message: format!("{context}: {message}"),
+                    is_permanent: *denial == ApiDenial::Invalid,
+                });
+            }
         }
         if last.response().is_some() {
             return Self::Passed;
         }
-        match dry_runs.iter().find_map(|result| result.error()) {
+        match dry_runs.iter().find_map(|(_, result)| result.error()) {
             Some(error) => Self::ServerError(error.to_owned()),
             None => Self::NotReached,
         }
