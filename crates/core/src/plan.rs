@@ -48,6 +48,13 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Requests another reconcile after at most `delay`.
+    pub(crate) fn requeue(&mut self, delay: Duration) {
+        if self.requeue_after.is_none_or(|earlier| delay < earlier) {
+            self.requeue_after = Some(delay);
+        }
+    }
+
     /// Returns whether the plan has nothing to write, record or log. The manager then saves the
     /// cost of a tracing span; no decision depends on it.
     pub fn is_idle(&self) -> bool {

@@ -94,15 +94,9 @@ impl ReconcileResult {
                 },
             })
         };
-        let mut delays: Vec<_> = errors
-            .iter()
-            .filter_map(|error| error.retry_after)
-            .collect();
-        if let Some(delay) = requeue_after {
-            delays.push(delay);
-        }
+        let retry_after = errors.iter().filter_map(|error| error.retry_after).min();
         Self {
-            requeue_after: delays.into_iter().min(),
+            requeue_after: earlier(retry_after, requeue_after),
             retry,
         }
     }

@@ -86,7 +86,7 @@ impl LwsGangPlan {
 
     /// Requests another reconcile after at most `delay`.
     pub(super) fn requeue(&mut self, delay: Duration) {
-        self.plan.requeue_after = Some(delay.min(self.plan.requeue_after.unwrap_or(delay)));
+        self.plan.requeue(delay);
     }
 }
 

@@ -104,8 +104,7 @@ impl<'a> LwsPlanBuilder<'a> {
 
     /// Requeues the LWS after at most `delay`.
     pub fn requeue_after(&mut self, delay: Duration) {
-        let earlier = self.plan.requeue_after;
-        self.plan.requeue_after = Some(earlier.map_or(delay, |earlier| earlier.min(delay)));
+        self.plan.requeue(delay);
     }
 
     /// Adds an event that depends on no write.
