@@ -213,11 +213,7 @@ impl DisruptionBudgets {
     }
 
     fn controller(&self) -> ExpectedController {
-        ExpectedController {
-            kind: self.owner_kind.name(),
-            name: self.owner.key.name.to_string(),
-            uid: self.owner.uid.clone(),
-        }
+        ExpectedController::of(self.owner_kind, &self.owner)
     }
 
     fn reference(&self) -> Reference {

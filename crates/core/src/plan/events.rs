@@ -65,7 +65,7 @@ pub struct Reference {
 impl From<&Lws> for Reference {
     fn from(lws: &Lws) -> Self {
         Self {
-            target: Target::new(Kind::LeaderWorkerSet, lws.key().clone()),
+            target: Target::of(Kind::LeaderWorkerSet, &lws.meta),
             uid: lws.meta.uid.clone(),
         }
     }

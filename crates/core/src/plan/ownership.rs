@@ -28,6 +28,17 @@ pub struct ExpectedController {
     pub uid: Uid,
 }
 
+impl ExpectedController {
+    /// Returns the reference to `owner`, an object of `kind`.
+    pub fn of(kind: Kind, owner: &Meta) -> Self {
+        Self {
+            kind: kind.name(),
+            name: owner.key.name.to_string(),
+            uid: owner.uid.clone(),
+        }
+    }
+}
+
 /// The relation of an existing object to its expected controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
@@ -192,11 +203,7 @@ pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
 
 /// Returns the expected controller of a LeaderWorkerSet's children.
 pub(crate) fn controller(lws: &Lws) -> ExpectedController {
-    ExpectedController {
-        kind: Kind::LeaderWorkerSet.name(),
-        name: lws.key().name.to_string(),
-        uid: lws.meta.uid.clone(),
-    }
+    ExpectedController::of(Kind::LeaderWorkerSet, &lws.meta)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::snapshot::GroupSnapshot;
 use crate::controllers::stored_revisions::{RestoreError, placement_of, restore};
 use crate::model::membership::worker_ordinal_of;
 use crate::model::state::RestartCounts;
-use crate::model::{GroupView, Lws, Pod};
+use crate::model::{GroupView, Kind, Lws, Pod};
 use crate::plan::PlanError;
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
@@ -160,11 +160,7 @@ impl<'a> GroupContext<'a> {
 
     /// Returns the controller that the group's Service and worker StatefulSet must have.
     pub(super) fn controller(&self) -> ExpectedController {
-        ExpectedController {
-            kind: "Pod",
-            name: self.leader.key().name.to_string(),
-            uid: self.leader.meta.uid.clone(),
-        }
+        ExpectedController::of(Kind::Pod, &self.leader.meta)
     }
 
     /// Describes the group to the gang scheduling provider.

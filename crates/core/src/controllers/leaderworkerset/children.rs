@@ -150,7 +150,7 @@ pub(super) fn write_workload(
         WorkloadChange::Blocked(error) => {
             let id = WriteId {
                 purpose: Purpose::LeaderWorkload,
-                target: Target::new(kind, lws.key().clone()),
+                target: Target::of(kind, &lws.meta),
                 is_create: true,
             };
             builder.report_blocked(id, events::leaders_not_created(lws, kind), error);
@@ -182,11 +182,7 @@ fn create_workload(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>, b
         controller: controller(lws),
         foreign: events::workload_name_conflict(lws, kind),
     };
-    let intent = Intent::create_for_apply(
-        Target::new(kind, lws.key().clone()),
-        body,
-        on_already_exists,
-    );
+    let intent = Intent::create_for_apply(Target::of(kind, &lws.meta), body, on_already_exists);
     let step = Step::new(Reason::LeaderWorkloadMissing, intent)
         .purpose(Purpose::LeaderWorkload)
         .event_on_success(events::created_leaders(
@@ -217,7 +213,7 @@ fn apply_workload(
     } else {
         Precondition::same_object(workload.meta)
     };
-    let target = Target::new(context.kind, context.lws.key().clone());
+    let target = Target::of(context.kind, &context.lws.meta);
     let intent = Intent::apply(target, precondition, body, upgrade_managed_fields);
     let step = Step::new(Reason::LeaderWorkloadDiffers, intent)
         .events_on_success(on_update)
@@ -247,7 +243,7 @@ pub(super) fn ensure_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuil
         Ownership::Foreign => builder.report_blocked(
             WriteId {
                 purpose: Purpose::SharedService,
-                target: Target::new(Kind::Service, lws.key().clone()),
+                target: Target::of(Kind::Service, &lws.meta),
                 is_create: true,
             },
             events::service_not_created(lws),
@@ -258,7 +254,7 @@ pub(super) fn ensure_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuil
 
 fn create_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
     let lws = context.lws;
-    let target = Target::new(Kind::Service, lws.key().clone());
+    let target = Target::of(Kind::Service, &lws.meta);
     let on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
         controller: controller(lws),
         selector: shared_selector(lws),
@@ -321,7 +317,7 @@ pub(super) fn report_withheld_template(context: &LwsContext<'_>, builder: &mut L
     builder.report_blocked(
         WriteId {
             purpose: Purpose::LeaderWorkload,
-            target: Target::new(context.kind, context.lws.key().clone()),
+            target: Target::of(context.kind, &context.lws.meta),
             is_create: false,
         },
         events::leaders_not_updated(context.lws, context.kind),

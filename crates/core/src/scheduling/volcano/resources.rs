@@ -41,11 +41,7 @@ impl Owner<'_> {
     /// Returns the controller reference that the PodGroup must have.
     pub fn expected(self) -> ExpectedController {
         match self {
-            Self::Leader(leader) => ExpectedController {
-                kind: Kind::Pod.name(),
-                name: leader.key().name.to_string(),
-                uid: leader.meta.uid.clone(),
-            },
+            Self::Leader(leader) => ExpectedController::of(Kind::Pod, &leader.meta),
             Self::Lws(lws) => controller(lws),
         }
     }

@@ -143,11 +143,7 @@ pub(super) fn create_owned(
     foreign: String,
 ) -> Intent {
     let key = ds.key().sibling(name);
-    let controller = ExpectedController {
-        kind: Kind::DisaggregatedSet.name(),
-        name: ds.key().name.to_string(),
-        uid: ds.meta.uid.clone(),
-    };
+    let controller = ExpectedController::of(Kind::DisaggregatedSet, &ds.meta);
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {
         controller,
         foreign,
