@@ -73,8 +73,7 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
 /// pod name or, with `groupIdentity: Hash`, by a prefix of the hash that replaces the index.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
     // A worker names its leader in an annotation. A leader has none.
-    let meta = Meta::filtered(&pod.metadata);
-    let leader = state::leader_name(&meta.annotations).or(pod.metadata.name.as_deref());
+    let leader = state::leader_name(pod.annotations()).or(pod.metadata.name.as_deref());
     if leader == Some(group) {
         return true;
     }

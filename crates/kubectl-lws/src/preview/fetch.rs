@@ -14,6 +14,7 @@ use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change};
 use lws_core::controllers::disaggregatedset::children::DsChildren;
+use lws_core::controllers::disaggregatedset::scalers::leaf_key;
 use lws_core::controllers::disaggregatedset::targets::LeafKey;
 use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
 use lws_core::model::decode::Lenient;
@@ -204,14 +205,7 @@ async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
         .await?
     {
         let scaler = RoleScaler::from(scaler);
-        let (role, sub_role) = scaler.target();
-        let sub_role = if sub_role.is_empty() {
-            None
-        } else {
-            Some(sub_role.into())
-        };
-        let role = role.into();
-        scalers.insert(LeafKey { role, sub_role }, scaler.replicas);
+        scalers.insert(leaf_key(&scaler), scaler.replicas);
     }
     Ok(Running::Slices { children, scalers })
 }

@@ -222,7 +222,7 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
 }
 
 /// Returns the role and sub-role in a scaler's labels.
-pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
+pub fn leaf_key(scaler: &RoleScaler) -> LeafKey {
     match scaler.target() {
         (role, "") => LeafKey::new(role, None),
         (role, sub_role) => LeafKey::new(role, Some(sub_role)),
