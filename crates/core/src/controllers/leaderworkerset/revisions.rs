@@ -4,7 +4,7 @@
 //! another version of this one may have serialized the same template differently, and an upgrade
 //! must not restart pods.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::label;
@@ -220,13 +220,14 @@ pub(super) fn is_rollback(
     let Some(restored) = created(revision_key) else {
         return false;
     };
-    let mut old = leaders
+    // Each lookup scans the revisions, whose number grows with the groups, so look up a key once.
+    let old: BTreeSet<&str> = leaders
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
         .map(|leader| leader.meta.label(label::REVISION))
         .filter(|key| *key != revision_key)
-        .peekable();
-    old.peek().is_some() && old.all(|key| created(key) > Some(restored))
+        .collect();
+    !old.is_empty() && old.into_iter().all(|key| created(key) > Some(restored))
 }
 
 /// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.
