@@ -23,7 +23,7 @@ struct Child {
     ready_groups: usize,
 }
 
-/// Returns a message if the pods form fewer ready groups than desired.
+/// Returns a message if the pods form fewer ready groups than desired, or a scaler has changed.
 pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Option<String>> {
     match compare(cluster, name).await {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -70,10 +70,20 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     // A role with `scaling.mode: External` is resized through a separate object, so the status of
     // the DisaggregatedSet can be outdated although its `observedGeneration` is current.
     let scalers: Vec<DisaggregatedSetRoleScaler> = cluster.list(&selector).await?;
-    Ok(scalers.iter().find_map(|scaler| {
-        let existing = usize::try_from(scaler.status.as_ref()?.replicas).ok()?;
-        describe(existing, scaler.spec.replicas, &scaler.name_any())
-    }))
+    Ok(scalers.iter().find_map(unapplied_scale))
+}
+
+/// Returns a message if the groups of a scaler's role differ from its replicas, in either
+/// direction.
+fn unapplied_scale(scaler: &DisaggregatedSetRoleScaler) -> Option<String> {
+    let (existing, desired) = (scaler.status.as_ref()?.replicas, scaler.spec.replicas);
+    if existing == desired {
+        return None;
+    }
+    let name = scaler.name_any();
+    Some(format!(
+        "{name} is not yet scaled from {existing} to {desired}"
+    ))
 }
 
 fn lws_shortfall(lws: &Lws, ready: usize) -> Option<String> {
@@ -124,4 +134,28 @@ fn is_ready(pods: &[&Pod]) -> bool {
     pods.iter()
         .filter(|pod| pod.is_leader())
         .any(|leader| GroupView::of_leader(leader).is_ready_by_labels(pods))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fixtures::from_json;
+
+    #[test]
+    fn scaler_that_the_manager_has_not_applied_is_reported_in_both_directions() {
+        for (desired, expected) in [
+            (3, None),
+            (4, Some("llm-a is not yet scaled from 3 to 4")),
+            (2, Some("llm-a is not yet scaled from 3 to 2")),
+        ] {
+            let scaler = from_json(json!({
+                "metadata": {"name": "llm-a"},
+                "spec": {"replicas": desired},
+                "status": {"replicas": 3},
+            }));
+            assert_eq!(unapplied_scale(&scaler).as_deref(), expected);
+        }
+    }
 }
