@@ -2,6 +2,7 @@
 //! controllers can run what it accepts.
 
 use anyhow::{Context, Result, ensure};
+use kubectl_lws::{Kind, schema};
 use lws_core::admission::{disaggregatedset, lws};
 use lws_core::model::{Capabilities, ErrorList, FieldError};
 use serde_json::{Value, json};
@@ -47,10 +48,16 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let Some((sent, old)) = request(bytes) else {
         return Ok(());
     };
+    let sent = schema::defaulted(Kind::LeaderWorkerSet, &sent)?;
     let resource = patched(&sent, lws::mutate(&sent))?;
     let again = lws::mutate(&resource);
     ensure!(again.is_none(), "defaulting is not idempotent: {again:?}");
-    check(&resource, old.as_ref(), lws::validate)
+    check(
+        Kind::LeaderWorkerSet,
+        &resource,
+        old.as_ref(),
+        lws::validate,
+    )
 }
 
 /// Admits a DisaggregatedSet, or an update given as `[new, old]`.
@@ -58,13 +65,19 @@ pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
     let Some((resource, old)) = request(bytes) else {
         return Ok(());
     };
-    check(&resource, old.as_ref(), disaggregatedset::validate)
+    check(
+        Kind::DisaggregatedSet,
+        &resource,
+        old.as_ref(),
+        disaggregatedset::validate,
+    )
 }
 
-/// Validates a resource and reconciles it. Even an invalid one can be stored while the webhook is
-/// absent.
-fn check(resource: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
-    let resource = &with_name(resource);
+/// Applies the defaults and the schema of the CRD, validates the resource and reconciles it. Even
+/// an invalid one can be stored, while the webhook is absent or under another version of the CRD.
+fn check(kind: Kind, resource: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
+    let resource = &schema::defaulted(kind, &with_name(resource))?;
+    let matches_schema = schema::structural_errors(kind, resource)?.is_none();
     for capabilities in capability_sets() {
         let errors = validate(resource, old, &capabilities);
         let unchanged = validate(resource, Some(resource), &capabilities);
@@ -73,23 +86,11 @@ fn check(resource: &Value, old: Option<&Value>, validate: Validator) -> Result<(
             unchanged.iter().all(is_in_metadata),
             "an update that changes nothing is denied: {unchanged}"
         );
-        let is_accepted = old.is_none() && errors.is_empty() && !has_unnamed_sub_role(resource);
+        let is_accepted = old.is_none() && errors.is_empty() && matches_schema;
         controllers::run(std::slice::from_ref(resource), capabilities, is_accepted)
             .with_context(|| format!("accepted: {is_accepted}, {capabilities:?}"))?;
     }
     Ok(())
-}
-
-/// Returns whether a sub-role lacks a name. The CRD schema rejects that, so the webhook does not.
-fn has_unnamed_sub_role(resource: &Value) -> bool {
-    fn items<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-        let list = value.pointer(pointer).and_then(Value::as_array);
-        list.into_iter().flatten()
-    }
-    items(resource, "/spec/roles")
-        .flat_map(|role| items(role, "/subRoles"))
-        .map(|sub_role| sub_role.get("name").and_then(Value::as_str))
-        .any(|name| name.is_none_or(str::is_empty))
 }
 
 /// Sets the name and namespace, which the API server guarantees.

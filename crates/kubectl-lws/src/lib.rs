@@ -22,10 +22,11 @@ mod output;
 mod preview;
 mod recover;
 mod rollout;
-mod schema;
+pub mod schema;
 mod status;
 mod update;
 mod validate;
 mod watch;
 
 pub use cli::run;
+pub use cluster::Kind;
