@@ -11,10 +11,11 @@ use super::context::LwsContext;
 use super::events;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
 use super::revisions::{RevisionObject, RevisionReason};
+use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::disruption::PdbWrite;
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::Event;
-use crate::plan::ownership::{Ownership, classify, controller};
+use crate::plan::ownership::{Ownership, check_owner, classify, controller};
 use crate::plan::{
     Intent, OnAlreadyExists, OnError, Precondition, Purpose, Reason, Step, Subresource, WriteId,
 };
@@ -139,7 +140,10 @@ pub(super) fn write_workload(
     };
     match verdict.change {
         WorkloadChange::Unchanged => {}
-        WorkloadChange::Create => create_workload(context, builder, verdict.desired),
+        WorkloadChange::Create => {
+            check_before_creating_claims(context, builder);
+            create_workload(context, builder, verdict.desired);
+        }
         WorkloadChange::Apply(workload) => {
             check_before_adoption(context, builder, workload);
             if removes_groups || context.revision.template_changed {
@@ -176,6 +180,21 @@ fn check_before_adoption(
     builder.mark_spec_checked();
 }
 
+/// Verifies that a set with `whenDeleted: Delete` still exists before its leader workload is
+/// created. The workload may be missing because the garbage collector has just deleted it. A new
+/// one would be collected too, but the claims that it creates meanwhile would never get an owner.
+fn check_before_creating_claims(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+    let lws = context.lws;
+    if !RetentionPolicy::new(&lws.spec).when_deleted {
+        return;
+    }
+    let retention = context.snapshot.retention.as_ref();
+    match retention.and_then(|retention| retention.parent.as_ref()) {
+        Some(ds) => builder.push(check_owner(Kind::DisaggregatedSet, &ds.meta)),
+        None => builder.require_current_spec(),
+    }
+}
+
 fn create_workload(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>, body: Value) {
     let (lws, kind) = (context.lws, context.kind);
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {
@@ -204,11 +223,11 @@ fn apply_workload(
 ) {
     let upgrade_managed_fields =
         workload.needs_managed_fields_upgrade || workload.meta.controller_ref.is_none();
-    // After a restart, the initial LIST can be older than the last write, and applying a step
-    // based on it could raise the partition again. So the first apply is conditional. An
-    // adoption is guarded by the resource version of the LWS instead.
-    let is_first = context.snapshot.applied.is_none() && workload.meta.controller_ref.is_some();
-    let precondition = if is_first {
+    // A step follows from the previous one, which the cache may lack: the initial LIST can be older
+    // than the last write, and a manager that has lost the Lease can still have a request in
+    // flight. So the apply is conditional, like the updates of Kubernetes' Deployment controller.
+    // An adoption is guarded by the resource version of the LWS instead.
+    let precondition = if workload.meta.controller_ref.is_some() {
         Precondition::unchanged(workload.meta)
     } else {
         Precondition::same_object(workload.meta)

@@ -14,9 +14,9 @@ use super::fixture::{
     steady_state, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
-use crate::plan::Intent;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
+use crate::plan::{Intent, Reason};
 use crate::testing::{NOW, cached_map, default_lws, demo_with, failure, rejecting};
 
 #[test]
@@ -87,7 +87,7 @@ fn any_change_to_the_stateful_set_triggers_an_apply() {
 }
 
 #[test]
-fn first_apply_after_a_manager_restart_has_a_resource_version_precondition() {
+fn apply_of_the_leader_workload_has_a_resource_version_precondition() {
     let is_conditional = |snapshot: &LwsSnapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {
@@ -97,14 +97,31 @@ fn first_apply_after_a_manager_restart_has_a_resource_version_precondition() {
     };
     let mut snapshot = steady_state();
     change_leader_sts(&mut snapshot, |sts| sts.meta.generation += 1);
-    assert_eq!(is_conditional(&snapshot), Some(false), "later applies");
+    assert_eq!(is_conditional(&snapshot), Some(true), "later applies");
     snapshot.applied = None;
     assert_eq!(is_conditional(&snapshot), Some(true), "first apply");
     change_leader_sts(&mut snapshot, |sts| sts.needs_managed_fields_upgrade = true);
     assert_eq!(is_conditional(&snapshot), Some(true), "managedFields");
 }
 
-/// The server-side apply may have succeeded, so the next step could be based on a stale partition.
+#[test]
+fn leader_workload_whose_claims_are_deleted_with_the_set_is_created_only_for_a_current_set() {
+    let is_checked = |when_deleted: &str| {
+        let mut lws = default_lws();
+        let policy = serde_json::from_value(json!({"whenDeleted": when_deleted})).unwrap();
+        let template = &mut lws.spec.leader_worker_template;
+        template.persistent_volume_claim_retention_policy = Some(policy);
+        let steps = plan(&without_children(lws), NOW).plan.steps;
+        steps
+            .iter()
+            .take_while(|step| step.reason != Reason::LeaderWorkloadMissing)
+            .any(|step| step.reason == Reason::OwnerCheck)
+    };
+    assert!(is_checked("Delete"));
+    assert!(!is_checked("Retain"));
+}
+
+/// The server-side apply may have succeeded, so the next reconcile must not skip its own.
 #[test]
 fn apply_without_a_response_clears_the_last_applied_state() {
     let mut snapshot = steady_state();
