@@ -54,14 +54,24 @@ pub fn scenarios() -> Vec<Scenario> {
              2/2 0/0 2/2, 2/2 0/0 3/3, 1/1 0/0 3/3, 1/1 0/0 4/4, 0/0 0/0 4/4"),
         two_role_steps("rollback", interrupted("Deferred", 5, Images("v1")),
             "3/3 2/2, 3/3 1/1, 4/4 1/1, 4/4 0/0"),
-        two_role_steps("scale_down_of_all_roles", interrupted("Deferred", 7, AllReplicas(1)),
-            "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1"),
+        scale_down_of_all_roles("deferred_scale_down_of_all_roles", "Deferred"),
+        scale_down_of_all_roles("immediate_scale_down_of_all_roles", "Immediate"),
         two_role_steps("deferred_scale_down", interrupted("Deferred", 7, Replicas(1, 1)),
             "2/2 3/3, 1/1 3/3, 1/1 4/3, 0/0 4/3, 0/0 4/1"),
         two_role_steps("immediate_scale_down", interrupted("Immediate", 7, Replicas(1, 1)),
             "2/2 3/3, 1/1 3/3, 1/1 4/1, 0/0 4/1"),
         Scenario::random("matches_preview", [100, 1_500], matches_preview),
     ]
+}
+
+/// Scales both roles from 4 to 1 replica during a rollout. The replica counts are the same under
+/// both policies, because both remove old groups first, and here one step removes them all.
+fn scale_down_of_all_roles(name: &str, policy: &'static str) -> Scenario {
+    two_role_steps(
+        name,
+        interrupted(policy, 7, DsEdit::AllReplicas(1)),
+        "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
+    )
 }
 
 fn two_role_steps(name: &str, case: Case, expected: &'static str) -> Scenario {
