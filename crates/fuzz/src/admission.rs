@@ -52,12 +52,7 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let resource = patched(&sent, lws::mutate(&sent))?;
     let again = lws::mutate(&resource);
     ensure!(again.is_none(), "defaulting is not idempotent: {again:?}");
-    check(
-        Kind::LeaderWorkerSet,
-        &resource,
-        old.as_ref(),
-        lws::validate,
-    )
+    check(Kind::LeaderWorkerSet, &resource, old.as_ref())
 }
 
 /// Admits a DisaggregatedSet, or an update given as `[new, old]`.
@@ -65,17 +60,16 @@ pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
     let Some((resource, old)) = request(bytes) else {
         return Ok(());
     };
-    check(
-        Kind::DisaggregatedSet,
-        &resource,
-        old.as_ref(),
-        disaggregatedset::validate,
-    )
+    check(Kind::DisaggregatedSet, &resource, old.as_ref())
 }
 
 /// Applies the defaults and the schema of the CRD, validates the resource and reconciles it. Even
 /// an invalid one can be stored, while the webhook is absent or under another version of the CRD.
-fn check(kind: Kind, resource: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
+fn check(kind: Kind, resource: &Value, old: Option<&Value>) -> Result<()> {
+    let validate: Validator = match kind {
+        Kind::LeaderWorkerSet => lws::validate,
+        Kind::DisaggregatedSet => disaggregatedset::validate,
+    };
     let resource = &schema::defaulted(kind, &with_name(resource))?;
     let matches_schema = schema::structural_errors(kind, resource)?.is_none();
     for capabilities in capability_sets() {
