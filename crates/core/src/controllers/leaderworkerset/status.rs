@@ -282,8 +282,8 @@ fn replicas(leader_sts: &Value) -> i32 {
 /// Returns the record of the last server-side apply, with which the next reconcile can skip an
 /// identical one.
 ///
-/// A write without a response may still have succeeded. The record is then dropped, which makes the
-/// next apply conditional on the cached resource version.
+/// A write without a response may still have succeeded. The record is then dropped, so that the next
+/// reconcile does not skip its apply.
 fn last_applied(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
