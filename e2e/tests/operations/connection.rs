@@ -135,7 +135,7 @@ async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
             ("demo", "only 1 of 3"),
             ("dset/llm", "only 0 of 1"),
             ("dset/deleted", "only 0 of 1 groups of role"),
-            ("dset/scaled", "only 1 of 5"),
+            ("dset/scaled", "not yet scaled from 1 to 5"),
         ];
         let outputs = try_join_all(cases.map(|(name, _)| status(name))).await?;
         for (output, (_, count)) in outputs.into_iter().zip(cases) {
