@@ -19527,6 +19527,26 @@ webhooks:
     service:
       name: lws-webhook-service
       namespace: lws-system
+      path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
+  failurePolicy: Ignore
+  name: mdisaggregatedset.kb.io
+  rules:
+  - apiGroups:
+    - disaggregatedset.x-k8s.io
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - disaggregatedsets
+    scope: '*'
+  sideEffects: None
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
       path: /mutate--v1-pod
   failurePolicy: Fail
   name: mpod.kb.io

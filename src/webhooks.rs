@@ -72,7 +72,8 @@ pub struct Webhooks {
     pub source: CertSource,
     /// The gang scheduling features that the configuration and the cluster enable.
     pub capabilities: watch::Receiver<Capabilities>,
-    /// The cache that the eviction webhook reads. Replicas without the Lease maintain it too.
+    /// The cache that the pod and eviction webhooks read. Replicas without the Lease maintain it
+    /// too.
     pub runtime: Arc<SharedRuntime>,
 }
 
@@ -101,13 +102,20 @@ impl Webhooks {
             .map_err(|source| WebhookError::Listen { address, source })?;
 
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
+        let runtime = self.runtime.clone();
+        let admission = Admission::new(self.capabilities, metrics.admission.clone(), move |key| {
+            runtime.read(|runtime| {
+                let cache = runtime.cache();
+                cache
+                    .lws(key)
+                    .is_some_and(|lws| cache.has_disruption_policy(lws))
+            })
+        });
         let evictions = Evictions::new(client.clone(), metrics.admission.clone(), move |request| {
             self.runtime
                 .read(|runtime| eviction::decide(request, runtime.cache(), jiff::Timestamp::now()))
         });
-        let router = Admission::new(self.capabilities, metrics.admission.clone())
-            .into_router()
-            .merge(evictions.router());
+        let router = admission.into_router().merge(evictions.router());
         let server = Server::new(listener, router, Admission::MAX_CONNECTIONS)
             .with_tls(certificates.clone(), &self.tls)?;
         let probe = Probe::new(bound, certificates.clone());

@@ -16,6 +16,19 @@ webhooks:
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
+# Puts back the controller's annotations if an update omits them. It fails open, because replicas of
+# an earlier version do not serve it during an upgrade.
+- name: mdisaggregatedset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: webhook-service
+      namespace: system
+      path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
+  failurePolicy: Ignore
+  rules:
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
+  sideEffects: None
 - name: mpod.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

@@ -5,8 +5,8 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
-use lws_core::admission::{disaggregatedset, lws, pod, stateful_set};
-use lws_core::model::{Capabilities, decode};
+use lws_core::admission::{disaggregatedset, lws, pod, stateful_set, write_back};
+use lws_core::model::{Capabilities, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -22,6 +22,9 @@ const MAX_REVIEW_BYTES: usize = 2 * MAX_OBJECT_BYTES + (1 << 20);
 const MAX_MESSAGE_CHARS: usize = 16 << 10;
 const MAX_WARNINGS: usize = 64;
 
+/// Returns whether the LeaderWorkerSet with this key has a `disruptionPolicy`. It may block.
+pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> bool + Send + Sync;
+
 /// An endpoint of the admission server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
 pub(crate) enum Webhook {
@@ -29,6 +32,8 @@ pub(crate) enum Webhook {
     MutateLws,
     #[strum(serialize = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset")]
     ValidateLws,
+    #[strum(serialize = "/mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset")]
+    MutateDs,
     #[strum(serialize = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset")]
     ValidateDs,
     #[strum(serialize = "/mutate-apps-v1-statefulset")]
@@ -52,7 +57,7 @@ impl Webhook {
     pub(crate) fn kind(self) -> &'static str {
         match self {
             Self::MutateLws | Self::ValidateLws | Self::Convert => "leaderworkerset",
-            Self::ValidateDs => "disaggregatedset",
+            Self::MutateDs | Self::ValidateDs => "disaggregatedset",
             Self::MutateStatefulSet => "statefulset",
             Self::MutatePod | Self::ValidatePod => "pod",
         }
@@ -63,6 +68,7 @@ impl Webhook {
         self,
         body: &[u8],
         capabilities: &Capabilities,
+        has_disruption_policy: &PolicyLookup,
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
@@ -98,7 +104,14 @@ impl Webhook {
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(&request, &object, &old, capabilities, metrics)?;
+        let response = self.admit(
+            &request,
+            &object,
+            &old,
+            capabilities,
+            has_disruption_policy,
+            metrics,
+        )?;
         self.log(&request, &response);
         Ok(encode(response))
     }
@@ -109,6 +122,7 @@ impl Webhook {
         object: &Value,
         old: &Value,
         capabilities: &Capabilities,
+        has_disruption_policy: &PolicyLookup,
         metrics: &Metrics,
     ) -> Result<AdmissionResponse, Box<Status>> {
         let mut response = AdmissionResponse::from(request);
@@ -128,7 +142,17 @@ impl Webhook {
             response
         };
         let patch = match self {
-            Self::MutateLws => lws::mutate(object),
+            Self::MutateLws | Self::MutateDs => {
+                let mut patch = match old {
+                    Some(old) => write_back::restore_state(object, old, field_manager(request)),
+                    None => Default::default(),
+                };
+                // The defaults are all in the spec, so the two patches are independent.
+                if self == Self::MutateLws {
+                    patch.0.extend(lws::mutate(object).unwrap_or_default().0);
+                }
+                if patch.is_empty() { None } else { Some(patch) }
+            }
             Self::MutateStatefulSet => {
                 let Some(old) = old else {
                     return Ok(response);
@@ -139,10 +163,13 @@ impl Webhook {
                 }
             }
             Self::MutatePod if old.is_none() => {
+                let namespace = request.namespace.as_deref().unwrap_or_default();
                 let request = pod::PodRequest {
                     pod: object,
-                    namespace: request.namespace.as_deref().unwrap_or_default(),
+                    namespace,
                     random: random()?,
+                    has_disruption_policy: pod::led_lws(object, namespace)
+                        .is_some_and(|lws| has_disruption_policy(&lws)),
                 };
                 match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,
@@ -187,6 +214,15 @@ impl Webhook {
             info!(webhook, uid, ?operation, namespace, name, reason, "denied");
         }
     }
+}
+
+/// Returns the field manager that the client named in its request, or an empty string.
+fn field_manager(request: &AdmissionRequest<DynamicObject>) -> &str {
+    request
+        .options
+        .as_ref()
+        .and_then(|options| options.0.get("fieldManager")?.as_str())
+        .unwrap_or_default()
 }
 
 /// Allows an update of a terminating object without parsing it, so that the finalizers of an

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::model::Capabilities;
+use lws_core::model::{Capabilities, ObjectKey};
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +20,9 @@ use tracing::{error, info};
 
 use crate::body::BodyReader;
 use crate::capacity::{CapacityPool, Owner, Reservation};
-use crate::handlers::{Webhook, bad_request, encode, internal_error, overloaded, status_response};
+use crate::handlers::{
+    PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded, status_response,
+};
 use crate::metrics::Metrics;
 use crate::server::Peer;
 use crate::workers::Workers;
@@ -34,9 +36,9 @@ const BUFFER_BYTES: usize = 32 << 20;
 const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 / 4);
 
 /// The admission endpoints and the resources that they share.
-#[derive(Debug)]
 pub struct Admission {
     capabilities: watch::Receiver<Capabilities>,
+    has_disruption_policy: Arc<PolicyLookup>,
     metrics: Metrics,
     buffers: Arc<CapacityPool>,
     workers: Workers,
@@ -47,9 +49,15 @@ impl Admission {
     pub const MAX_CONNECTIONS: usize = 512;
 
     /// Creates the endpoints. Each request uses the latest value of `capabilities`.
-    pub fn new(capabilities: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
+    /// `has_disruption_policy` looks a LeaderWorkerSet up in the cache, on a blocking thread.
+    pub fn new(
+        capabilities: watch::Receiver<Capabilities>,
+        metrics: Metrics,
+        has_disruption_policy: impl Fn(&ObjectKey) -> bool + Send + Sync + 'static,
+    ) -> Self {
         Self {
             capabilities,
+            has_disruption_policy: Arc::new(has_disruption_policy),
             metrics,
             buffers: CapacityPool::new(BUFFER_BYTES),
             workers: Workers::new(),
@@ -146,7 +154,13 @@ impl Admission {
 
         // The thread owns the permit, because it keeps running if the client disconnects.
         let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
-        let handler = move || (webhook.handle(&body, &capabilities, &metrics), permit);
+        let lookup = self.has_disruption_policy.clone();
+        let handler = move || {
+            (
+                webhook.handle(&body, &capabilities, &*lookup, &metrics),
+                permit,
+            )
+        };
         let (response, _permit) = run_blocking(&self.metrics, handler).await?;
 
         // Closing the connection is the only way to free a response that the client does not read.

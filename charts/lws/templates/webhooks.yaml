@@ -21,6 +21,22 @@ webhooks:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+{{- if .Values.enableDisaggregatedSet }}
+# Puts back the controller's annotations if an update omits them. It fails open, because replicas of
+# an earlier version do not serve it during an upgrade.
+- name: mdisaggregatedset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
+  failurePolicy: Ignore
+  rules:
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+{{- end }}
 - name: mpod.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

@@ -195,21 +195,6 @@ pub struct LeaderWorkerSetSpec {
 }
 
 impl LeaderWorkerSetSpec {
-    /// Returns whether `disruptionPolicy` changes the leader pods by adding the `group-ready`
-    /// readiness gate. With `groupIdentity: Hash` leaders always have it, and a leader without
-    /// workers does not need it.
-    pub fn adds_leader_gate(&self) -> bool {
-        if self.disruption_policy.is_none()
-            || self.group_identity() != GroupIdentity::Ordinal
-            || self.size() <= 1
-        {
-            return false;
-        }
-        // A gate that the user's own template has is no change.
-        let leader = self.leader_worker_template.leader_template();
-        !leader.has_readiness_gate(crate::names::GROUP_READY)
-    }
-
     /// Returns the desired number of groups, by default 1.
     pub fn replicas(&self) -> i32 {
         self.replicas.unwrap_or(1)

@@ -10,6 +10,7 @@
 pub mod crd;
 pub mod disaggregatedset;
 pub mod dry_run;
+pub mod extensions;
 pub mod failure;
 pub mod leaderworkerset;
 pub mod messages;

@@ -128,6 +128,8 @@ pub mod annotation {
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
     /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.
     pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
+    /// On a PersistentVolumeClaim: `true` once it has received the labels of its claim template.
+    pub const TEMPLATE_LABELED: &str = "leaderworkerset.sigs.k8s.io/template-labeled";
     /// The user's description of a change, on a LeaderWorkerSet or DisaggregatedSet. Copied to its
     /// current ControllerRevision.
     pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";

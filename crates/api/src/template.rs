@@ -94,7 +94,7 @@ impl PodTemplate {
     }
 
     /// Returns whether `spec.readinessGates` has a gate for this condition type.
-    pub(crate) fn has_readiness_gate(&self, condition_type: &str) -> bool {
+    pub fn has_readiness_gate(&self, condition_type: &str) -> bool {
         self.spec_list("readinessGates")
             .filter_map(|gate| gate.get("conditionType"))
             .any(|found| found == condition_type)
@@ -175,6 +175,11 @@ impl ClaimTemplate {
             .pointer("/metadata/name")
             .and_then(Value::as_str)
             .unwrap_or_default()
+    }
+
+    /// Returns the labels in key order.
+    pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        strings(self.0.pointer("/metadata/labels"))
     }
 }
 

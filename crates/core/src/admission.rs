@@ -1,9 +1,9 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! Except for evictions, a decision depends only on the request and on the [gang scheduling
-//! support](crate::model::Capabilities) of the installation. Objects arrive as untrusted JSON.
-//! Validation decodes them; mutation edits the JSON, so that fields of a newer API version are
-//! preserved.
+//! Except for those that enforce a `disruptionPolicy`, a decision depends only on the request and
+//! on the [gang scheduling support](crate::model::Capabilities) of the installation. Objects arrive
+//! as untrusted JSON. Validation decodes them; mutation edits the JSON, so that fields of a newer
+//! API version are preserved.
 
 pub mod disaggregatedset;
 pub mod eviction;
@@ -14,3 +14,4 @@ pub mod lws;
 mod object;
 pub mod pod;
 pub mod stateful_set;
+pub mod write_back;

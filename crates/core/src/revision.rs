@@ -1,7 +1,9 @@
 //! Hashing and comparison of templates, shared by LeaderWorkerSets and DisaggregatedSets.
 //!
 //! [`normalize`] decides whether two templates are equivalent and may learn new equivalences. The
-//! hashes are part of object names and must never change, so they do not depend on it.
+//! hashes are part of object names and must never change, so they do not depend on it. Equivalent
+//! templates can therefore have different hashes, and both controllers compare the templates before
+//! they start a rollout.
 
 pub(crate) mod ds_hash;
 pub(crate) mod fnv;
@@ -9,7 +11,3 @@ mod normalize;
 mod schema_defaults;
 
 pub(crate) use normalize::{normalize, without_nulls};
-
-/// The field that marks a revision in which `disruptionPolicy` adds a readiness gate to the
-/// leaders. The limits of the policy are not part of a revision.
-pub(crate) const LEADER_GATE: &str = "leaderReadinessGate";

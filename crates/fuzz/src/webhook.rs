@@ -40,6 +40,7 @@ pub(crate) fn admit(
             pod,
             namespace: NAMESPACE,
             random: 7,
+            has_disruption_policy: false,
         };
         pod::mutate(&request, capabilities)
     };

@@ -30,6 +30,7 @@ fn pod_admission(criterion: &mut Criterion) {
                 pod: &pod,
                 namespace: "default",
                 random: 1,
+                has_disruption_policy: false,
             };
             let patch = pod::mutate(&request, &Capabilities::default()).unwrap();
             serde_json::to_vec(&patch.expect("the pod is mutated")).unwrap()

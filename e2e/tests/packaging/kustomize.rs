@@ -347,6 +347,13 @@ fn webhooks_point_to_the_service() {
         ),
         (
             "Mutating",
+            "mdisaggregatedset.kb.io",
+            "/mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset",
+            "disaggregatedset.x-k8s.io/disaggregatedsets",
+            json!(["UPDATE"]),
+        ),
+        (
+            "Mutating",
             "mpod.kb.io",
             "/mutate--v1-pod",
             "/pods",
@@ -390,14 +397,14 @@ fn webhooks_point_to_the_service() {
                 "resources": [resource], "scope": "*",
             }])
         );
-        let is_optional = hook["name"] == "mstatefulset.kb.io";
+        let is_optional = matches!(name, "mstatefulset.kb.io" | "mdisaggregatedset.kb.io");
         let policy = if is_optional { "Ignore" } else { "Fail" };
         assert_eq!(hook["failurePolicy"], policy);
         assert_eq!(hook["sideEffects"], "None");
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            is_optional || name == "mpod.kb.io"
+            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io")
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

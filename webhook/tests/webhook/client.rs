@@ -89,7 +89,9 @@ impl TestServer {
             .set_pem(pem.chain.as_bytes(), pem.key.as_bytes())
             .unwrap();
         let (_, capabilities) = tokio::sync::watch::channel(Capabilities::default());
-        let admission = Admission::new(capabilities, Metrics::register(&registry).unwrap());
+        let admission = Admission::new(capabilities, Metrics::register(&registry).unwrap(), |_| {
+            false
+        });
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = tokio::net::TcpListener::bind(loopback).await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -22,6 +22,7 @@ use super::lws;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
+use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
@@ -34,6 +35,9 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     let mut errors = ErrorList::default();
     if is_terminating(new) || old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
+    }
+    if let Some(old) = old {
+        warn_of_removed_fields(new, old, &mut errors);
     }
     let (name, spec): (_, DisaggregatedSetSpec) =
         match (decode(new, "metadata"), decode(new, "spec")) {

@@ -29,6 +29,7 @@ use serde_json::Value;
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
+use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
@@ -65,6 +66,9 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     let mut errors = ErrorList::default();
     if is_terminating(new) {
         return errors;
+    }
+    if let Some(old) = old {
+        warn_of_removed_fields(new, old, &mut errors);
     }
     let metadata: &SubmittedMetadata = &match decode(new, "metadata") {
         Ok(metadata) => metadata,

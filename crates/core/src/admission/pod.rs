@@ -1,8 +1,8 @@
 //! Mutates a new pod of a LeaderWorkerSet.
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
-//! groups has to be added at admission. Only the pod itself is read, so a stale cache cannot affect
-//! the result.
+//! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`], only the
+//! pod itself is read, so a stale cache cannot affect its identity.
 
 mod env;
 mod gang;
@@ -11,16 +11,16 @@ mod placement;
 mod tpu;
 
 use json_patch::Patch;
-use k8s_openapi::api::core::v1::PodSchedulingGate;
-use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
+use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use object::{MemberRole, SubmittedPod, list_at, str_at};
 use placement::{PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
 
-use crate::model::Capabilities;
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::state::{self, Annotated};
+use crate::model::{Capabilities, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
@@ -35,6 +35,9 @@ pub struct PodRequest<'a> {
     pub namespace: &'a str,
     /// A random number, from which Hash group keys and PodGroup names are derived.
     pub random: u128,
+    /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
+    /// is not known yet, for which the PodDisruptionBudget compensates.
+    pub has_disruption_policy: bool,
 }
 
 /// The reason why a pod is denied.
@@ -116,11 +119,26 @@ pub fn mutate(
         MemberRole::Leader => identify_leader(&mut pod, request.random)?,
         MemberRole::Worker => identify_worker(&mut pod, size)?,
     }
+    if request.has_disruption_policy && size > 1 {
+        add_readiness_gate(&mut pod);
+    }
     gang::join(&mut pod, capabilities, request.random)?;
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
     let patch = json_patch::diff(request.pod, &pod.json);
     Ok(if patch.is_empty() { None } else { Some(patch) })
+}
+
+/// Returns the key of the LeaderWorkerSet if `pod`, in `namespace`, is labeled as its leader.
+pub fn led_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
+    let labels = pod.pointer("/metadata/labels")?;
+    if labels.get(label::WORKER_INDEX)? != "0" {
+        return None;
+    }
+    Some(ObjectKey::new(
+        namespace,
+        labels.get(label::NAME)?.as_str()?,
+    ))
 }
 
 /// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.
@@ -220,6 +238,16 @@ fn add_gate(pod: &mut SubmittedPod<'_>) {
             &["spec", "schedulingGates"],
             json!(PodSchedulingGate { name }),
         );
+    }
+}
+
+/// Adds the readiness gate through which a PodDisruptionBudget counts a leader as its whole group.
+/// In the pod template, it would restart the groups whenever the policy is added or removed.
+fn add_readiness_gate(pod: &mut SubmittedPod<'_>) {
+    let condition_type = GROUP_READY.to_owned();
+    let gate = json!(PodReadinessGate { condition_type });
+    if !list_at(&pod.json, "/spec/readinessGates").contains(&gate) {
+        pod.push(&["spec", "readinessGates"], gate);
     }
 }
 

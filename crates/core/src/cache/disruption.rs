@@ -33,9 +33,8 @@ impl Cache {
         keys.filter_map(|key| self.disruptions.pdbs.get(key))
     }
 
-    /// Returns whether `lws` or its DisaggregatedSet role has a disruption policy. The
-    /// LeaderWorkerSet of an old revision does not receive a new policy if that would change its
-    /// pods.
+    /// Returns whether `lws` or its DisaggregatedSet role has a disruption policy. A child
+    /// receives a new policy only after its role does.
     pub fn has_disruption_policy(&self, lws: &Lws) -> bool {
         let ds = lws
             .meta

@@ -14,7 +14,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::{ds_label, label};
 
 use crate::cache::Cache;
-use crate::model::{Ds, Kind, Lws, Meta, Pdb, Pod, Target};
+use crate::model::{Ds, GroupView, Kind, Lws, Meta, Pdb, Pod, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{
@@ -22,6 +22,7 @@ use crate::plan::ownership::{
     leader_selector,
 };
 use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
+use crate::resources::worker_sts::worker_sts_name;
 use crate::resources::{disruption_budget, string_map};
 use crate::status::conditions::{ConditionDetail, announce};
 
@@ -53,6 +54,9 @@ struct Scope {
     policy: DisruptionPolicy,
     selector: BTreeMap<String, String>,
     leaders_by_lws: Vec<(Arc<Lws>, Vec<Arc<Pod>>)>,
+    /// The number of ready leaders whose group is not ready. A leader that is older than the policy
+    /// lacks the `group-ready` readiness gate, so Kubernetes counts it as healthy regardless.
+    overcounted: u32,
 }
 
 /// The budget that a scope currently has.
@@ -106,6 +110,21 @@ impl Scope {
     fn add(&mut self, lws: &Arc<Lws>, cache: &Cache) {
         self.leaders_by_lws
             .push((lws.clone(), cache.leaders_of(lws.key()).cloned().collect()));
+        for leader in cache.leaders_of(lws.key()) {
+            if is_overcounted(leader, cache) {
+                self.overcounted = self.overcounted.saturating_add(1);
+            }
+        }
+    }
+
+    /// Returns the budget's `minAvailable` for `replicas` desired groups, or `None` if the policy
+    /// is invalid.
+    fn min_available(&self, replicas: u32) -> Option<u32> {
+        match disruption_budget::min_available(&self.policy, replicas)? {
+            // No group has to stay, so even an overcounted leader can be evicted.
+            0 => Some(0),
+            groups => Some(groups.saturating_add(self.overcounted)),
+        }
     }
 
     /// Returns whether `pdb` selects a leader. Cached pods lack the user's labels, so those are
@@ -130,6 +149,17 @@ impl Scope {
     }
 }
 
+/// Returns whether Kubernetes counts `leader` as healthy although its group is not ready.
+fn is_overcounted(leader: &Pod, cache: &Cache) -> bool {
+    if leader.has_group_gate || leader.meta.is_terminating() || !leader.is_running_and_ready() {
+        return false;
+    }
+    let workers = cache
+        .stateful_set(&leader.key().sibling(worker_sts_name(leader)))
+        .map(|sts| cache.with_ready_workers(sts));
+    !GroupView::new(leader, workers.as_deref()).is_ready()
+}
+
 impl DisruptionBudgets {
     /// Reads the state of a LeaderWorkerSet. Returns `None` if it neither has nor needs a budget.
     pub(super) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
@@ -143,6 +173,7 @@ impl DisruptionBudgets {
                 policy,
                 selector: leader_selector(lws.key()),
                 leaders_by_lws: Vec::new(),
+                overcounted: 0,
             };
             scope.add(lws, cache);
             scopes.insert(format!("{}-groups", lws.key().name), scope);
@@ -174,6 +205,7 @@ impl DisruptionBudgets {
                         (label::WORKER_INDEX, "0"),
                     ]),
                     leaders_by_lws: Vec::new(),
+                    overcounted: 0,
                 });
             scope.add(lws, cache);
         }
@@ -258,7 +290,7 @@ impl DisruptionBudgets {
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
             let desired = replicas(&scope.role)
-                .and_then(|replicas| disruption_budget::min_available(&scope.policy, replicas))
+                .and_then(|replicas| scope.min_available(replicas))
                 .map(|min| disruption_budget::spec(&scope.selector, min));
             match self.coverage(name, scope) {
                 Coverage::Missing => {

@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::{
-    DisruptionPolicy, LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig,
-};
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig};
 use lws_api::names::annotation;
 use lws_api::placement::GroupPlacement;
 use serde::Deserialize as _;
 
 use crate::model::{CompactMap, Lws, Revision, Uid, state};
-use crate::revision::LEADER_GATE;
 
 /// Returns the newest eligible revision with `key`.
 pub(super) fn by_key<'a>(
@@ -47,9 +44,7 @@ pub(super) fn eligible<'a>(
 
 /// Returns the live spec with the template, network configuration and placement of `revision`.
 ///
-/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout. A
-/// revision records only whether `disruptionPolicy` added a readiness gate to the leaders. If so,
-/// the result has an empty policy.
+/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout.
 ///
 /// # Errors
 /// Fails if the revision has no template or cannot be decoded.
@@ -79,16 +74,10 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
         restart_backoff: live.restart_backoff.clone(),
         ..template
     };
-    let disruption_policy = if revision.data.get(LEADER_GATE).is_some() {
-        Some(DisruptionPolicy::default())
-    } else {
-        None
-    };
     Ok(LeaderWorkerSetSpec {
         leader_worker_template,
         network_config,
         placement_policy: placement_of(lws, revision, None),
-        disruption_policy,
         ..lws.spec.clone()
     })
 }

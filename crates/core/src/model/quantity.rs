@@ -55,10 +55,14 @@ impl Quantity {
     ///
     /// The format matters: changing `1Gi` to `1073741824` in a StatefulSet replaces its pods.
     pub(crate) fn storage_key(&self) -> String {
+        // Kubernetes writes the largest suffix that leaves an integer. If that is none, as for
+        // `1.5Ki` and `5e1`, the notation is lost.
+        let nanos = self.nanos().unwrap_or_default();
+        let is_multiple = |factor: i128| nanos != 0 && nanos % (factor * NANOS_PER_UNIT) == 0;
         let format = match self.format {
-            Format::BinarySi if self.keeps_binary_format() => "i",
-            Format::DecimalExponent => "e",
-            Format::BinarySi | Format::DecimalSi => "",
+            Format::BinarySi if is_multiple(1024) => "i",
+            Format::DecimalExponent if is_multiple(1000) || self.decimal.contains('.') => "e",
+            Format::BinarySi | Format::DecimalExponent | Format::DecimalSi => "",
         };
         format!("{}{format}", self.decimal)
     }
@@ -284,6 +288,8 @@ mod tests {
             (json!("1000m"), json!(1)),
             (json!("1k"), json!("1000")),
             (json!("0.5Ki"), json!("512")),
+            (json!("1.5Ki"), json!("1536")),
+            (json!("5e1"), json!("50")),
             (json!("0.5"), json!("500m")),
         ] {
             assert_eq!(stored(one.clone()), stored(other.clone()), "{one} {other}");

@@ -26,6 +26,12 @@ impl Revision {
         self.meta.label(label::REVISION)
     }
 
+    /// Returns whether the leader template of this revision lists the `group-ready` readiness gate
+    /// for a `disruptionPolicy`. Only earlier builds created such revisions.
+    pub fn has_template_gate(&self) -> bool {
+        self.data.get("leaderReadinessGate").is_some()
+    }
+
     /// Returns the user's description of the change that led to this revision.
     pub fn change_cause(&self) -> Option<&str> {
         self.meta.annotations.get(annotation::CHANGE_CAUSE)

@@ -44,6 +44,7 @@
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
+//! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | The claim gets the labels of its template |
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
@@ -67,6 +68,8 @@ pub(crate) mod recent_failures;
 mod restart_counts;
 mod worker_record;
 
+use lws_api::names::{annotation, ds_annotation};
+
 pub use self::annotated::Annotated;
 pub use self::disaggregatedset::{
     content_hash, encode_content_hash, encode_hash_version, encode_initial_replicas,
@@ -79,8 +82,8 @@ pub use self::group::{
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, encode_applied_replicas, encode_deleted_when_scaled,
-    encode_records_placement, encode_rollout_baseline, is_deleted_when_scaled, records_placement,
-    rollout_baseline,
+    encode_records_placement, encode_rollout_baseline, encode_template_labeled,
+    is_deleted_when_scaled, is_template_labeled, records_placement, rollout_baseline,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,
@@ -95,6 +98,21 @@ pub use self::restart_counts::{RestartCounts, RestartCountsError};
 pub use self::worker_record::WorkerRecord;
 use super::identity::sha256_hex;
 use super::{Meta, Uid};
+
+/// The annotations in which the controllers store state on a LeaderWorkerSet or DisaggregatedSet.
+/// Users replace these objects as a whole, so admission puts back any that an update omits.
+pub const ON_SETS: &[&str] = &[
+    annotation::GROUP_RESTART_CHARGED_LEADERS,
+    annotation::GROUP_RESTART_COUNTS,
+    ds_annotation::CONTENT_HASH,
+    ds_annotation::INITIAL_REPLICAS,
+    ds_annotation::INITIAL_SUBROLE_REPLICAS,
+    ds_annotation::MAX_UNAVAILABLE,
+    ds_annotation::REVISION_HASH_VERSION,
+    ds_annotation::SUBROLE_PLAN,
+    ds_annotation::SUBROLE_REPLICAS,
+    ds_annotation::SUBROLE_SCALE_PLAN,
+];
 
 /// The key of an annotation and its encoded value.
 pub type Annotation = (&'static str, String);

@@ -31,7 +31,7 @@ pub(crate) fn retain_always() -> Value {
 }
 
 /// Returns a form of claim templates that is equal for equivalent values, such as `1Gi` and
-/// `1024Mi`, and ignores API server defaults.
+/// `1024Mi`, and ignores API server defaults and labels.
 pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> Value {
     let defaulted = templates.into_iter().map(|template| {
         let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
@@ -42,6 +42,11 @@ pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> 
 }
 
 /// Converts a claim template of a LeaderWorkerSet into that of a StatefulSet.
+///
+/// The labels are left out, and the controller adds them to the claims. Upstream omits them too,
+/// and could never update a StatefulSet whose immutable templates have them. It also omits
+/// annotations, finalizers and parts of the spec, but those must be present when a volume is
+/// provisioned.
 fn claim_template(claim: &Value, namespace: &str) -> Value {
     without_nulls(&json!({
         "apiVersion": "v1",
@@ -49,7 +54,6 @@ fn claim_template(claim: &Value, namespace: &str) -> Value {
         "metadata": {
             "name": claim.pointer("/metadata/name"),
             "namespace": namespace,
-            "labels": claim.pointer("/metadata/labels"),
             "annotations": claim.pointer("/metadata/annotations"),
             "finalizers": claim.pointer("/metadata/finalizers"),
         },
@@ -68,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn passes_on_all_claim_fields_but_not_the_retention_policy() {
+    fn passes_on_all_claim_fields_but_not_labels_or_the_retention_policy() {
         let claim = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
             "metadata": {
@@ -89,7 +93,10 @@ mod tests {
                 "persistentVolumeClaimRetentionPolicy": {"whenDeleted": policy, "whenScaled": policy},
             })
         };
-        assert_eq!(added(spec("Delete")), spec("Retain"));
+        let mut expected = spec("Retain");
+        let claim = &mut expected["volumeClaimTemplates"][0];
+        json_patch::merge(claim, &json!({"metadata": {"labels": null}}));
+        assert_eq!(added(spec("Delete")), expected);
     }
 
     #[test]

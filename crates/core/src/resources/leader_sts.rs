@@ -4,6 +4,7 @@ use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::names::GROUP_READY;
 use serde_json::Value;
 
 use super::claims::add_claims;
@@ -74,7 +75,7 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let spec = &leaders.lws.spec;
     let template = spec.leader_worker_template.leader_template();
     let mut patch = leaders.patch();
-    if spec.adds_leader_gate() {
+    if leaders.keeps_template_gate && !template.has_readiness_gate(GROUP_READY) {
         patch.spec.readiness_gates = Some(readiness_gates(template));
     }
     patch.apply(template)

@@ -21,6 +21,9 @@ pub struct LeaderTemplate<'a> {
     pub revision_key: &'a str,
     /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_termination: bool,
+    /// Whether the template of an Ordinal set keeps the `group-ready` readiness gate that it
+    /// [already has](crate::model::Revision::has_template_gate).
+    pub keeps_template_gate: bool,
     /// The PodGroup settings of the leaders, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
 }
@@ -32,6 +35,7 @@ impl<'a> LeaderTemplate<'a> {
             lws,
             revision_key,
             parallel_termination: false,
+            keeps_template_gate: false,
             pod_group: None,
         }
     }

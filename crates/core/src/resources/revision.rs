@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use super::{lws_labels, owned_metadata, string_map, to_json};
 use crate::model::identity::safe_digits;
 use crate::model::{Kind, Lws, state};
-use crate::revision::LEADER_GATE;
 use crate::revision::fnv::fnv_1;
 
 /// Leaves room for the hash and the revision number in a 253-character name.
@@ -36,12 +35,7 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
         json_patch::merge(field, &json!({"$patch": "replace"}));
     }
     stored.sort_all_objects();
-    let mut data = serde_json::Map::new();
-    if spec.adds_leader_gate() {
-        data.insert(LEADER_GATE.to_owned(), Value::Bool(true));
-    }
-    data.insert("spec".to_owned(), stored);
-    Value::Object(data)
+    json!({"spec": stored})
 }
 
 /// Serializes revision data like Go's `encoding/json`: with sorted keys and HTML escaping.

@@ -3,24 +3,16 @@
 //! Child LeaderWorkerSets are named after this hash, so its input format must never change.
 
 use lws_api::disaggregatedset::Role;
+use lws_api::extensions::EXTENSIONS;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::schema_defaults::SchemaDefaults;
-use super::{LEADER_GATE, without_nulls};
+use super::{normalize, without_nulls};
 
-/// Fields of a role's spec that are updated in place, without a rollout.
-const IN_PLACE_FIELDS: [&str; 8] = [
-    "replicas",
-    "rolloutStrategy",
-    "groupReplacementPolicy",
-    "failurePolicy",
-    "disruptionPolicy",
-    "minReadySeconds",
-    "progressDeadlineSeconds",
-    "revisionHistoryLimit",
-];
+/// Fields of a role's spec that are updated in place, without a rollout, as the [`EXTENSIONS`] are.
+const IN_PLACE_FIELDS: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
 /// Fields of `leaderWorkerTemplate` that are updated in place.
 const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
@@ -30,13 +22,24 @@ pub(crate) fn hash(roles: &[Role]) -> String {
     hex::encode(digest.get(..4).unwrap_or_default())
 }
 
-/// Serializes the roles as JSON, sorted by name and with sorted keys.
+/// Returns whether two lists of roles yield the same pods. Their hashes can still differ, for
+/// example if only one of them spells out `hostNetwork: false`.
+pub(crate) fn are_equivalent(roles: &[Role], others: &[Role]) -> bool {
+    normalize(&document(roles)) == normalize(&document(others))
+}
+
+/// Serializes the roles as JSON, with sorted keys.
 fn serialize(roles: &[Role]) -> String {
-    let mut sorted: Vec<&Role> = roles.iter().collect();
-    sorted.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut document: Value = sorted.into_iter().map(role).collect();
+    let mut document = document(roles);
     document.sort_all_objects();
     document.to_string()
+}
+
+/// Lists the roles in their canonical form, sorted by name.
+fn document(roles: &[Role]) -> Value {
+    let mut sorted: Vec<&Role> = roles.iter().collect();
+    sorted.sort_by(|a, b| a.name.cmp(&b.name));
+    sorted.into_iter().map(role).collect()
 }
 
 fn role(role: &Role) -> Value {
@@ -59,11 +62,7 @@ fn role(role: &Role) -> Value {
 /// decimals, so `cpu: 500m` and `cpu: "0.5"` are the same revision.
 pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     // Serialization cannot fail, because all map keys are strings.
-    let mut canonical = canonical_json(serde_json::to_value(spec).unwrap_or_default());
-    if spec.adds_leader_gate() {
-        json_patch::merge(&mut canonical, &json!({LEADER_GATE: true}));
-    }
-    canonical
+    canonical_json(serde_json::to_value(spec).unwrap_or_default())
 }
 
 /// Applies [`canonical_spec`] to a serialized spec.
@@ -71,6 +70,7 @@ pub(crate) fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
     drop_generated_fields(&mut spec);
     remove(&mut spec, &IN_PLACE_FIELDS);
+    remove(&mut spec, EXTENSIONS);
     if let Some(template) = spec.get_mut("leaderWorkerTemplate") {
         remove(template, &IN_PLACE_TEMPLATE_FIELDS);
     }
@@ -242,6 +242,7 @@ mod tests {
             group(json!({"restartBackoff": {"baseSeconds": 1}})),
             json!({"spec": {"podTerminationPolicy": "Sequential"}}),
             json!({"spec": {"replicas": 7}}),
+            json!({"spec": {"disruptionPolicy": {"maxUnavailable": 1}}}),
             json!({"scaling": {"mode": "External"}}),
             json!({"subRoles": [{"name": "a"}]}),
             json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}}),

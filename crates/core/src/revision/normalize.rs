@@ -27,7 +27,7 @@ pub(crate) fn without_nulls(value: &Value) -> Value {
 /// become equal, and so do the limits `1Gi` and `1024Mi`. The result is only for comparisons, and
 /// need not be a valid template.
 pub(crate) fn normalize(data: &Value) -> Value {
-    normalize_in(data, TemplatePosition::Other)
+    normalize_in(data, "", TemplatePosition::Other)
 }
 
 /// The position of a value in a template, which determines how it is normalized.
@@ -45,8 +45,8 @@ enum TemplatePosition {
     ResourceReference,
     /// An `emptyDir` volume.
     EmptyDir,
-    /// A `csi` volume.
-    Csi,
+    /// A `flexVolume` volume.
+    FlexVolume,
     /// Quantities by resource, or one quantity.
     Quantity,
     /// A map with user-defined keys, such as labels.
@@ -59,10 +59,11 @@ impl TemplatePosition {
     fn child(self, name: &str) -> Self {
         match (self, name) {
             (Self::StringMap, _)
+            | (Self::FlexVolume, "options")
             | (
                 _,
                 "labels" | "annotations" | "matchLabels" | "nodeSelector" | "volumeAttributes"
-                | "options",
+                | "userAnnotations",
             ) => Self::StringMap,
             (Self::Quantity, _)
             | (Self::Resources, "requests" | "limits")
@@ -81,13 +82,14 @@ impl TemplatePosition {
             (_, "containers" | "initContainers" | "ephemeralContainers") => Self::Container,
             (_, "resourceFieldRef") => Self::ResourceReference,
             (_, "emptyDir") => Self::EmptyDir,
-            (_, "csi") => Self::Csi,
+            (_, "flexVolume") => Self::FlexVolume,
             (_, _) => Self::Other,
         }
     }
 
-    /// Returns whether a field is equivalent to its absence.
-    fn equals_absent(self, name: &str, value: &Value) -> bool {
+    /// Returns whether a field is equivalent to its absence. `parent` is the name of the field that
+    /// contains it.
+    fn equals_absent(self, parent: &str, name: &str, value: &Value) -> bool {
         let is_empty = value.as_object().is_some_and(Map::is_empty);
         let is_map = matches!(self.child(name), Self::StringMap | Self::Quantity);
         if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
@@ -100,15 +102,16 @@ impl TemplatePosition {
         if is_map && is_empty {
             return true;
         }
+        if is_pointer(parent, name) {
+            return false;
+        }
+        // A client omits the empty string, and the API server then fills in the default.
+        if value == "" || default_of(parent, name).is_some_and(|default| value == default) {
+            return true;
+        }
+        // The API server cannot tell the zero value of these fields from an absent one.
         match name {
-            // These are pointers in the Go types, so a zero value is stored. An empty
-            // `storageClassName`, for example, opts out of the default class.
-            "storageClassName" | "volumeAttributesClassName" | "hostnameOverride" => false,
-            "fsType" | "readOnly" if self == Self::Csi => false,
-            _ if value == "" => true,
-            // The rest are not pointers, so the API server cannot tell a zero value from an absent
-            // one.
-            "metadata" | "status" => self == Self::Template && is_empty,
+            "metadata" | "spec" | "status" => self == Self::Template && is_empty,
             "resources" => matches!(self, Self::TemplateSpec | Self::Container) && is_empty,
             "securityContext" => self == Self::TemplateSpec && is_empty,
             "divisor" => self == Self::ResourceReference && value == "0",
@@ -128,18 +131,78 @@ impl TemplatePosition {
     }
 }
 
-fn normalize_in(value: &Value, position: TemplatePosition) -> Value {
+/// Returns whether a field is a pointer in the Go types, so that its zero value is stored. An empty
+/// `storageClassName`, for example, opts out of the default class.
+///
+/// Only the fields that [`TemplatePosition::equals_absent`] would otherwise drop are listed.
+fn is_pointer(parent: &str, name: &str) -> bool {
+    match parent {
+        "azureDisk" => matches!(name, "cachingMode" | "fsType" | "kind"),
+        "clusterTrustBundle" => matches!(name, "name" | "signerName"),
+        "containers" | "initContainers" | "ephemeralContainers" => name == "restartPolicy",
+        "csi" => matches!(name, "fsType" | "readOnly"),
+        "dataSource" | "dataSourceRef" => matches!(name, "apiGroup" | "namespace"),
+        "grpc" => name == "mode",
+        "httpGet" => name == "protocol",
+        "options" => name == "value",
+        _ => POINTER_STRINGS.contains(&name),
+    }
+}
+
+/// The strings that are pointers wherever they occur.
+const POINTER_STRINGS: &[&str] = &[
+    "fsGroupChangePolicy",
+    "gmsaCredentialSpec",
+    "gmsaCredentialSpecName",
+    "hostnameOverride",
+    "initiatorName",
+    "localhostProfile",
+    "mountPropagation",
+    "nodeAffinityPolicy",
+    "nodeTaintsPolicy",
+    "podGroupName",
+    "preemptionPolicy",
+    "procMount",
+    "recursiveReadOnly",
+    "resourceClaimName",
+    "resourceClaimTemplateName",
+    "runAsUserName",
+    "runtimeClassName",
+    "seLinuxChangePolicy",
+    "stopSignal",
+    "storageClassName",
+    "supplementalGroupsPolicy",
+    "volumeAttributesClassName",
+    "volumeMode",
+];
+
+/// Returns the default that the CRD schema has for a string that is not a pointer.
+fn default_of(parent: &str, name: &str) -> Option<&'static str> {
+    match (parent, name) {
+        ("ports", "protocol") => Some("TCP"),
+        ("iscsi", "iscsiInterface") => Some("default"),
+        ("rbd", "keyring") => Some("/etc/ceph/keyring"),
+        ("rbd", "pool") => Some("rbd"),
+        ("rbd", "user") => Some("admin"),
+        ("scaleIO", "fsType") => Some("xfs"),
+        ("scaleIO", "storageMode") => Some("ThinProvisioned"),
+        _ => None,
+    }
+}
+
+/// Normalizes `value`, which belongs to the field with the name `parent`.
+fn normalize_in(value: &Value, parent: &str, position: TemplatePosition) -> Value {
     match value {
         Value::Object(fields) => fields
             .iter()
-            .map(|(name, field)| (name, normalize_in(field, position.child(name))))
-            .filter(|(name, field)| !position.equals_absent(name, field))
+            .map(|(name, field)| (name, normalize_in(field, name, position.child(name))))
+            .filter(|(name, field)| !position.equals_absent(parent, name, field))
             .map(|(name, field)| (name.clone(), field))
             .collect(),
         // Items share the position of their list.
         Value::Array(items) => items
             .iter()
-            .map(|item| normalize_in(item, position))
+            .map(|item| normalize_in(item, parent, position))
             .collect(),
         Value::String(_) | Value::Number(_) if position == TemplatePosition::Quantity => {
             Quantity::parse(value)
@@ -158,9 +221,69 @@ mod tests {
         normalize(&json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}))
     }
 
+    /// Calls `check` for every optional field below the Go struct `name`, with the names of its
+    /// struct and itself, its Go type, and a function that places that struct in a template.
+    fn visit(name: &str, place: &dyn Fn(Value) -> Value, check: &mut Check<'_>) {
+        for line in include_str!("go_fields.txt").lines() {
+            let columns: Vec<_> = line.split(' ').collect();
+            if columns[0] != name {
+                continue;
+            }
+            let (field, go_type) = (columns[1], columns[2]);
+            if columns.len() == 3 {
+                check(name, field, go_type, place);
+            }
+            let place_inner = |inner: Value| {
+                let is_list = go_type.starts_with("[]");
+                place(json!({field: if is_list { json!([inner]) } else { inner }}))
+            };
+            let inner = go_type.trim_start_matches(['*', '[', ']']);
+            visit(inner, &place_inner, check);
+        }
+    }
+
+    type Check<'a> = dyn FnMut(&str, &str, &str, &dyn Fn(Value) -> Value) + 'a;
+
+    #[test]
+    fn zero_value_equals_absence_unless_the_go_field_is_a_pointer() {
+        let mut exceptions = std::collections::BTreeSet::new();
+        let mut check = |name: &str, field: &str, go_type: &str, place: &dyn Fn(Value) -> Value| {
+            let zero = match go_type.trim_start_matches('*') {
+                "string" => json!(""),
+                "bool" => json!(false),
+                "int" => json!(0),
+                "Quantity" => json!("0"),
+                list if list.starts_with("[]") => json!([]),
+                _ => json!({}),
+            };
+            let is_equal = normalize(&place(json!({field: zero}))) == normalize(&place(json!({})));
+            if is_equal == go_type.starts_with('*') {
+                exceptions.insert(format!("{name}.{field}"));
+            }
+        };
+        let pod = |template| json!({"workerTemplate": template});
+        visit("PodTemplateSpec", &pod, &mut check);
+        let claim = |claim| json!({"volumeClaimTemplates": [claim]});
+        visit("PersistentVolumeClaim", &claim, &mut check);
+        // These are pointers, but their zero value is the default or has no effect.
+        assert_eq!(
+            Vec::from_iter(exceptions),
+            [
+                "AzureDiskVolumeSource.readOnly",
+                "HostPathVolumeSource.type",
+                "PodSpec.resources",
+                "PodSpec.securityContext",
+            ]
+        );
+    }
+
     #[test]
     fn equivalent_serializations_are_equal() {
         for (one, other) in [
+            (
+                json!({"spec": {"containers": [{"ports": [{"protocol": ""}]}]}}),
+                json!({"spec": {"containers": [{"ports": [{"protocol": "TCP"}]}]}}),
+            ),
             (json!({}), json!({"metadata": {"creationTimestamp": null}})),
             (
                 json!({"spec": {"containers": [{"name": "c"}]}}),

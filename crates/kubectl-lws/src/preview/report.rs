@@ -24,8 +24,6 @@ use crate::validate::AssumedConfig;
 
 const OUTAGE_WARNING: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
-const READINESS_GATE_WARNING: &str =
-    "disruptionPolicy adds or removes the leaders' readiness gate, which replaces all groups";
 
 /// The predicted effect of applying one object.
 #[derive(Clone, Debug, Serialize)]
@@ -231,7 +229,6 @@ impl Report {
     /// Adds the effects of a valid change. Without observed children, old groups count as ready.
     fn predict(&mut self, old: Option<&Value>, new: &Value, running: &Running) -> Result<()> {
         self.changes = changes(old, new);
-        self.warn_of_readiness_gate(old, new)?;
         if self.kind == Kind::LeaderWorkerSet {
             let new = lws(new.clone())?;
             match (running, old) {
@@ -252,34 +249,6 @@ impl Report {
             (_, None) => disaggregatedset::preview(&new, &Default::default(), |_| None),
         };
         self.preview_slices(&new, previews);
-        Ok(())
-    }
-
-    /// Warns if `disruptionPolicy` adds or removes a readiness gate on the leader pods, which
-    /// causes a rollout although no template changes.
-    fn warn_of_readiness_gate(&mut self, old: Option<&Value>, new: &Value) -> Result<()> {
-        let Some(old) = old else {
-            return Ok(());
-        };
-        let specs = |object: &Value| -> Result<BTreeMap<_, _>> {
-            if self.kind == Kind::LeaderWorkerSet {
-                return Ok([(String::new(), lws(object.clone())?.spec)].into());
-            }
-            Ok(ds(object.clone())?
-                .spec
-                .roles
-                .into_iter()
-                .filter_map(|role| Some((role.name, role.spec?)))
-                .collect())
-        };
-        let (old, new) = (specs(old).unwrap_or_default(), specs(new)?);
-        let changes_gate = new
-            .iter()
-            .filter_map(|(role, new)| Some((old.get(role)?, new)))
-            .any(|(old, new)| old.adds_leader_gate() != new.adds_leader_gate());
-        if changes_gate {
-            self.warnings.push(READINESS_GATE_WARNING.to_owned());
-        }
         Ok(())
     }
 
@@ -631,13 +600,11 @@ mod tests {
     }
 
     #[test]
-    fn adding_a_disruption_policy_is_a_rollout_but_changing_it_is_not() {
+    fn adding_or_removing_a_disruption_policy_is_no_rollout() {
         let with = |policy: &str| manifest("v1", &format!("replicas: 4{policy}"));
-        let new = with(", disruptionPolicy: {maxUnavailable: 1}");
-        for (old, rolls) in [("", true), (", disruptionPolicy: {minAvailable: 1}", false)] {
-            let report = report(&new, Some(&with(old)));
-            assert_eq!(report.warnings == [READINESS_GATE_WARNING], rolls);
-            assert_eq!(report.groups.unwrap().template_changed, rolls);
+        let (plain, protected) = (with(""), with(", disruptionPolicy: {maxUnavailable: 1}"));
+        for (old, new) in [(&plain, &protected), (&protected, &plain)] {
+            assert!(!report(new, Some(old)).groups.unwrap().template_changed);
         }
     }
 

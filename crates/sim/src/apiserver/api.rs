@@ -119,10 +119,13 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
             r#"Pod "" is invalid: spec.containers[0].image: Required value"#.to_owned(),
         ));
     }
+    let lws = pod::led_lws(pod, namespace)
+        .and_then(|lws| store.get(&Key::new(Kind::LeaderWorkerSet, namespace, &lws.name)));
     let request = pod::PodRequest {
         pod,
         namespace,
         random: store.version().into(),
+        has_disruption_policy: lws.is_some_and(|lws| !lws["spec"]["disruptionPolicy"].is_null()),
     };
     let patch =
         pod::mutate(&request, &store.admission()).map_err(|denial| rejected(denial.to_string()))?;

@@ -23,9 +23,14 @@ pub fn scenarios() -> Vec<Scenario> {
     vec![
         running(plain())
             .then([Edit(policy(1)), Wait(1), CrashManager])
-            .check(deletions_per_group([1, 1]))
+            .check(no_pod_deleted)
             .check(min_available(&[("demo-groups", 1)]))
-            .named("adding_the_policy_rolls_ordinal_groups_once"),
+            .named("adding_the_policy_keeps_ordinal_groups"),
+        running(plain())
+            .then([Edit(policy(1)), Settle, delete_pod("demo-1")])
+            .check(gated_pods(&["demo-1"]))
+            .check(min_available(&[("demo-groups", 1)]))
+            .named("leader_gets_the_gate_when_it_is_recreated"),
         running(plain().hash())
             .then([Edit(policy(1)), CrashManager])
             .check(no_pod_deleted)
@@ -44,7 +49,7 @@ pub fn scenarios() -> Vec<Scenario> {
             .named("pdb_follows_replicas_and_limit"),
         protected()
             .then([Edit(json!({"disruptionPolicy": null})), CrashManager])
-            .check(deletions_per_group([1, 1]))
+            .check(no_pod_deleted)
             .check(min_available(&[]))
             .named("removing_the_policy_deletes_the_pdb"),
         protected()
@@ -57,9 +62,9 @@ pub fn scenarios() -> Vec<Scenario> {
             .named("pdb_returns_after_the_user_pdb_is_deleted"),
         running_ds(ds(json!({})))
             .then([edit_ds(policy(1)), Wait(1), CrashManager])
-            .check(deleted_pods(5))
+            .check(deleted_pods(0))
             .check(min_available(&[("demo-0-a-groups", 1)]))
-            .named("adding_the_policy_rolls_a_ds_once"),
+            .named("adding_the_policy_keeps_ds_pods"),
         running_ds(ds(policy(1)))
             .then([StallWatch(PDB, 20), edit_ds(policy(2)), CrashManager])
             .check(deleted_pods(0))
@@ -82,6 +87,19 @@ fn deleted_pods(expected: usize) -> impl Check {
     move |world: &World| {
         let deleted = commits(world, Kind::Pod).filter(|commit| commit.change == Change::Deleted);
         equal("deleted pods", deleted.count(), expected)
+    }
+}
+
+/// Checks which pods have a readiness gate.
+fn gated_pods(expected: &'static [&str]) -> impl Check {
+    move |world: &World| {
+        let actual: Vec<_> = world
+            .store
+            .list(Kind::Pod)
+            .filter(|(_, pod)| pod["spec"]["readinessGates"].is_array())
+            .map(|(key, _)| &*key.name)
+            .collect();
+        equal("gated pods", actual, expected)
     }
 }
 

@@ -3,10 +3,11 @@
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::admission::lws::TEMPLATE_PATH;
 use crate::admission::object::raw;
+use crate::revision::normalize;
 
 /// A role that has a spec.
 #[derive(Debug)]
@@ -56,13 +57,16 @@ impl<'a> RoleView<'a> {
             .unwrap_or(self.spec.replicas())
     }
 
-    /// Returns whether the metadata and the spec, except for `replicas`, equal those of `old`.
+    /// Returns whether the metadata and the spec, except for `replicas`, are equivalent to those of
+    /// `old`.
     pub fn is_only_scaled(&self, old: &Self) -> bool {
-        let [new_fields, old_fields] = [self, old].map(|view| {
-            let fields = view.raw_spec.as_object().into_iter().flatten();
-            fields.filter(|(name, _)| *name != "replicas")
+        let [new, old] = [self, old].map(|view| {
+            let metadata = view.role.metadata.clone().unwrap_or_default();
+            let mut role = json!({"metadata": metadata, "spec": view.raw_spec});
+            json_patch::merge(&mut role, &json!({"spec": {"replicas": null}}));
+            normalize(&role)
         });
-        self.role.metadata == old.role.metadata && new_fields.eq(old_fields)
+        new == old
     }
 
     /// Returns the paths at which the role or its pod templates set a label.

@@ -2,10 +2,12 @@
 
 use lws_api::template::ClaimTemplate;
 
+use super::metadata::check_labels;
 use super::view::LwsView;
 use crate::admission::object::raw;
 use crate::model::ErrorList;
 use crate::resources::claims::normalized;
+use crate::resources::string_map;
 
 const TEMPLATES_PATH: &str = "spec.leaderWorkerTemplate.volumeClaimTemplates";
 const POLICY_PATH: &str = "spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";
@@ -21,8 +23,13 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
     let Some(old) = old else {
         return warn_of_unused_fields(new, errors);
     };
-    let [current, previous] =
-        [new, old].map(|lws| normalized(claims(lws).map(|(_, claim)| claim.as_value())));
+    let [current, previous] = [new, old].map(|lws| {
+        let labels: Vec<_> = claims(lws)
+            .map(|(_, claim)| string_map(claim.labels()))
+            .collect();
+        let templates = normalized(claims(lws).map(|(_, claim)| claim.as_value()));
+        (labels, templates)
+    });
     // A stored template from which no claim can be created may be corrected.
     if current != previous && missing_fields(old).is_empty() {
         errors.forbidden(
@@ -39,6 +46,10 @@ pub(super) fn check_required(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if !lws.is_hash() {
         for path in missing_fields(lws) {
             errors.required(path, "a PersistentVolumeClaim cannot be created without it");
+        }
+        for (path, claim) in claims(lws) {
+            let path = format!("{path}.metadata.labels");
+            check_labels(&path, &string_map(claim.labels()), errors);
         }
     }
 }

@@ -118,6 +118,7 @@ impl Pod {
             pod: &self.value,
             namespace: "default",
             random: 42,
+            has_disruption_policy: false,
         };
         let patch = mutate(&request, &capabilities)?;
         let mut value = self.value.clone();

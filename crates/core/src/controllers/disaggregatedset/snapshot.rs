@@ -107,7 +107,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
 /// releasing the cache.
 pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
-    snapshot.target = TargetRevision::resolve(&snapshot.ds, &snapshot.children);
+    snapshot.target =
+        TargetRevision::resolve_with_history(&snapshot.ds, &snapshot.children, &snapshot.revisions);
     snapshot.name_conflicts = name_conflicts(snapshot);
 }
 

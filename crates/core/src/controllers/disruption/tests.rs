@@ -71,6 +71,27 @@ fn every_policy_becomes_an_integer_min_available() {
 }
 
 #[test]
+fn ready_leader_of_an_unready_group_does_not_count_as_available() {
+    let incomplete = || leader("demo", 0).size(2);
+    let gates = json!({"readinessGates": [{"conditionType": lws_api::names::GROUP_READY}]});
+    for (pod, max_unavailable, expected) in [
+        (incomplete().ready(), 1, 10),
+        (incomplete().ready(), 10, 0),
+        (incomplete().unready(), 1, 9),
+        (incomplete().ready().terminating(), 1, 9),
+        (incomplete().ready().spec(gates), 1, 9),
+        (leader("demo", 0).size(1).ready(), 1, 9),
+    ] {
+        let mut cache = Cache::default();
+        cache.put(pod);
+        let lws = lws(json!({"maxUnavailable": max_unavailable}));
+        let budgets = DisruptionBudgets::for_lws(&lws, &cache).unwrap();
+        let steps = budgets.plan(|_| Some(10));
+        assert_eq!(steps[0].body()["spec"]["minAvailable"], expected);
+    }
+}
+
+#[test]
 fn repairs_only_its_own_pdb_and_adopts_only_an_orphan() {
     let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
     let foreign = json!({"ownerReferences": null, "labels": null});
@@ -234,7 +255,7 @@ fn own_pdb_is_deleted_if_a_users_pdb_selects_one_existing_leader() {
         for pdb in [owned(json!({"metadata": {"namespace": "ns"}})), user] {
             cache.put_json(Kind::PodDisruptionBudget, pdb);
         }
-        cache.put(leader("demo", 0).size(3).ready());
+        cache.put(leader("demo", 0).size(1).ready());
         let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
         assert_eq!(
             step_reasons(&budgets.plan(|_| Some(10))),

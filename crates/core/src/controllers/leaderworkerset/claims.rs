@@ -1,5 +1,5 @@
 //! Enforces `persistentVolumeClaimRetentionPolicy` for the PersistentVolumeClaims (claims) of a
-//! LeaderWorkerSet (LWS).
+//! LeaderWorkerSet (LWS), and gives them the labels of their templates.
 //!
 //! With `whenDeleted: Delete` the LWS owns the claims, and the garbage collector deletes them. With
 //! `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and only
@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
@@ -25,13 +25,21 @@ use crate::plan::ownership::{check_owner, controller_reference, group_name};
 use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::normalized;
 
-/// The change that makes one claim match the retention policy.
+/// The labels of the StatefulSets' selectors, which identify a claim. A template cannot set them.
+const SELECTOR_LABELS: [&str; 4] = [
+    label::NAME,
+    label::WORKER_INDEX,
+    label::GROUP_INDEX,
+    label::GROUP_KEY,
+];
+
+/// The change that makes one claim match its template and the retention policy.
 #[derive(Clone, Copy, Debug)]
 enum ClaimChange {
     /// Delete the claim, whose group was scaled down.
     Delete,
-    /// Set the owner reference for `whenDeleted`, and set or remove the annotation for
-    /// `whenScaled`.
+    /// Set the owner reference for `whenDeleted`, set or remove the annotation for `whenScaled`,
+    /// and add the [`pending_labels`].
     Update { should_annotate: bool },
 }
 
@@ -112,10 +120,27 @@ fn assess(
         Some(uid) => policy.when_deleted && *uid == policy_owner.uid,
         None => !policy.when_deleted,
     };
-    if has_desired_owner && is_annotated == should_annotate {
+    if has_desired_owner && is_annotated == should_annotate && pending_labels(lws, claim).is_empty()
+    {
         return None;
     }
     Some(ClaimChange::Update { should_annotate })
+}
+
+/// Returns the labels of a claim's template, unless the claim has already received them.
+fn pending_labels<'a>(lws: &'a Lws, claim: &VolumeClaim) -> BTreeMap<&'a str, &'a str> {
+    if state::is_template_labeled(&claim.meta) {
+        return BTreeMap::new();
+    }
+    let origin = claim.origin().map(|(template, _)| template);
+    lws.spec
+        .leader_worker_template
+        .claim_templates()
+        .iter()
+        .filter(|template| Some(template.name()) == origin)
+        .flat_map(ClaimTemplate::labels)
+        .filter(|(key, _)| !SELECTOR_LABELS.contains(key))
+        .collect()
 }
 
 fn delete(claim: &VolumeClaim) -> Step {
@@ -129,17 +154,24 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     if retention.policy.when_deleted {
         owners.push(controller_reference(owner_kind, policy_owner));
     }
-    let labels: BTreeMap<&str, &str> = ds_label::INJECTED
-        .into_iter()
-        .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
-        .collect();
     let (key, value) = state::encode_deleted_when_scaled(policy_owner);
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
+    let mut annotations = BTreeMap::from([(key, annotation)]);
+    let mut labels = pending_labels(lws, claim);
+    if !labels.is_empty() {
+        let (key, value) = state::encode_template_labeled();
+        annotations.insert(key, Some(value));
+    }
+    labels.extend(
+        ds_label::INJECTED
+            .into_iter()
+            .filter_map(|key| Some((key, lws.meta.labels.get(key)?))),
+    );
     let body = json!({"metadata": {
         "ownerReferences": owners,
         "labels": labels,
-        "annotations": {key: annotation},
+        "annotations": annotations,
     }});
     let on_error = match &claim.meta.controller_ref {
         // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout
@@ -182,20 +214,27 @@ pub(super) fn keep_templates(
     desired: &mut Value,
 ) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates();
-    if normalized(templates.iter().map(ClaimTemplate::as_value))
-        == normalized(&stored.claim_templates)
-    {
+    let is_current = normalized(templates.iter().map(ClaimTemplate::as_value))
+        == normalized(&stored.claim_templates);
+    // The comparison ignores labels, which earlier builds copied to the StatefulSet.
+    let has_labels = stored
+        .claim_templates
+        .iter()
+        .any(|template| template.pointer("/metadata/labels").is_some());
+    if !is_current || has_labels {
+        // In a merge patch, null removes the field.
+        let templates = match &stored.claim_templates[..] {
+            [] => None,
+            templates => Some(templates),
+        };
+        json_patch::merge(
+            desired,
+            &json!({"spec": {"volumeClaimTemplates": templates}}),
+        );
+    }
+    if is_current {
         return None;
     }
-    // In a merge patch, null removes the field.
-    let templates = match &stored.claim_templates[..] {
-        [] => None,
-        templates => Some(templates),
-    };
-    json_patch::merge(
-        desired,
-        &json!({"spec": {"volumeClaimTemplates": templates}}),
-    );
     let message = format!(
         "StatefulSet {} keeps its original volumeClaimTemplates, which are immutable. To use the \
          current ones for new leaders, delete it with --cascade=orphan while no rollout is in progress",

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, TestOperation};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::failure::FailurePolicy;
-use lws_api::leaderworkerset::{DisruptionPolicy, LeaderWorkerSetSpec};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::names::label;
 use serde::Serialize;
@@ -98,24 +97,6 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     }
     if spec.failure_policy != lws.spec.failure_policy {
         patch.push(add(["spec", "failurePolicy"], &spec.failure_policy));
-    }
-    // `disruptionPolicy` can add a readiness gate to the leaders. If that differed from the
-    // revision, its remaining groups would restart. A revision does not store the policy's limit,
-    // so a cautious one is used.
-    let mut with_live_policy = spec.clone();
-    with_live_policy
-        .disruption_policy
-        .clone_from(&lws.spec.disruption_policy);
-    if with_live_policy.adds_leader_gate() != spec.adds_leader_gate() {
-        let policy = if spec.adds_leader_gate() {
-            Some(DisruptionPolicy {
-                max_unavailable: Some(IntOrString::Int(1)),
-                min_available: None,
-            })
-        } else {
-            None
-        };
-        patch.push(add(["spec", "disruptionPolicy"], policy));
     }
     let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause())];
     if spec.placement_policy != lws.spec.placement_policy {

@@ -1,6 +1,6 @@
 //! A common view of the StatefulSet or Deployment that runs the leader pods.
 
-use lws_api::names::annotation;
+use lws_api::names::{GROUP_READY, annotation};
 use serde_json::{Value, json};
 
 use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid, state};
@@ -86,6 +86,13 @@ impl LeaderWorkload<'_> {
     /// Returns whether the pod template is annotated with `podTerminationPolicy: Parallel`.
     pub fn has_parallel_termination(&self) -> bool {
         state::has_parallel_termination(self.template_annotations)
+    }
+
+    /// Returns whether the pod template lists the `group-ready` readiness gate.
+    pub fn has_template_gate(&self) -> bool {
+        self.template
+            .and_then(|template| template.pointer("/spec/readinessGates")?.as_array())
+            .is_some_and(|gates| gates.contains(&json!({"conditionType": GROUP_READY})))
     }
 
     /// Returns whether both the desired and the stored object are unchanged since the last apply.

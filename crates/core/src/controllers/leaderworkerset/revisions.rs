@@ -69,6 +69,7 @@ pub struct CurrentRevision {
 /// | The revision of the leader workload | That of the workload | No |
 /// | The workload's template, but its revision is missing | That of the workload | No |
 /// | An earlier revision | That of the earlier revision | Yes |
+/// | A revision, but the workload is missing | That of the revision | No |
 /// | None of these | The hash of the spec | Yes |
 ///
 /// `workload_key` is the revision label of the leader workload, and `leader` holds the annotations
@@ -83,6 +84,15 @@ pub fn current(
 ) -> CurrentRevision {
     let desired = DesiredData(revision_data(&lws.spec));
     let key = workload_key.unwrap_or_default();
+    if workload_key.is_none()
+        && let Some(revision) = desired.newest_equivalent(lws, revisions)
+    {
+        return CurrentRevision {
+            key: revision.key().to_owned(),
+            template_changed: false,
+            object: RevisionObject::Existing(revision.clone()),
+        };
+    }
     let Some(stored) = by_key(revisions, &lws.meta.uid, key) else {
         return desired.replace_missing(lws, revisions, key, matches_spec);
     };
@@ -127,6 +137,24 @@ impl DesiredData {
         *stored.data == self.0
             || restore(lws, stored)
                 .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
+    }
+
+    /// Finds the revision of the leaders that a deleted workload may have left running. Its key is
+    /// not the hash of the spec if a client has serialized the spec differently since.
+    fn newest_equivalent<'a>(
+        &self,
+        lws: &Lws,
+        revisions: &'a [Arc<Revision>],
+    ) -> Option<&'a Arc<Revision>> {
+        revisions
+            .iter()
+            .filter(|revision| {
+                revision.meta.is_controlled_by(&lws.meta.uid) || is_adoptable(lws, revision)
+            })
+            .filter(|revision| !revision.key().is_empty())
+            .filter(|revision| state::records_placement(&revision.meta))
+            .filter(|revision| self.semantic_eq(lws, revision))
+            .max_by_key(|revision| revision.number)
     }
 
     /// Chooses a revision when that of the leader workload is not in the cache.

@@ -47,3 +47,14 @@ pub fn is_deleted_when_scaled(claim: &Meta, set: &Meta) -> bool {
 pub fn encode_deleted_when_scaled(set: &Meta) -> Annotation {
     (annotation::DELETE_WHEN_SCALED, set.uid.to_string())
 }
+
+/// Returns whether a claim has received the labels of its template. As in a StatefulSet, that
+/// happens once, so users can change them afterwards.
+pub fn is_template_labeled(claim: &Meta) -> bool {
+    claim.annotation(annotation::TEMPLATE_LABELED) == "true"
+}
+
+/// Encodes [`is_template_labeled`].
+pub fn encode_template_labeled() -> Annotation {
+    (annotation::TEMPLATE_LABELED, "true".to_owned())
+}

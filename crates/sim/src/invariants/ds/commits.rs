@@ -335,11 +335,7 @@ fn immutable_fields(child: &Value) -> Value {
     if let Some(spec) = stripped["spec"].as_object_mut() {
         spec.remove("replicas");
         spec.remove("rolloutStrategy");
-        // The policy's `maxUnavailable` may change, but adding or removing the policy can change
-        // the leader pods.
-        if let Some(policy) = spec.get_mut("disruptionPolicy") {
-            policy.take();
-        }
+        spec.retain(|name, _| !lws_api::extensions::EXTENSIONS.contains(&name.as_str()));
     }
     if let Some(fields) = stripped.as_object_mut() {
         fields.remove("status");

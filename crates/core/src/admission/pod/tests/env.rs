@@ -95,6 +95,7 @@ fn mutation_is_idempotent() {
         pod: &once.value,
         namespace: "default",
         random: 1,
+        has_disruption_policy: false,
     };
     assert_eq!(
         super::mutate(&request, &super::Capabilities::default()),

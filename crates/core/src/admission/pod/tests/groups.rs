@@ -31,6 +31,7 @@ fn unrelated_pod_is_unchanged() {
         pod: &pod,
         namespace: "default",
         random: 0,
+        has_disruption_policy: false,
     };
     assert_eq!(mutate(&request, &Capabilities::default()), Ok(None));
 }
@@ -226,5 +227,29 @@ fn metadata_matches_what_integrations_select() {
         let labels = json!({name("name"): "demo", name("worker-index"): index, name("group-index"): "1", name("group-key"): key});
         assert_eq!(worker.labels(), labels);
         assert_eq!(worker.annotation("leader-name"), "demo-1");
+    }
+}
+
+#[test]
+fn disruption_policy_adds_the_readiness_gate_once_to_a_leader_with_workers() {
+    let gates = serde_json::json!([{"conditionType": lws_api::names::GROUP_READY}]);
+    for (pod, is_gated) in [
+        (Pod::leader("demo-0", 2), true),
+        (Pod::leader("demo-0", 1), false),
+        (Pod::worker("demo-0-1", 2), false),
+    ] {
+        let mut pod = pod.value;
+        for _ in 0..2 {
+            let request = PodRequest {
+                pod: &pod,
+                namespace: "default",
+                random: 1,
+                has_disruption_policy: crate::admission::pod::led_lws(&pod, "default").is_some(),
+            };
+            if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {
+                json_patch::patch(&mut pod, &patch).unwrap();
+            }
+        }
+        assert_eq!(pod["spec"]["readinessGates"] == gates, is_gated, "{pod}");
     }
 }

@@ -109,7 +109,9 @@ proptest! {
 
     #[test]
     fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
-        let request = PodRequest { pod: &pod, namespace: "default", random };
+        let request = PodRequest {
+            pod: &pod, namespace: "default", random, has_disruption_policy: false,
+        };
         prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
     }
 
@@ -119,7 +121,9 @@ proptest! {
         capabilities in any_capabilities(),
         random in any::<u128>(),
     ) {
-        let request = PodRequest { pod: &pod, namespace: "default", random };
+        let request = PodRequest {
+            pod: &pod, namespace: "default", random, has_disruption_policy: false,
+        };
         if let Ok(Some(patch)) = mutate(&request, &capabilities) {
             let mut patched = pod.clone();
             json_patch::patch(&mut patched, &patch).unwrap();

@@ -47,9 +47,9 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
         ))
     };
     let (mut desired, mut current) = (strip(spec), strip(&child.lws.spec));
-    // This controller has created or adopted the child, so any difference is an edit of the role.
+    // This controller has created or adopted the child, so no difference is tolerated.
     if child.content_hash().is_some() {
-        if desired == current && has_same_metadata(role, child, &app) {
+        if normalize(&desired) == normalize(&current) && has_same_metadata(role, child, &app) {
             return Some(0);
         }
         return None;

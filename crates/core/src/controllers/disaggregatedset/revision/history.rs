@@ -1,8 +1,9 @@
 //! Keeps the roles of each revision in a ControllerRevision, for `kubectl lws rollout undo`.
 //!
-//! A rollout never reads this history, so a failure to write it cannot affect the groups. A
-//! revision that has children but no ControllerRevision, as after an upgrade in the middle of a
-//! rollout, is rebuilt from those children.
+//! A rollout does not wait for this history. It reads it only to recognize roles that are
+//! equivalent to those of a running revision. A revision that has children but no
+//! ControllerRevision, as after an upgrade in the middle of a rollout, is rebuilt from those
+//! children.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -87,7 +88,7 @@ pub fn list(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Vec<
     entries(
         ds,
         children,
-        &TargetRevision::resolve(ds, children),
+        &TargetRevision::resolve_with_history(ds, children, revisions),
         revisions,
     )
 }

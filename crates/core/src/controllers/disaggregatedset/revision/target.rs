@@ -1,10 +1,14 @@
 //! Determines the revision that all slices roll out to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lws_api::names::ds_label;
 
 use super::adoption::{self, is_legacy};
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
-use crate::model::Ds;
+use crate::model::{Ds, Revision, state};
+use crate::resources::ds_revision;
 use crate::revision::ds_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
@@ -12,7 +16,8 @@ use crate::status::conditions::{RECONCILING, STALLED, find_true};
 ///
 /// A revision is normally named by a hash of the roles. If existing children match the roles but
 /// have another revision label, that revision is *adopted* as the target, so that a migration from
-/// upstream (the Go controller) restarts no pod.
+/// upstream (the Go controller) restarts no pod. Neither does a client that writes the same roles
+/// in another form, for example without zero values.
 ///
 /// For example, upstream labeled the children `69150551`, and the same roles have the hash
 /// `907fa611` here. The first reconcile finds no child with that hash, compares the specs, and
@@ -29,9 +34,14 @@ pub struct TargetRevision {
 }
 
 impl TargetRevision {
-    /// Picks the revision whose children record the current hash. Without one, picks a revision
-    /// that matches the roles, or else a new revision.
+    /// Picks the revision as [`Self::resolve_with_history`] does, from the children alone.
     pub fn resolve(ds: &Ds, children: &DsChildren) -> Self {
+        Self::resolve_with_history(ds, children, &[])
+    }
+
+    /// Picks the revision whose children record the current hash. Without one, picks a revision
+    /// whose recorded roles or whose children match the roles, or else a new revision.
+    pub fn resolve_with_history(ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
         if let Some(child) = child_with_hash(&hash, children) {
             return Self {
@@ -40,7 +50,8 @@ impl TargetRevision {
                 hash,
             };
         }
-        let adopted = adoptable(ds, children);
+        let adopted =
+            recorded_equivalent(ds, children, history).or_else(|| adoptable(ds, children));
         Self {
             revision: adopted.unwrap_or(hash.as_str()).to_owned(),
             needs_adoption: adopted.is_some(),
@@ -73,6 +84,42 @@ fn is_partially_adopted(child: &DsChild, children: &DsChildren) -> bool {
         && children.list.iter().any(|other| {
             other.revision() == child.revision() && other.content_hash() != child.content_hash()
         })
+}
+
+/// Finds the newest revision with children whose ControllerRevision has equivalent roles.
+///
+/// The children themselves do not always show this: a mutating webhook may have changed their
+/// templates, and a revision that is being created or drained lacks some of them.
+fn recorded_equivalent<'a>(
+    ds: &Ds,
+    children: &'a DsChildren,
+    history: &[Arc<Revision>],
+) -> Option<&'a str> {
+    // Children from upstream may have been created from other roles than the recorded ones.
+    let own = children
+        .list
+        .iter()
+        .filter(|child| child.content_hash().is_some());
+    let running = newest_first(own);
+    let mut equivalent = BTreeSet::new();
+    for object in history {
+        // Children are named after the hash if they were created again in a rollback.
+        let names = [
+            object.meta.label(ds_label::REVISION),
+            state::content_hash(&object.meta).unwrap_or_default(),
+        ];
+        if object.meta.is_controlled_by(&ds.meta.uid)
+            && running.iter().any(|(revision, _)| names.contains(revision))
+            && let Ok(roles) = ds_revision::roles(&object.data)
+            && ds_hash::are_equivalent(&roles, &ds.spec.roles)
+        {
+            equivalent.extend(names);
+        }
+    }
+    running
+        .into_iter()
+        .map(|(revision, _)| revision)
+        .find(|revision| equivalent.contains(revision))
 }
 
 /// Finds the existing revision that matches the roles most closely. The newest one wins a tie.
@@ -129,7 +176,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        built_child, ds, nginx, owned, patched, upstream_child, with_template,
+        built_child, ds, nginx, owned, patched, snapshot, upstream_child, with_template,
     };
     use crate::testing::annotated;
 
@@ -282,6 +329,54 @@ mod tests {
             assert_eq!(adopts(&explicit, &plain), is_same, "{spec}");
             assert_eq!(adopts(&plain, &explicit), is_same, "{spec}");
         }
+    }
+
+    #[test]
+    fn own_children_are_kept_if_only_zero_values_differ() {
+        let env = |env: Value| json!({"containers": [{"name": "c", "env": [env]}]});
+        for (one, other, is_kept) in [
+            (json!({"hostNetwork": false}), json!({}), true),
+            (
+                env(json!({"name": "E", "value": ""})),
+                env(json!({"name": "E"})),
+                true,
+            ),
+            (
+                json!({"tolerations": []}),
+                json!({"nodeSelector": {}}),
+                true,
+            ),
+            (json!({"enableServiceLinks": false}), json!({}), false),
+            (json!({"priority": 0}), json!({}), false),
+        ] {
+            let [one, other] = [one, other].map(|spec| with_pods(&json!({"spec": spec})));
+            for (old, new) in [(&one, &other), (&other, &one)] {
+                let children = ["prefill", "decode"].map(|role| built_child(old, 0, "a", role));
+                let (revision, _) = target(new, children.to_vec());
+                assert_eq!(revision == "a", is_kept, "{:?}", new.spec);
+            }
+        }
+    }
+
+    #[test]
+    fn recorded_roles_identify_a_revision_whose_children_are_mutated_or_incomplete() {
+        let old = with_pods(&json!({"spec": {"hostNetwork": false}}));
+        let hash = ds_hash::hash(&old.spec.roles);
+        let injected = json!({"workerTemplate": {"spec": {"schedulerName": "injected"}}});
+        let child = patched(
+            &built_child(&old, 0, &hash, "prefill"),
+            json!({"spec": {"leaderWorkerTemplate": injected}}),
+        );
+        let observed = snapshot(old, vec![child]);
+        let is_kept = |ds: &Ds, history: &[Arc<Revision>]| {
+            TargetRevision::resolve_with_history(ds, &observed.children, history).revision == hash
+        };
+        assert!(is_kept(&default_ds(), &observed.revisions));
+        let edited = with_pods(&json!({"spec": {"hostNetwork": true}}));
+        assert!(!is_kept(&edited, &observed.revisions));
+        let mut foreign = observed.revisions.clone();
+        Arc::make_mut(&mut foreign[0]).meta.controller_ref = None;
+        assert!(!is_kept(&default_ds(), &foreign));
     }
 
     #[test]

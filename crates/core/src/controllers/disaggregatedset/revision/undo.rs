@@ -107,17 +107,10 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
             ..spec.leader_worker_template
         };
     }
-    // A disruption policy can add a readiness gate to the pods, which is part of the revision.
-    let with_policy = LeaderWorkerSetSpec {
-        disruption_policy: live.disruption_policy,
-        ..spec.clone()
-    };
-    if canonical_spec(&with_policy) == canonical_spec(&spec) {
-        spec = with_policy;
-    }
     LeaderWorkerSetSpec {
         replicas: live.replicas,
         rollout_strategy: live.rollout_strategy,
+        disruption_policy: live.disruption_policy,
         min_ready_seconds: live.min_ready_seconds,
         progress_deadline_seconds: live.progress_deadline_seconds,
         revision_history_limit: live.revision_history_limit,

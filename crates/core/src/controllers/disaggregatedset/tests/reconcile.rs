@@ -334,19 +334,21 @@ fn restart_and_replacement_settings_are_patched_in_place() {
 }
 
 #[test]
-fn disruption_policy_is_patched_in_place_unless_it_adds_a_readiness_gate() {
-    // Only the leader of a group with workers gets the gate.
-    for (size, expected) in [(1, true), (2, false)] {
-        let mut fields = json!({"leaderWorkerTemplate": {"size": size}});
-        let running = nginx(fields.clone(), json!({}));
-        let revision = snapshot(running.clone(), vec![]).target.hash;
-        fields["disruptionPolicy"] = json!({"maxUnavailable": 1});
-        let observed = snapshot(nginx(fields, json!({})), children_at(&running, &revision));
+fn disruption_policy_is_added_and_removed_in_place() {
+    let policy = json!({"maxUnavailable": 1});
+    let with = |policy: &Value| {
+        let fields = json!({"leaderWorkerTemplate": {"size": 2}, "disruptionPolicy": policy});
+        nginx(fields, json!({}))
+    };
+    for (old, new) in [(&Value::Null, &policy), (&policy, &Value::Null)] {
+        let revision = snapshot(with(old), vec![]).target.hash;
+        let observed = snapshot(with(new), children_at(&with(old), &revision));
+        assert_eq!(observed.target.revision, revision);
         let is_patched = planned(&observed).plan.steps.iter().any(|step| {
             matches!(step.intent, Intent::Patch { .. })
-                && step.body()["spec"]["disruptionPolicy"]["maxUnavailable"] == 1
+                && step.body()["spec"].get("disruptionPolicy") == Some(new)
         });
-        assert_eq!(is_patched, expected, "size {size}");
+        assert!(is_patched, "{old} to {new}");
     }
 }
 
@@ -730,7 +732,8 @@ fn snapshot_contains_the_groups_of_only_the_slices_in_a_rollout() {
 
 #[test]
 fn children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted() {
-    let of_removed_slice = child("pd", 2, "old", "a", json!({}));
+    let old_template = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
+    let of_removed_slice = child("pd", 2, "old", "a", old_template);
     let mut observed = snapshot(external(), vec![of_removed_slice]);
     observed.scalers = vec![scaler("pd", "removed", "", 1)];
     let mut deletions = planned(&observed).plan.steps;

@@ -69,8 +69,6 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
     // Admission rejects restart settings on an old child whose policy never recreates groups.
     let syncs_restarts = child.leader_worker_template.recreates_groups();
     let syncs_failure = syncs_restarts || !role.leader_worker_template.recreates_groups();
-    let syncs_disruption =
-        role.disruption_policy != child.disruption_policy && !changes_leader_gate(child, role);
     let syncs_replacement = child.group_identity() == GroupIdentity::Hash
         && role.group_replacement_policy() != child.group_replacement_policy();
     let with_defaults = |backoff: &RestartBackoff| RestartBackoff {
@@ -79,7 +77,10 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
     };
     let [mut current, desired] = [child, role].map(|spec| {
         let template = &spec.leader_worker_template;
-        let mut synced = LeaderWorkerSetSpec::default();
+        let mut synced = LeaderWorkerSetSpec {
+            disruption_policy: spec.disruption_policy.clone(),
+            ..Default::default()
+        };
         if syncs_restarts {
             synced.leader_worker_template = LeaderWorkerTemplate {
                 max_group_restarts: template.max_group_restarts,
@@ -89,9 +90,6 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         }
         if syncs_failure {
             synced.failure_policy.clone_from(&spec.failure_policy);
-        }
-        if syncs_disruption {
-            synced.disruption_policy.clone_from(&spec.disruption_policy);
         }
         if syncs_replacement {
             synced.group_replacement_policy = spec.group_replacement_policy;
@@ -104,16 +102,6 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         current.leader_worker_template.restart_backoff = None;
     }
     spec_diff(&current, &desired)
-}
-
-/// Returns whether the role's disruption policy would add or remove the readiness gate on the
-/// leader pods of an old child, which would start a rollout within that child.
-fn changes_leader_gate(child: &LeaderWorkerSetSpec, role: &LeaderWorkerSetSpec) -> bool {
-    let synced = LeaderWorkerSetSpec {
-        disruption_policy: role.disruption_policy.clone(),
-        ..child.clone()
-    };
-    synced.adds_leader_gate() != child.adds_leader_gate()
 }
 
 /// Returns the merge patch that turns the spec `current` into `desired`, if they differ.

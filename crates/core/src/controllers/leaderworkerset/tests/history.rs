@@ -6,14 +6,18 @@
 use std::sync::Arc;
 
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
+use lws_api::names::{GROUP_READY, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, add_group, converged, key_of, reconcile, revision, running, two_ready_groups,
+    Replicas, add_group, as_stored, converged, key_of, reconcile, revision, running,
+    two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
+use crate::resources::leader_sts::{LeaderSts, leader_sts};
+use crate::resources::leader_template::LeaderTemplate;
 use crate::testing::{
     NOW, StepExt, cached_map, decode, deletes_only_if_unchanged, demo, demo_with,
 };
@@ -101,10 +105,63 @@ fn rollback_keeps_the_key_of_an_equivalent_revision() {
     snapshot.revisions.push(revision(&with_size(3), "old", 0));
     snapshot.lws = Arc::new(with_size(3));
     let written = reconcile(&snapshot).body("StatefulSet");
-    assert_eq!(
-        written["metadata"]["labels"][lws_api::names::label::REVISION],
-        "old"
-    );
+    assert_eq!(written["metadata"]["labels"][label::REVISION], "old");
+}
+
+fn with_policy() -> Lws {
+    demo_with(json!({"spec": {"disruptionPolicy": {"maxUnavailable": 1}}}))
+}
+
+#[test]
+fn disruption_policy_changes_neither_the_revision_nor_the_leader_template() {
+    let [plain, protected] = [demo().build(), with_policy()].map(|lws| {
+        let mut snapshot = two_ready_groups(demo().build());
+        snapshot.lws = Arc::new(lws);
+        reconcile(&snapshot).body("StatefulSet")
+    });
+    assert_eq!(plain, protected);
+}
+
+/// Earlier builds put the gate of `disruptionPolicy` into the leader template, and marked the
+/// revision.
+#[test]
+fn readiness_gate_of_a_stored_template_stays_until_the_next_revision() {
+    let gates = json!([{"conditionType": GROUP_READY}]);
+    let mut marked = revision(&with_policy(), "gated", 1);
+    Arc::make_mut(&mut Arc::make_mut(&mut marked).data)["leaderReadinessGate"] = json!(true);
+    let workload = |lws: &Lws, key: &str, keeps_template_gate: bool| {
+        let leaders = LeaderTemplate {
+            keeps_template_gate,
+            ..LeaderTemplate::new(lws, key)
+        };
+        let sts = leader_sts(&LeaderSts::new(leaders, 2));
+        Some(Arc::new(decode(as_stored(sts))))
+    };
+    let gated = workload(&with_policy(), "gated", true);
+    let newer = workload(&with_size(9), "newer", false);
+    for (case, lws, sts, has_revision, is_kept) in [
+        ("upgrade", with_policy(), &gated, true, true),
+        ("policy removed", demo().build(), &gated, true, true),
+        ("revision missing", with_policy(), &gated, false, true),
+        ("workload missing", with_policy(), &None, true, true),
+        ("rollback", with_policy(), &newer, true, true),
+        ("new template", with_size(4), &gated, true, false),
+    ] {
+        let mut snapshot = without_children(lws);
+        snapshot.leader_sts = sts.clone();
+        snapshot.revisions = vec![revision(&with_size(9), "newer", 2)];
+        if has_revision {
+            snapshot.revisions.push(marked.clone());
+        }
+        let template = &reconcile(&snapshot).body("StatefulSet")["spec"]["template"];
+        let key = &template["metadata"]["labels"][label::REVISION];
+        assert_eq!(key == "gated", is_kept, "{case}");
+        assert_eq!(
+            template["spec"]["readinessGates"] == gates,
+            is_kept,
+            "{case}"
+        );
+    }
 }
 
 #[test]
@@ -114,7 +171,6 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
         json!({"metadata": {"annotations": null}}),
         json!({"metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: "rack", CHANGE_CAUSE: "racks"}}}),
         json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "zone"}}}),
-        json!({"spec": {"disruptionPolicy": {"minAvailable": 1}}}),
         json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "size": 2}}}),
     ];

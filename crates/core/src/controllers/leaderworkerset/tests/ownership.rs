@@ -108,6 +108,42 @@ fn labeled(name: &str, index: &str) -> Value {
     json!({"metadata": {"name": name, "namespace": "ns", "labels": labels}})
 }
 
+fn lws_with_labeled_claim() -> Lws {
+    let labels = json!({"backup": "daily", label::NAME: "forged"});
+    let claim = json!({"metadata": {"name": "data", "labels": labels}});
+    demo_with(json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [claim]}}}))
+}
+
+#[test]
+fn claim_gets_the_labels_of_its_template_once() {
+    let patch_of = |claim: &Value| {
+        let cache = cache_with(lws_with_labeled_claim());
+        step_in(cache, Kind::PersistentVolumeClaim, claim).map(|step| step.body())
+    };
+    for claim in [
+        crate::testing::leader_claim("demo").json(),
+        labeled("data-demo-0-1", "0"),
+    ] {
+        let patch = patch_of(&claim).unwrap();
+        assert_eq!(patch["metadata"]["labels"], json!({"backup": "daily"}));
+        assert_eq!(patch_of(&merged(claim, patch)), None);
+    }
+}
+
+#[test]
+fn claim_labels_stay_only_in_a_leader_stateful_set_that_has_them() {
+    for labels in [json!(null), json!({"backup": "daily"})] {
+        let mut snapshot = running(lws_with_labeled_claim(), Replicas(2).partition(0), "NN");
+        let stored = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
+        let patch = json!({"metadata": {"labels": labels}});
+        json_patch::merge(&mut stored.claim_templates[0], &patch);
+        let result = reconcile(&snapshot);
+        let written = &result.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
+        assert_eq!(written["metadata"]["labels"], labels);
+        assert!(!result.events().concat().contains("ClaimTemplatesOutdated"));
+    }
+}
+
 #[test]
 fn adopts_or_deletes_only_orphans_of_this_lws() {
     let lws = lws_with_claim("1Gi");

@@ -1,0 +1,102 @@
+//! The spec fields that upstream v1.0.0 lacks.
+//!
+//! A client that reads a set into upstream's Go types and writes it back removes them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde_json::Value;
+
+/// The *extensions*: optional fields of a LeaderWorkerSet's spec, of a role's spec or of a
+/// DisaggregatedSet's spec. Adding, changing or removing one restarts no pod.
+///
+/// `config/admission-policy/extensions.yaml` repeats this list.
+pub const EXTENSIONS: &[&str] = &[
+    "disruptionPolicy",
+    "failurePolicy",
+    "minReadySeconds",
+    "progressDeadlineSeconds",
+    "revisionHistoryLimit",
+];
+
+/// The field of a LeaderWorkerSet's or role's spec that upstream added after v1.0.0. Unlike the
+/// [`EXTENSIONS`], it shapes the pods.
+pub const PLACEMENT_POLICY: &str = "placementPolicy";
+
+/// A field of one set that upstream v1.0.0 lacks. It is displayed as its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AddedField<'a> {
+    /// The role whose spec has the field, or `None` for the spec of the set itself.
+    pub role: Option<&'a str>,
+    /// One of the [`EXTENSIONS`], or [`PLACEMENT_POLICY`].
+    pub name: &'static str,
+}
+
+impl fmt::Display for AddedField<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.role {
+            Some(role) => write!(f, "spec.roles[{role}].spec.{}", self.name),
+            None => write!(f, "spec.{}", self.name),
+        }
+    }
+}
+
+/// Returns the fields that upstream v1.0.0 lacks in the `spec` of either kind of set.
+pub fn added_fields(spec: &Value) -> BTreeSet<AddedField<'_>> {
+    let mut fields = BTreeSet::new();
+    for (role, spec) in specs(spec) {
+        let is_set = |name: &str| spec.get(name).is_some_and(|value| !value.is_null());
+        for &name in EXTENSIONS {
+            if is_set(name) {
+                fields.insert(AddedField { role, name });
+            }
+        }
+        // v1.0.0 does have the `placementPolicy` of a DisaggregatedSet itself.
+        if is_set(PLACEMENT_POLICY) && !is_set("roles") {
+            let name = PLACEMENT_POLICY;
+            fields.insert(AddedField { role, name });
+        }
+    }
+    fields
+}
+
+/// Iterates over the `spec` of a set, and then over the name and spec of each of its roles.
+pub fn specs(spec: &Value) -> impl Iterator<Item = (Option<&str>, &Value)> {
+    let roles = spec
+        .get("roles")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(|role| Some((Some(role.get("name")?.as_str()?), role.get("spec")?)));
+    std::iter::once((None, spec)).chain(roles)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_every_spec_field_that_is_documented_as_an_extension() {
+        let mut documented = BTreeSet::new();
+        for crd in crate::crd::all().unwrap() {
+            let schema = &crd.definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+            let fields = &schema["properties"]["spec"]["properties"];
+            for (name, field) in fields.as_object().unwrap() {
+                let description = field["description"].as_str().unwrap_or_default();
+                if description.contains("(extension") {
+                    documented.insert(name.clone());
+                }
+            }
+        }
+        assert_eq!(Vec::from_iter(documented), EXTENSIONS);
+    }
+
+    #[test]
+    fn admission_policy_keeps_every_extension() {
+        let policy = include_str!("../../../config/admission-policy/extensions.yaml");
+        let (_, list) = policy.split_once("- name: extensions").unwrap();
+        let (list, _) = list.split_once(']').unwrap();
+        let listed: Vec<_> = list.split('\'').skip(1).step_by(2).collect();
+        assert_eq!(listed, EXTENSIONS);
+    }
+}

@@ -1,0 +1,140 @@
+//! Admits the update of a client that writes a whole set and omits the parts that it does not know.
+//!
+//! `kubectl replace` omits the annotations that the controllers store, and a client with upstream's
+//! Go types omits the [extensions](lws_api::extensions). The status needs no protection, because an
+//! update of the set itself never changes it.
+
+use std::collections::BTreeSet;
+
+use json_patch::Patch;
+use lws_api::extensions::{added_fields, specs};
+use lws_api::names::FIELD_MANAGER;
+use serde_json::{Map, Value, json};
+
+use super::object::{is_terminating, raw};
+use crate::model::{ErrorList, state};
+
+/// The field managers that send only what they mean to change.
+const DELIBERATE_MANAGERS: [&str; 4] = [
+    FIELD_MANAGER,
+    "kubectl-annotate",
+    "kubectl-edit",
+    "kubectl-patch",
+];
+
+/// Returns the JSON patch that puts back the [stored state](state::ON_SETS) that an update of
+/// either kind of set omits. It is empty if nothing is missing.
+///
+/// `field_manager` comes from the options of the request, and is empty if they name none.
+pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> Patch {
+    if DELIBERATE_MANAGERS.contains(&field_manager) || is_terminating(new) {
+        return Patch::default();
+    }
+    let mut missing = Map::new();
+    for &key in state::ON_SETS {
+        if raw(new, "/metadata/annotations").get(key).is_none()
+            && let Some(value) = raw(old, "/metadata/annotations").get(key)
+        {
+            missing.insert(key.to_owned(), value.clone());
+        }
+    }
+    if missing.is_empty() {
+        return Patch::default();
+    }
+    let sent = json!({"metadata": raw(new, "/metadata")});
+    let mut restored = sent.clone();
+    json_patch::merge(
+        &mut restored,
+        &json!({"metadata": {"annotations": missing}}),
+    );
+    json_patch::diff(&sent, &restored)
+}
+
+/// Warns if an update removes fields that upstream v1.0.0 lacks. It cannot be denied or reverted,
+/// because it looks the same when the user means it.
+pub(super) fn warn_of_removed_fields(new: &Value, old: &Value, errors: &mut ErrorList) {
+    let (new, old) = (raw(new, "/spec"), raw(old, "/spec"));
+    let remaining_roles: BTreeSet<_> = specs(new).map(|(role, _)| role).collect();
+    let removed: Vec<String> = added_fields(old)
+        .difference(&added_fields(new))
+        .filter(|field| remaining_roles.contains(&field.role))
+        .map(ToString::to_string)
+        .collect();
+    if !removed.is_empty() {
+        errors.warn(format!(
+            "this update removes {}; a client that uses the API types of upstream LWS v1.0.0 drops \
+             such fields",
+            removed.join(", ")
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::extensions::{EXTENSIONS, PLACEMENT_POLICY};
+    use lws_api::names::annotation::GROUP_RESTART_COUNTS;
+
+    use super::*;
+    use crate::admission::{disaggregatedset, lws};
+    use crate::model::Capabilities;
+
+    fn annotations_after(sent: Value, stored: &Value, field_manager: &str) -> Value {
+        let mut new = json!({"metadata": sent});
+        let old = json!({"metadata": {"annotations": stored}});
+        let patch = restore_state(&new, &old, field_manager);
+        json_patch::patch(&mut new, &patch).unwrap();
+        new["metadata"]["annotations"].take()
+    }
+
+    #[test]
+    fn replace_keeps_the_stored_state_but_no_other_annotation() {
+        let state = Value::from_iter(state::ON_SETS.iter().map(|key| (*key, "stored")));
+        let mut stored = state.clone();
+        stored["note"] = json!("the user's");
+        for field_manager in ["", "kubectl-replace"] {
+            assert_eq!(annotations_after(json!({}), &stored, field_manager), state);
+        }
+    }
+
+    #[test]
+    fn state_can_still_be_changed_and_removed() {
+        let stored = json!({GROUP_RESTART_COUNTS: r#"{"a/0":1}"#});
+        let reset = json!({GROUP_RESTART_COUNTS: "{}"});
+        let sent = json!({"annotations": reset});
+        assert_eq!(annotations_after(sent, &stored, ""), reset);
+        for field_manager in [FIELD_MANAGER, "kubectl-annotate"] {
+            assert!(annotations_after(json!({}), &stored, field_manager).is_null());
+        }
+    }
+
+    #[test]
+    fn removing_a_field_that_upstream_lacks_warns() {
+        let warns = |new: Value, old: Value, path: &str| {
+            let validate = if new.get("roles").is_some() {
+                disaggregatedset::validate
+            } else {
+                lws::validate
+            };
+            let [new, old] = [new, old].map(|spec| json!({"metadata": {}, "spec": spec}));
+            let errors = validate(&new, Some(&old), &Capabilities::default());
+            let expected = format!("this update removes {path};");
+            errors.warnings().iter().any(|w| w.starts_with(&expected))
+        };
+        let role = |name: &str, spec: Value| json!({"roles": [{"name": name, "spec": spec}]});
+        for &name in EXTENSIONS.iter().chain([&PLACEMENT_POLICY]) {
+            let (with, without) = (|| json!({name: {}}), || json!({}));
+            let path = format!("spec.{name}");
+            assert!(warns(without(), with(), &path), "{name}");
+            assert!(!warns(with(), without(), &path), "{name}");
+
+            let mut ds = role("a", without());
+            ds[name] = json!({});
+            let is_extension = name != PLACEMENT_POLICY;
+            assert_eq!(warns(role("a", without()), ds, &path), is_extension);
+
+            let path = format!("spec.roles[a].spec.{name}");
+            assert!(warns(role("a", without()), role("a", with()), &path));
+            assert!(!warns(role("b", without()), role("a", with()), &path));
+        }
+    }
+}
