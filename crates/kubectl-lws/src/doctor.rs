@@ -1,13 +1,14 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
 //! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
-//! results. [`watches`] and [`stored`] read and evaluate their own objects.
+//! results. [`watches`], [`stored`] and [`switch_back`] read and evaluate their own objects.
 
 mod checks;
 mod gang;
 mod installation;
 mod permissions;
 mod stored;
+mod switch_back;
 mod watches;
 
 #[cfg(test)]
@@ -24,6 +25,7 @@ use crate::output::{self, Cell, Colors, Format, Style, Table};
 const EXAMPLES: &str = "Examples:
   kubectl lws doctor
   kubectl lws doctor --system-namespace my-lws
+  kubectl lws doctor --switch-back
   kubectl lws doctor -o json
 
 Exits with 1 if a check fails. Changes nothing: webhooks are tested with dry runs in the current namespace.";
@@ -35,6 +37,9 @@ pub struct Arguments {
     /// Namespace that the manager runs in.
     #[arg(long, value_name = "NAMESPACE", default_value = "lws-system")]
     system_namespace: String,
+    /// Also list what to do before switching back to the upstream controller.
+    #[arg(long)]
+    switch_back: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -51,6 +56,9 @@ pub async fn run(
     let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
+    if arguments.switch_back {
+        checks.extend(switch_back::checks(&cluster).await);
+    }
     let text = output::format(&checks, arguments.output, || render(&checks, colors))?;
     output::print(&text)?;
     let is_broken = checks

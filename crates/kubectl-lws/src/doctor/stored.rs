@@ -37,12 +37,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 }
 
 async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Check>> {
-    let api = Api::<Lenient<DynamicObject>>::all_with(cluster.client.clone(), resource);
-    let objects = match api.list(&ListParams::default()).await {
-        // Older installations do not have all three CRDs.
-        Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
-        listed => listed?.items,
-    };
+    let objects = list(cluster, resource, &ListParams::default()).await?;
     let kind = &resource.kind;
     let mut checks = Vec::new();
     for decoded in objects {
@@ -64,4 +59,18 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         last.advice = Some(ADVICE.to_owned());
     }
     Ok(checks)
+}
+
+/// Lists the objects of a kind in all namespaces.
+pub(super) async fn list(
+    cluster: &Cluster,
+    resource: &ApiResource,
+    params: &ListParams,
+) -> Result<Vec<Lenient<DynamicObject>>> {
+    let api = Api::<Lenient<DynamicObject>>::all_with(cluster.client.clone(), resource);
+    match api.list(params).await {
+        // Older installations do not have all three CRDs.
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
+        listed => Ok(listed?.items),
+    }
 }

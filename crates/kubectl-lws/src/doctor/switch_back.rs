@@ -1,0 +1,238 @@
+//! Lists what to do before the upstream controller (kubernetes-sigs/lws v1.0.0) takes over again.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::{GROUP_READY, ds_label, label, role};
+use lws_core::status::conditions::{
+    NODE_LOST, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED,
+};
+use serde_json::Value;
+
+use super::checks::Check;
+use super::stored::list;
+use crate::cluster::Cluster;
+
+const AREA: &str = "switch back";
+/// The conditions that upstream never removes, and that tools such as Helm would wait for.
+const TRANSIENT_CONDITIONS: [&str; 5] = [
+    RECONCILING,
+    STALLED,
+    REPLICA_FAILURE,
+    QUOTA_EXCEEDED,
+    NODE_LOST,
+];
+/// The parts of a claim template that upstream copies to a StatefulSet.
+const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [
+    ("metadata", &["name", "namespace", "creationTimestamp"]),
+    (
+        "spec",
+        &["accessModes", "storageClassName", "volumeMode", "resources"],
+    ),
+];
+
+/// A problem with one object, and what to do about it.
+type Obstacle = (String, &'static str);
+
+/// Returns one warning for each obstacle, or a single passing check if there is none.
+pub async fn checks(cluster: &Cluster) -> Vec<Check> {
+    // The fields of a child are those of its role, so they are reported there.
+    let standalone = format!("!{}", ds_label::NAME);
+    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
+    type FindObstacles = fn(&Value) -> Vec<Obstacle>;
+    let kinds: [(_, _, FindObstacles); 3] = [
+        (
+            ApiResource::erase::<LeaderWorkerSet>(&()),
+            ListParams::default().labels(&standalone),
+            in_set,
+        ),
+        (
+            ApiResource::erase::<DisaggregatedSet>(&()),
+            ListParams::default(),
+            in_set,
+        ),
+        (
+            ApiResource::erase::<StatefulSet>(&()),
+            ListParams::default().labels(&leaders),
+            in_leader_stateful_set,
+        ),
+    ];
+    let mut checks = Vec::new();
+    for (resource, params, find) in kinds {
+        match list(cluster, &resource, &params).await {
+            Ok(objects) => {
+                for decoded in objects {
+                    let obstacles = find(&decoded.object.data);
+                    checks.extend(report(&resource.kind, &decoded.object, obstacles));
+                }
+            }
+            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
+        }
+    }
+    if checks.is_empty() {
+        checks.push(Check::good(AREA, "upstream can take over every set"));
+    }
+    checks
+}
+
+fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<Check> {
+    let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
+    obstacles
+        .into_iter()
+        .map(|(problem, advice)| {
+            Check::warning(AREA, format!("{kind} {namespace}/{name}: {problem}")).advise(advice)
+        })
+        .collect()
+}
+
+/// Finds the obstacles in a LeaderWorkerSet or DisaggregatedSet.
+fn in_set(set: &Value) -> Vec<Obstacle> {
+    let mut obstacles = Vec::new();
+    for condition in items(set, "/status/conditions") {
+        if let Some(name) = condition.get("type").and_then(Value::as_str)
+            && TRANSIENT_CONDITIONS.contains(&name)
+            && condition.get("status").and_then(Value::as_str) == Some("True")
+        {
+            obstacles.push((
+                format!("{name} is True"),
+                "wait until the set is available and up to date; upstream would keep the condition",
+            ));
+        }
+    }
+    let spec = set.get("spec").unwrap_or(&Value::Null);
+    for field in added_fields(spec) {
+        let advice = if field.name == PLACEMENT_POLICY {
+            "replace it with the exclusive-topology annotations; in a role, this starts a rollout"
+        } else {
+            "remove it, which restarts no pod"
+        };
+        obstacles.push((format!("upstream lacks {field}"), advice));
+    }
+    if specs(spec).any(|(_, spec)| needs_group_ready(spec)) {
+        obstacles.push((
+            "a pod template lists the group-ready readiness gate".to_owned(),
+            "remove it, which starts a rollout; under upstream, new pods would never be ready",
+        ));
+    }
+    if spec.get("roles").is_some() {
+        obstacles.push((
+            "upstream names revisions differently".to_owned(),
+            "expect one rollout, unless upstream created the current revision",
+        ));
+    }
+    obstacles
+}
+
+/// Returns whether a spec has the `group-ready` gate on a pod for which upstream does not open it.
+/// Upstream opens it only for Hash leaders.
+fn needs_group_ready(spec: &Value) -> bool {
+    let has_gate = |pointer| spec.pointer(pointer).is_some_and(has_group_ready);
+    let is_hash = spec.get("groupIdentity").and_then(Value::as_str) == Some("Hash");
+    has_gate("/leaderWorkerTemplate/workerTemplate")
+        || (!is_hash && has_gate("/leaderWorkerTemplate/leaderTemplate"))
+}
+
+fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
+    let mut obstacles = Vec::new();
+    if sts.pointer("/spec/template").is_some_and(has_group_ready) {
+        obstacles.push((
+            "its pod template has the group-ready readiness gate".to_owned(),
+            "if the set's template does not list it, run `kubectl lws rollout restart`; otherwise \
+             upstream replaces the leaders without waiting for their groups",
+        ));
+    }
+    if items(sts, "/spec/volumeClaimTemplates").any(has_fields_that_upstream_omits) {
+        obstacles.push((
+            "its volumeClaimTemplates have fields that upstream omits".to_owned(),
+            "after the switch, delete it with --cascade=orphan; until then upstream cannot scale \
+             or update it",
+        ));
+    }
+    obstacles
+}
+
+fn has_group_ready(template: &Value) -> bool {
+    items(template, "/spec/readinessGates")
+        .any(|gate| gate.get("conditionType").and_then(Value::as_str) == Some(GROUP_READY))
+}
+
+fn has_fields_that_upstream_omits(claim: &Value) -> bool {
+    UPSTREAM_CLAIM_FIELDS.iter().any(|(part, copied)| {
+        claim
+            .get(part)
+            .and_then(Value::as_object)
+            .is_some_and(|fields| fields.keys().any(|name| !copied.contains(&name.as_str())))
+    })
+}
+
+fn items<'a>(object: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
+    let list = object.pointer(pointer).and_then(Value::as_array);
+    list.map(Vec::as_slice).unwrap_or_default().iter()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn problems(obstacles: Vec<Obstacle>) -> Vec<String> {
+        obstacles.into_iter().map(|(problem, _)| problem).collect()
+    }
+
+    fn gated() -> Value {
+        json!({"spec": {"readinessGates": [{"conditionType": GROUP_READY}]}})
+    }
+
+    #[test]
+    fn lists_unfinished_rollouts_and_what_upstream_lacks() {
+        let condition =
+            |name: &str| json!({"status": {"conditions": [{"type": name, "status": "True"}]}});
+        let gated_leaders = |identity: &str| {
+            let group = json!({"leaderTemplate": gated()});
+            json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": group}})
+        };
+        let role = json!({"name": "a", "spec": {"minReadySeconds": 1}});
+        for (set, expected) in [
+            (condition("Available"), vec![]),
+            (condition(RECONCILING), vec!["Reconciling is True"]),
+            (
+                json!({"spec": {"placementPolicy": {}}}),
+                vec!["upstream lacks spec.placementPolicy"],
+            ),
+            (gated_leaders("Hash"), vec![]),
+            (
+                gated_leaders("Ordinal"),
+                vec!["a pod template lists the group-ready readiness gate"],
+            ),
+            (
+                json!({"spec": {"roles": [role], "placementPolicy": {}}}),
+                vec![
+                    "upstream lacks spec.roles[a].spec.minReadySeconds",
+                    "upstream names revisions differently",
+                ],
+            ),
+        ] {
+            assert_eq!(problems(in_set(&set)), expected, "{set}");
+        }
+    }
+
+    #[test]
+    fn lists_leader_stateful_sets_that_upstream_would_build_differently() {
+        let claims = |claim: Value| json!({"volumeClaimTemplates": [claim]});
+        let plain =
+            json!({"metadata": {"name": "d"}, "spec": {"volumeMode": "Block"}, "status": {}});
+        for (spec, expected) in [
+            (claims(plain), 0),
+            (claims(json!({"metadata": {"labels": {"a": "b"}}})), 1),
+            (claims(json!({"spec": {"dataSource": {"name": "s"}}})), 1),
+            (json!({"template": gated()}), 1),
+        ] {
+            let obstacles = in_leader_stateful_set(&json!({"spec": spec}));
+            assert_eq!(obstacles.len(), expected, "{spec}");
+        }
+    }
+}
