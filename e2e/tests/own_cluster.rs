@@ -36,4 +36,5 @@ mod operations {
     mod upgrade;
     mod upstream_takeover;
     mod vllm;
+    mod write_back;
 }

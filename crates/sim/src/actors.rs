@@ -11,6 +11,7 @@ pub mod deployment;
 pub mod ds_user;
 pub mod external_edits;
 pub mod garbage;
+pub mod go_client;
 pub mod kubelet;
 pub mod namespace;
 pub mod placement;

@@ -354,6 +354,7 @@ impl Store {
         mut object: Value,
     ) -> Response {
         drop_empty(metadata(&mut object));
+        defaults::keep_equivalent_templates(key.kind, live, &mut object);
         if object == **live {
             return Ok(live.clone());
         }

@@ -43,6 +43,7 @@ mod node_loss;
 mod ordinal;
 mod ownership;
 mod rollouts;
+mod write_back;
 
 pub use case::{Case, Scenario};
 
@@ -85,6 +86,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "min_ready" => min_ready::scenarios(),
         "budgets" => budgets::scenarios(),
         "ownership" => ownership::scenarios(),
+        "write_back" => write_back::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),

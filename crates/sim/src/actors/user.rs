@@ -99,6 +99,8 @@ pub enum UserAction {
     Patch(Key, Value),
     /// Patches an object through the admission webhooks.
     AdmittedPatch(Key, Value),
+    /// Reads a set and writes it back, as a [client with upstream's types](super::go_client) does.
+    WriteBack(Key),
     /// Deletes an object, optionally overriding its grace period.
     Delete(Key, Cascade, Option<i64>),
     /// Creates an object.

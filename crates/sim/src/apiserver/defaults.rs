@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Kind;
+use crate::actors::go_client::encode;
 
 /// Applies the defaults of a kind.
 pub fn fill(kind: Kind, object: &mut Value) {
@@ -43,6 +44,25 @@ pub fn fill(kind: Kind, object: &mut Value) {
         // The PodGroup templates of a Workload have no such default.
         Kind::PodGroup => add_missing(object, "/spec", json!({"disruptionMode": {"single": {}}})),
         _ => {}
+    }
+}
+
+/// Reverts a change to the form of a workload's templates. Kubernetes stores them as Go types, in
+/// which `hostNetwork: false`, for example, is no change.
+pub(super) fn keep_equivalent_templates(kind: Kind, live: &Value, object: &mut Value) {
+    if !matches!(kind, Kind::StatefulSet | Kind::Deployment) {
+        return;
+    }
+    for (pointer, go_type) in [
+        ("/spec/template", "PodTemplateSpec"),
+        ("/spec/volumeClaimTemplates", "[]PersistentVolumeClaim"),
+    ] {
+        if let (Some(old), Some(new)) = (live.pointer(pointer), object.pointer_mut(pointer))
+            && *old != *new
+            && encode(go_type, old) == encode(go_type, new)
+        {
+            *new = old.clone();
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{NODES, World, wall_time};
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
-use crate::actors::{Write, controller, kubelet, label, number, uid, user};
+use crate::actors::{Write, controller, go_client, kubelet, label, number, uid, user};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
 
 impl World {
@@ -154,6 +154,14 @@ impl World {
             UserAction::Edit(spec) => self.user_patch(&user::demo(), &json!({"spec": spec})),
             UserAction::Patch(key, patch) => self.write("user", Write::Patch(key, patch)),
             UserAction::AdmittedPatch(key, patch) => self.user_patch(&key, &patch),
+            UserAction::WriteBack(key) => {
+                if let Some(set) = self.store.get(&key).cloned() {
+                    let spec =
+                        go_client::replacement(&set["spec"], &go_client::write_back(&set)["spec"]);
+                    api::patch(&mut self.store, "user", &key, &json!({"spec": spec}))
+                        .expect("an equivalent spec is valid");
+                }
+            }
             UserAction::Create(key, body) => drop(api::create(&mut self.store, "user", key, body)),
             UserAction::Delete(key, cascade, grace) => self.delete("user", &key, cascade, grace),
             UserAction::Wait(seconds) => self.wait_until = after(seconds),
