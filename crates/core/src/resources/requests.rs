@@ -1,7 +1,4 @@
-//! The total resource requests of a group.
-//!
-//! Each pod is counted as in Kubernetes, except that a limit without a request does not count:
-//! the API server copies limits to requests in pods, but not in templates.
+//! The effective resource requests of a pod or a group, which a scheduler must find room for.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +10,7 @@ use serde_json::Value;
 use super::group_size;
 use crate::model::Quantity;
 
-/// Quantities by resource name.
+/// Quantities by resource name. It serializes as a Kubernetes `ResourceList`.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Requests(BTreeMap<String, Quantity>);
 
@@ -33,18 +30,36 @@ impl Requests {
         total
     }
 
-    fn for_pod(template: &PodTemplate) -> Self {
-        let requests = |container: ContainerRef<'_>| {
-            Self::parse(container.as_value().pointer("/resources/requests"))
-        };
+    /// Returns the requests of a pod that is created from `template`, as `PodRequests` of
+    /// `k8s.io/component-helpers` computes them after the API server's defaulting.
+    ///
+    /// Values that admission adds, such as the defaults of a LimitRange or the overhead of a
+    /// RuntimeClass, are not in the template and do not count.
+    pub fn for_pod(template: &PodTemplate) -> Self {
+        let mut total = Self::for_containers(template);
+        let pod_level = |pointer| Self::parse(template.as_value().pointer(pointer));
+        // A pod-level limit is the default only for what no container requests, and for huge pages,
+        // which cannot be overcommitted.
+        for (resource, limit) in pod_level("/spec/resources/limits").0 {
+            if resource.starts_with("hugepages-") || !total.0.contains_key(&resource) {
+                total.0.insert(resource, limit);
+            }
+        }
+        total.0.extend(pod_level("/spec/resources/requests").0);
+        total.add(&Self::parse(template.spec_field("overhead")));
+        total
+    }
+
+    /// Returns the most that the containers of a pod request at any one time.
+    fn for_containers(template: &PodTemplate) -> Self {
         let mut total = Self::default();
         for container in template.containers() {
-            total.add(&requests(container));
+            total.add(&Self::for_container(container));
         }
         // Init containers run one at a time, alongside the sidecars that were started before them.
         let (mut sidecars, mut init_peak) = (Self::default(), Self::default());
         for container in template.init_containers() {
-            let mut running = requests(container);
+            let mut running = Self::for_container(container);
             if container.as_value().get("restartPolicy") == Some(&Value::from("Always")) {
                 total.add(&running);
                 sidecars.add(&running);
@@ -59,11 +74,15 @@ impl Requests {
             }
         }
         total.raise_to(&init_peak);
-        // Pod-level requests replace those of the containers.
-        let pod_level = Self::parse(template.as_value().pointer("/spec/resources/requests"));
-        total.0.extend(pod_level.0);
-        total.add(&Self::parse(template.spec_field("overhead")));
         total
+    }
+
+    /// The API server defaults each missing request to its limit in pods, but not in templates.
+    fn for_container(container: ContainerRef<'_>) -> Self {
+        let list = |pointer| Self::parse(container.as_value().pointer(pointer));
+        let mut requests = list("/resources/limits");
+        requests.0.extend(list("/resources/requests").0);
+        requests
     }
 
     /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.
@@ -122,9 +141,27 @@ mod tests {
                 json!({"cpu": "2500m", "memory": "1536Mi"}),
             ),
             (
-                "a limit does not count",
-                json!({"containers": [{"resources": {"limits": {"cpu": "1"}}}]}),
-                json!({}),
+                "a limit is the default of its own request",
+                json!({"containers": [{"resources": {"limits": {"cpu": "4", "memory": "1Gi", "nvidia.com/gpu": 8}, "requests": {"cpu": "1", "memory": "0"}}}]}),
+                json!({"cpu": "1", "memory": "0", "nvidia.com/gpu": "8"}),
+            ),
+            (
+                "limits of init containers and sidecars",
+                json!({"containers": [cpu("1")], "initContainers": [
+                    {"restartPolicy": "Always", "resources": {"limits": {"cpu": "2"}}},
+                    {"resources": {"limits": {"cpu": "3"}}},
+                ]}),
+                json!({"cpu": "5"}),
+            ),
+            (
+                "a pod-level limit counts if no container requests the resource",
+                json!({"containers": [cpu("1")], "resources": {"limits": {"cpu": "4", "memory": "1Gi"}}}),
+                json!({"cpu": "1", "memory": "1Gi"}),
+            ),
+            (
+                "a pod-level limit of huge pages always counts",
+                json!({"containers": [{"resources": {"limits": {"hugepages-2Mi": "2Mi"}}}], "resources": {"limits": {"hugepages-2Mi": "8Mi"}}}),
+                json!({"hugepages-2Mi": "8Mi"}),
             ),
             (
                 "the largest init container",
