@@ -47,7 +47,7 @@ serviceAccount:
 service:
   # Type of the metrics Service.
   type: ClusterIP
-  # Container port of the webhooks. It must match config.webhook.port.
+  # Container port of the webhooks, which is informational. They listen on config.webhook.port.
   port: 9443
 webhook:
   # Does not apply to the eviction webhook, whose timeout is 5 seconds.
@@ -64,13 +64,10 @@ networkPolicy:
       matchLabels:
         kubernetes.io/metadata.name: monitoring
 
-# See "Production settings" in docs/getting-started/install.md for sizing.
-resources:
-  limits:
-    memory: 1Gi
-  requests:
-    cpu: 100m
-    memory: 256Mi
+# Defaults to requests of 100m and 256Mi, and a memory limit of 1Gi. The default limit applies only
+# if you set no memory value, and a default request only if it is within your limit. Set a value to
+# null to omit it. See "Production settings" in docs/getting-started/install.md for sizing.
+resources: {}
 # Set a class above those of your workloads, such as system-cluster-critical.
 priorityClassName: ""
 nodeSelector: {}

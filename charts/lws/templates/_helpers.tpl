@@ -58,3 +58,62 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $flag := regexFindAll "-leader-elect-resource-name[= ][^ ]+" (join " " .Values.extraArgs) -1 | last | default "" }}
 {{- regexFind "[^= ]+$" $flag | default (dig "leaderElection" "resourceName" "" .Values.config) | default "b8b2488c.x-k8s.io" }}
 {{- end }}
+
+{{- /*
+The resources of the manager. Their defaults are not in values.yaml, because Helm would merge them
+with the user's values even if that puts a request above its limit.
+*/}}
+{{- define "lws.resources" -}}
+{{- $own := .Values.resources | default dict }}
+{{- $ownRequests := $own.requests | default dict }}
+{{- $ownLimits := $own.limits | default dict }}
+{{- $defaults := dict "requests" dict "limits" dict }}
+{{- range $name, $request := dict "cpu" "100m" "memory" "256Mi" }}
+{{- $limit := get $ownLimits $name | default $request }}
+{{- if le (include "lws.quantity" $request | float64) (include "lws.quantity" $limit | float64) }}
+{{- $_ := set $defaults.requests $name $request }}
+{{- end }}
+{{- end }}
+{{- if not $ownRequests.memory }}
+{{- $_ := set $defaults.limits "memory" "1Gi" }}
+{{- end }}
+{{- $resources := omit $own "requests" "limits" }}
+{{- range $list, $values := $defaults }}
+{{- range $name, $value := get $own $list | default dict }}
+{{- if kindIs "invalid" $value }}
+{{- $_ := unset $values $name }}
+{{- else }}
+{{- $_ := set $values $name $value }}
+{{- end }}
+{{- end }}
+{{- $isOmitted := and (hasKey $own $list) (kindIs "invalid" (index $own $list)) }}
+{{- if and $values (not $isOmitted) }}
+{{- $_ := set $resources $list $values }}
+{{- end }}
+{{- end }}
+{{- toYaml (ternary $resources dict (kindIs "map" .Values.resources)) }}
+{{- end }}
+
+{{- /* Converts a quantity such as 256Mi to a number. The result is 0 for a unit that is not listed. */}}
+{{- define "lws.quantity" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- mulf (toString . | trimSuffix $unit | float64) (get $units $unit | default 0) }}
+{{- end }}
+
+{{- /* The ports on which the manager listens. A flag overrides the configuration file. */}}
+{{- define "lws.healthPort" -}}
+{{- include "lws.port" (list . "health-probe-bind-address" (dig "health" "healthProbeBindAddress" "" .Values.config) 8081) }}
+{{- end }}
+
+{{- define "lws.metricsPort" -}}
+{{- include "lws.port" (list . "metrics-bind-address" (dig "metrics" "bindAddress" "" .Values.config) 8443) }}
+{{- end }}
+
+{{- /* Takes the root context, the name of a flag, the configured address and the default port. */}}
+{{- define "lws.port" -}}
+{{- $arguments := join " " (index . 0).Values.extraArgs }}
+{{- $flag := regexFindAll (printf "-%s[= ][^ ]+" (index . 1)) $arguments -1 | last }}
+{{- $address := $flag | default (index . 2) | toString }}
+{{- regexFind ":[1-9][0-9]*$" $address | trimPrefix ":" | default (index . 3) }}
+{{- end }}

@@ -27,11 +27,8 @@ spec:
   template:
     metadata:
       annotations:
-        kubectl.kubernetes.io/default-container: manager
-        checksum/config: {{ $config | sha256sum }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- $defaults := dict "kubectl.kubernetes.io/default-container" "manager" "checksum/config" ($config | sha256sum) }}
+        {{- mergeOverwrite $defaults (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
       labels:
         {{- include "lws.selectorLabels" . | nindent 8 }}
     spec:
@@ -85,23 +82,23 @@ spec:
           protocol: TCP
         {{- if .Values.enablePrometheus }}
         - name: metrics
-          containerPort: 8443
+          containerPort: {{ include "lws.metricsPort" . }}
           protocol: TCP
         {{- end }}
         livenessProbe:
           httpGet:
             path: /healthz
-            port: 8081
+            port: {{ include "lws.healthPort" . }}
           initialDelaySeconds: 15
           periodSeconds: 20
         readinessProbe:
           httpGet:
             path: /readyz
-            port: 8081
+            port: {{ include "lws.healthPort" . }}
           initialDelaySeconds: 5
           periodSeconds: 10
         resources:
-          {{- toYaml .Values.resources | nindent 10 }}
+          {{- include "lws.resources" . | nindent 10 }}
         securityContext:
           {{- toYaml .Values.securityContext | nindent 10 }}
         volumeMounts:

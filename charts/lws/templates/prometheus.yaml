@@ -13,7 +13,7 @@ spec:
   - name: https
     port: 8443
     protocol: TCP
-    targetPort: 8443
+    targetPort: {{ include "lws.metricsPort" . }}
   selector:
     {{- include "lws.selectorLabels" . | nindent 4 }}
 ---
@@ -23,11 +23,8 @@ metadata:
   name: {{ include "lws.fullname" . }}-controller-manager-metrics-monitor
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "lws.labels" . | nindent 4 }}
-    control-plane: controller-manager
-    {{- with .Values.serviceMonitor.extraLabels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- $defaults := set (include "lws.labels" . | fromYaml) "control-plane" "controller-manager" }}
+    {{- mergeOverwrite $defaults (.Values.serviceMonitor.extraLabels | default dict) | toYaml | nindent 4 }}
 spec:
   endpoints:
   - path: /metrics

@@ -264,6 +264,44 @@ fn values_reach_the_deployment() {
     assert_eq!(scaled.get("Deployment", DEPLOYMENT)["spec"]["replicas"], 3);
 }
 
+/// Each line has the value of `resources`, and the resources of the manager.
+const RESOURCES: &str = r#"
+{} | {"requests":{"cpu":"100m","memory":"256Mi"},"limits":{"memory":"1Gi"}}
+{"requests":{"memory":"2Gi"}} | {"requests":{"cpu":"100m","memory":"2Gi"}}
+{"requests":{"cpu":1}} | {"requests":{"cpu":1,"memory":"256Mi"},"limits":{"memory":"1Gi"}}
+{"limits":{"cpu":"50m","memory":"256M"}} | {"limits":{"cpu":"50m","memory":"256M"}}
+{"limits":{"cpu":0.5,"memory":"4Gi"}} | {"requests":{"cpu":"100m","memory":"256Mi"},"limits":{"cpu":0.5,"memory":"4Gi"}}
+{"requests":{"memory":"2Gi"},"limits":{"memory":"4Gi"}} | {"requests":{"cpu":"100m","memory":"2Gi"},"limits":{"memory":"4Gi"}}
+{"requests":{"cpu":null},"limits":null} | {"requests":{"memory":"256Mi"}}
+null | {}
+"#;
+
+#[test]
+fn default_resources_never_conflict_with_the_values() {
+    for line in RESOURCES.trim().lines() {
+        let (value, expected) = line.split_once(" | ").unwrap();
+        let expected: Value = serde_json::from_str(expected).unwrap();
+        let documents = chart_with(&format!("resources={value}"));
+        assert_eq!(documents.container()["resources"], expected, "{value}");
+    }
+}
+
+#[test]
+fn probes_and_metrics_follow_the_configured_ports() {
+    let documents = template(
+        "lws",
+        &[
+            "--set=enablePrometheus=true,config.health.healthProbeBindAddress=:9001",
+            "--set=config.metrics.bindAddress=:9002,extraArgs={--metrics-bind-address=:9003}",
+        ],
+    );
+    for probe in ["livenessProbe", "readinessProbe"] {
+        assert_eq!(documents.container()[probe]["httpGet"]["port"], 9001);
+    }
+    let service = documents.get("Service", "lws-controller-manager-metrics-service");
+    assert_eq!(service["spec"]["ports"][0]["targetPort"], 9003);
+}
+
 #[test]
 fn pod_annotations_are_merged_with_the_defaults() {
     let documents = chart_with(r#"podAnnotations={"a":"b"}"#);
