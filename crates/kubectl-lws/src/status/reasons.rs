@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE};
+use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
@@ -210,7 +210,8 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
             .to_owned();
     }
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
-    match messages.get("FailedCreate") {
+    let failure = messages.get("FailedCreate").copied();
+    match failure.or_else(|| pod_group_failure(snapshot)) {
         Some(message) => format!("workers cannot be created: {message}"),
         None => "workers are not created yet".to_owned(),
     }
@@ -252,8 +253,8 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     if pod.metadata.deletion_timestamp.is_some() {
         return Some(terminating(snapshot, pod));
     }
-    gated(pod)
-        .or_else(|| unscheduled(&status))
+    gated(snapshot, pod)
+        .or_else(|| unscheduled(pod, &status))
         .or_else(|| first_container_problem(&status))
         .or_else(|| node_problem(snapshot, pod))
         .or_else(|| unready(pod, &status))
@@ -277,12 +278,17 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
     }
 }
 
-fn gated(pod: &Pod) -> Option<String> {
+fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let gates = pod.spec.as_ref()?.scheduling_gates.as_ref()?;
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
     Some(match first {
-        REPLACEMENT_GATE => "gated: waiting for the replaced group to terminate".to_owned(),
+        REPLACEMENT_GATE => match pod_group_failure(snapshot) {
+            Some(failure) => format!(
+                "gated: waiting for the replaced group to terminate, or for its PodGroup: {failure}"
+            ),
+            None => "gated: waiting for the replaced group to terminate".to_owned(),
+        },
         gate if gate.starts_with(KUEUE_GATES) => {
             format!("gated: waiting for Kueue to admit its group ({gate})")
         }
@@ -290,11 +296,39 @@ fn gated(pod: &Pod) -> Option<String> {
     })
 }
 
-/// Returns the scheduler's message for an unschedulable pod.
-fn unscheduled(status: &PodStatus) -> Option<String> {
-    let condition = condition(status, "PodScheduled").filter(|found| found.status == "False")?;
-    let message = condition.message.as_deref().unwrap_or_default();
-    Some(format!("not scheduled: {message}"))
+/// Explains why a pod without scheduling gates is not bound to a node.
+fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
+    // Removing the last gate does not change the condition. Only a scheduler does.
+    if let Some(scheduled) = condition(status, "PodScheduled")
+        && scheduled.status == "False"
+        && scheduled.reason.as_deref() != Some("SchedulingGated")
+    {
+        let message = scheduled.message.as_deref().unwrap_or_default();
+        return Some(format!("not scheduled: {message}"));
+    }
+    if node_name(pod).is_some() || status.phase.as_deref() == Some("Failed") {
+        return None;
+    }
+    let spec = pod.spec.as_ref()?;
+    let scheduler = spec
+        .scheduler_name
+        .as_deref()
+        .unwrap_or("default-scheduler");
+    let advice = match pod.annotations().get(annotation::VOLCANO_GROUP_NAME) {
+        Some(group) => format!("it is running, and that PodGroup {group} and its queue exist"),
+        None => "it is running".to_owned(),
+    };
+    Some(format!(
+        "not scheduled: the scheduler {scheduler} has not considered the pod; check that {advice}"
+    ))
+}
+
+/// Returns the message of an event that reports why a PodGroup cannot be created.
+fn pod_group_failure(snapshot: &Snapshot) -> Option<&str> {
+    let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
+    ["PodGroupCreateFailed", "APINotAvailable"]
+        .into_iter()
+        .find_map(|reason| messages.get(reason).copied())
 }
 
 fn condition<'a>(status: &'a PodStatus, kind: &str) -> Option<&'a PodCondition> {

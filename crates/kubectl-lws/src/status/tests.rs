@@ -134,6 +134,18 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (gate("example.com/a"), "gated by example.com/a"),
         (
+            json!({
+                "metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: "llm-0-r1"}},
+                "spec": {"nodeName": null, "schedulerName": "volcano"},
+                "status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "SchedulingGated", "message": "blocked by gates"}]},
+            }),
+            "the scheduler volcano has not considered the pod; check that it is running, and that PodGroup llm-0-r1 and its queue exist",
+        ),
+        (
+            json!({"spec": {"nodeName": null}, "status": {"conditions": []}}),
+            "the scheduler default-scheduler has not considered the pod",
+        ),
+        (
             json!({"status": {"conditions": [condition("ContainersReady", "True")]}}),
             "containers are ready, but the pod's Ready condition is not True",
         ),
@@ -400,4 +412,18 @@ fn groups_without_pods_are_summarized() {
         (12, Some(999_988))
     );
     assert_eq!(report.groups[11].index, "500");
+}
+
+#[test]
+fn explains_that_a_pod_group_was_rejected() {
+    let mut snapshot = healthy();
+    let gates = json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}});
+    snapshot.pods = vec![leader(merged(unready(), gates))];
+    snapshot.stateful_sets.truncate(1);
+    snapshot.events = vec![from_json(json!({
+        "metadata": {}, "involvedObject": {"uid": "llm-uid"}, "type": "Warning",
+        "reason": "PodGroupCreateFailed", "message": "unable to find queue",
+    }))];
+    assert_reason(&snapshot, "workers cannot be created: unable to find queue");
+    assert_reason(&snapshot, "or for its PodGroup: unable to find queue");
 }
