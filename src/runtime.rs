@@ -32,6 +32,9 @@ pub enum Watched {
     /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
     /// if its ClusterRole does not allow it.
     Namespace,
+    /// All PriorityClasses, if Volcano is the provider. As with Namespaces, readiness does not wait
+    /// for this watch.
+    PriorityClass,
 }
 
 impl Watched {
@@ -216,6 +219,6 @@ impl SharedRuntime {
 fn written(kind: Watched) -> Option<Kind> {
     match kind {
         Watched::Written(kind) => Some(kind),
-        Watched::ReplicaSet | Watched::Node | Watched::Namespace => None,
+        Watched::ReplicaSet | Watched::Node | Watched::Namespace | Watched::PriorityClass => None,
     }
 }

@@ -14,6 +14,7 @@ use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1 as policy;
+use k8s_openapi::api::scheduling::v1::PriorityClass;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PartialObjectMeta;
@@ -27,7 +28,8 @@ use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::decode::Lenient;
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Ds, Kind, Lws, Meta, RoleScaler, SchedulerProvider, VolcanoGroup, VolumeClaim, wire,
+    Ds, Kind, Lws, Meta, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec,
+    VolumeClaim, wire,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -54,10 +56,12 @@ pub fn gang_scheduling_kinds(provider: SchedulerProvider) -> &'static [Watched] 
     }
 }
 
-/// The metadata of a Volcano PodGroup. The controller reads nothing else from it.
+/// The parts of a Volcano PodGroup that the controller reads.
 #[derive(Clone, Debug, Deserialize)]
 struct VolcanoPodGroup {
     metadata: ObjectMeta,
+    #[serde(default)]
+    spec: VolcanoGroupSpec,
 }
 
 impl k8s_openapi::Resource for VolcanoPodGroup {
@@ -83,7 +87,7 @@ impl k8s_openapi::Metadata for VolcanoPodGroup {
 
 impl From<VolcanoPodGroup> for VolcanoGroup {
     fn from(group: VolcanoPodGroup) -> Self {
-        Self::new(&group.metadata)
+        Self::new(&group.metadata, &group.spec)
     }
 }
 
@@ -118,12 +122,20 @@ pub fn start_gang_scheduling(
                 Cache::apply_pod_groups,
             );
         }
-        SchedulerProvider::Volcano => watches.add(
-            Kind::VolcanoPodGroup,
-            labeled(),
-            trim::<VolcanoPodGroup, _>,
-            Cache::apply_volcano_groups,
-        ),
+        SchedulerProvider::Volcano => {
+            watches.add(
+                Kind::VolcanoPodGroup,
+                labeled(),
+                trim::<VolcanoPodGroup, _>,
+                Cache::apply_volcano_groups,
+            );
+            watches.add(
+                Watched::PriorityClass,
+                watcher::Config::default(),
+                trim::<PriorityClass, _>,
+                Cache::apply_priority_classes,
+            );
+        }
     }
     watches.tasks
 }

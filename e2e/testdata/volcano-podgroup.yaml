@@ -26,6 +26,11 @@ spec:
               minTaskMember: {type: object, additionalProperties: {type: integer, format: int32}}
               queue: {type: string}
               priorityClassName: {type: string}
+              networkTopology:
+                type: object
+                properties:
+                  mode: {type: string, enum: [hard, soft], default: hard}
+                  highestTierAllowed: {type: integer, minimum: 0}
               minResources:
                 type: object
                 additionalProperties:

@@ -133,4 +133,8 @@
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups]
   verbs: [create, delete, get, list, patch, watch]
+- apiGroups: [scheduling.k8s.io]
+  # To give a PodGroup the higher of the leader's and the workers' classes.
+  resources: [priorityclasses]
+  verbs: [list, watch]
 {{- end }}

@@ -122,8 +122,12 @@ pub mod annotation {
     pub const WORKLOAD_NAME: &str = "leaderworkerset.sigs.k8s.io/workload-name";
     /// Name of a pod's Volcano PodGroup.
     pub const VOLCANO_GROUP_NAME: &str = "scheduling.k8s.io/group-name";
-    /// Name of the Volcano queue, on the LeaderWorkerSet.
+    /// Name of the Volcano queue, on a set, a role or a pod template.
     pub const VOLCANO_QUEUE_NAME: &str = "scheduling.volcano.sh/queue-name";
+    /// The highest tier of Volcano's network topology that a group may span.
+    pub const VOLCANO_HIGHEST_TIER: &str = "volcano.sh/network-topology-highest-tier-allowed";
+    /// Whether [`VOLCANO_HIGHEST_TIER`] is required (`hard`, the default) or preferred (`soft`).
+    pub const VOLCANO_TOPOLOGY_MODE: &str = "volcano.sh/network-topology-mode";
     /// Prefix of the annotations that are copied to Volcano PodGroups.
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
     /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.

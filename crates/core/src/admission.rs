@@ -14,4 +14,5 @@ pub mod lws;
 mod object;
 pub mod pod;
 pub mod stateful_set;
+mod volcano;
 pub mod write_back;

@@ -41,7 +41,7 @@ use self::pods::Pods;
 pub(crate) use self::pods::leader_name;
 pub use self::pods::{CachedGroup, TOMBSTONE_TTL, Tombstone};
 use self::scheduling::Gangs;
-pub use self::scheduling::PodGroups;
+pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
 use crate::model::{
     ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,

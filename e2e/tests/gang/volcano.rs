@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use kube::Api;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch};
 use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_own_cluster, wait_for};
 use serde_json::{Value, json};
@@ -60,8 +60,8 @@ fn resource_version(object: &Value) -> u64 {
     version.parse().unwrap_or_default()
 }
 
-/// Returns the resource version at which a StatefulSet was created. The PodGroups are never updated
-/// here, so comparing versions shows which object was created first.
+/// Returns the resource version at which a StatefulSet was created. No PodGroup is updated before
+/// this is called, so comparing versions shows which object was created first.
 fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
     let state = ctx.state();
     let mut history = state.history().iter();
@@ -72,12 +72,13 @@ fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
 
 /// Grants the manager the permissions that `config/components/volcano` adds.
 async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
-    let rule = json!({
-        "apiGroups": ["scheduling.volcano.sh"],
-        "resources": ["podgroups"],
-        "verbs": ["create", "delete", "get", "list", "patch", "watch"],
-    });
-    ctx.set_field(ROLE, "/rules/-", rule).await
+    let patch = concat!(
+        "--patch-file=",
+        env!("CARGO_MANIFEST_DIR"),
+        "/../config/components/volcano/role_patch.yaml"
+    );
+    ctx.kubectl(&["patch", ROLE, "--type=json", patch]).await?;
+    Ok(())
 }
 
 fn volcano_config() -> Value {
@@ -87,19 +88,22 @@ fn volcano_config() -> Value {
     })
 }
 
-/// Builds an LWS with Volcano annotations whose group requests 5 CPUs in total.
+/// Builds an LWS with Volcano annotations. Its group has limits of 5 CPUs in total, and the workers
+/// have the higher priority.
 fn demo() -> LwsBuilder {
-    let template = |cpu: &str| {
-        json!({"spec": {"containers": [
-            {"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": cpu}}},
+    let template = |cpu: &str, class: &str| {
+        json!({"spec": {"priorityClassName": class, "containers": [
+            {"name": "c", "image": "nginx:1.27", "resources": {"limits": {"cpu": cpu}}},
         ]}})
     };
     LwsBuilder::new("demo", 1, 3)
         .metadata(json!({"annotations": {
-            annotation::VOLCANO_QUEUE_NAME: "q1", "volcano.sh/network-topology-mode": "hard",
+            annotation::VOLCANO_QUEUE_NAME: "q1", annotation::VOLCANO_HIGHEST_TIER: "2",
             "team": "a",
         }}))
-        .group(json!({"leaderTemplate": template("1"), "workerTemplate": template("2")}))
+        .group(json!({
+            "leaderTemplate": template("1", "low"), "workerTemplate": template("2", "high"),
+        }))
 }
 
 #[tokio::test]
@@ -107,9 +111,14 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
     on_own_cluster("volcano", async |ctx| {
         ctx.env().terminate_manager()?;
         allow_pod_groups(ctx).await?;
+        for (name, value) in [("low", "--value=10"), ("high", "--value=1000")] {
+            ctx.kubectl(&["create", "priorityclass", name, value])
+                .await?;
+        }
         ctx.env().start_manager_configured(volcano_config())?;
         missing_crd_blocks_workers(ctx).await?;
         pod_group_has_expected_fields(ctx).await?;
+        existing_pod_group_is_completed(ctx).await?;
         let old = pod_groups_precede_leaders(ctx).await?;
         hash_groups_have_pod_groups(ctx).await?;
         rollout_and_recreation_replace_pod_groups(ctx).await?;
@@ -148,11 +157,14 @@ async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
     );
     assert_eq!(
         group["metadata"]["annotations"],
-        json!({"volcano.sh/network-topology-mode": "hard"})
+        json!({annotation::VOLCANO_HIGHEST_TIER: "2"})
     );
     assert_eq!(
         group["spec"],
-        json!({"minMember": 3, "minResources": {"cpu": "5"}, "queue": "q1"})
+        json!({
+            "minMember": 3, "minResources": {"cpu": "5"}, "queue": "q1", "priorityClassName": "high",
+            "networkTopology": {"mode": "hard", "highestTierAllowed": 2},
+        })
     );
     let owner = &group["metadata"]["ownerReferences"][0];
     assert_eq!(owner["kind"], "Pod");
@@ -164,6 +176,23 @@ async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
     );
     drop(state);
     assert!(resource_version(&group) < creation_version(ctx, "demo-0"));
+    Ok(())
+}
+
+/// Reduces the PodGroup to what upstream creates.
+async fn existing_pod_group_is_completed(ctx: &TestContext) -> Result<()> {
+    let group = only_pod_group(ctx, "demo").await?;
+    let pods = ctx.state().pod_uids("demo");
+    let name = group["metadata"]["name"].as_str().context("a name")?;
+    let patch = json!({"spec": {"priorityClassName": null, "minResources": {"cpu": null}}});
+    api(ctx)
+        .patch(name, &Default::default(), &Patch::Merge(patch))
+        .await?;
+    wait_for("the PodGroup is completed", async || {
+        Ok(only_pod_group(ctx, "demo").await?["spec"] == group["spec"])
+    })
+    .await?;
+    assert_eq!(ctx.state().pod_uids("demo"), pods);
     Ok(())
 }
 

@@ -510,9 +510,10 @@ fn namespace_can_be_changed() {
 fn volcano_component_adds_its_permissions() {
     let documents = render_edited(|text| uncomment(text, "# components:"));
     let volcano = "scheduling.volcano.sh | podgroups | create delete get list patch watch";
+    let priorities = "scheduling.k8s.io | priorityclasses | list watch";
     assert_eq!(
         permissions(documents.get("ClusterRole", "lws-manager-role")),
-        granted(&format!("{MANAGER}\n{volcano}"))
+        granted(&format!("{MANAGER}\n{volcano}\n{priorities}"))
     );
 }
 

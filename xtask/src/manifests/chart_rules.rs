@@ -17,6 +17,8 @@ const ROLES: [(&str, &str); 5] = [
     ("certificates", "certificates_role.yaml"),
 ];
 const VOLCANO_PATCH: &str = "config/components/volcano/role_patch.yaml";
+/// The text that precedes each rule in that patch.
+const ADD_RULE: &str = "- op: add\n  path: /rules/-\n  value:\n    ";
 /// The `resourceNames` that the chart spells differently. Its Lease can be renamed, and kustomize
 /// adds the prefix to the name of the Secret.
 const RESOURCE_NAMES: [(&str, &str); 2] = [
@@ -34,8 +36,12 @@ pub fn render() -> Result<String> {
         let rules = text_after(&format!("config/rbac/{role}"), "\nrules:\n")?;
         file.push_str(&define(name, &rules));
     }
-    let rule = text_after(VOLCANO_PATCH, "\n  value:\n    ")?.replace("\n    ", "\n  ");
-    file.push_str(&define("volcano", &format!("- {rule}")));
+    let mut rules = String::new();
+    for rule in repository::read(VOLCANO_PATCH)?.split(ADD_RULE).skip(1) {
+        rules.push_str("- ");
+        rules.push_str(&rule.replace("\n    ", "\n  "));
+    }
+    file.push_str(&define("volcano", &rules));
     for (in_config, in_chart) in RESOURCE_NAMES {
         file = file.replace(in_config, in_chart);
     }

@@ -5,6 +5,7 @@
 
 mod names;
 mod placement;
+mod queues;
 mod role;
 mod rollout;
 mod sub_roles;
@@ -30,10 +31,15 @@ const MAX_SUB_ROLES: usize = 32;
 
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
 ///
-/// A terminating object and an unchanged spec are always allowed, even if they are undecodable.
+/// A terminating object is always allowed, and an unchanged spec is not validated, even if they are
+/// undecodable.
 pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -> ErrorList {
     let mut errors = ErrorList::default();
-    if is_terminating(new) || old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
+    if is_terminating(new) {
+        return errors;
+    }
+    queues::check(new, old, capabilities, &mut errors);
+    if old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
     }
     if let Some(old) = old {

@@ -33,11 +33,14 @@ use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
-const SPEC_ANNOTATIONS: [&str; 4] = [
+const SPEC_ANNOTATIONS: [&str; 7] = [
     annotation::EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
     annotation::GROUP_TEMPLATE_NAME,
     annotation::PARENT_COMPOSITE_POD_GROUP,
+    annotation::VOLCANO_QUEUE_NAME,
+    annotation::VOLCANO_HIGHEST_TIER,
+    annotation::VOLCANO_TOPOLOGY_MODE,
 ];
 
 /// Returns the JSON patch that applies [`default`], or `None` if it would change nothing.

@@ -8,8 +8,8 @@ use lws_api::names::label;
 use super::Cache;
 use super::index::Edit;
 use crate::model::{
-    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, ReplicaSet, Revision,
-    RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
+    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, PriorityClass, ReplicaSet,
+    Revision, RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
 /// A watch event or a LIST response for one kind.
@@ -88,6 +88,7 @@ impl_object!(RoleScaler);
 impl_object!(Workload);
 impl_object!(PodGroup);
 impl_object!(VolcanoGroup);
+impl_object!(PriorityClass);
 
 impl Object for Meta {
     fn meta(&self) -> &Meta {

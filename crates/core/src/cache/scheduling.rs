@@ -13,7 +13,7 @@ use super::index::Index;
 use super::triggers::Triggers;
 use super::{Cache, controller_uid, replace, update_index};
 use crate::model::{
-    Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, Uid, VolcanoGroup, Workload,
+    Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, PriorityClass, Uid, VolcanoGroup, Workload,
 };
 
 #[derive(Clone, Debug, PartialEq, Default)]
@@ -23,7 +23,11 @@ pub(super) struct Gangs {
     workloads_by_controller: Index<Uid>,
     native: PodGroups<PodGroup>,
     volcano: PodGroups<VolcanoGroup>,
+    priority_classes: Arc<PriorityClasses>,
 }
+
+/// All PriorityClasses. The namespace of each key is empty.
+pub type PriorityClasses = BTreeMap<ObjectKey, Arc<PriorityClass>>;
 
 /// PodGroups of one scheduler.
 #[derive(Clone, Debug, PartialEq)]
@@ -128,6 +132,11 @@ impl Cache {
         &self.gangs.volcano
     }
 
+    /// Returns the PriorityClasses. They are watched only if Volcano is the provider.
+    pub fn priority_classes(&self) -> &Arc<PriorityClasses> {
+        &self.gangs.priority_classes
+    }
+
     /// Marks these PodGroups of a LeaderWorkerSet as unneeded, and its other PodGroups as needed.
     ///
     /// A start time in the future is reset, so that setting the clock back does not delay cleanup.
@@ -159,6 +168,15 @@ impl Cache {
             self.trigger_for_pod_group(&delta, &mut triggers);
         }
         triggers
+    }
+
+    /// Applies a change of PriorityClasses. It enqueues nothing, because the class of a PodGroup is
+    /// chosen once.
+    pub fn apply_priority_classes(&mut self, change: Change<PriorityClass>) -> Triggers {
+        for delta in deltas(&self.gangs.priority_classes, change) {
+            replace(Arc::make_mut(&mut self.gangs.priority_classes), &delta);
+        }
+        Triggers::default()
     }
 
     /// Applies a change of Volcano PodGroups.

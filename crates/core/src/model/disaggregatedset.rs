@@ -42,7 +42,7 @@ impl Ds {
 impl From<DisaggregatedSet> for Ds {
     fn from(ds: DisaggregatedSet) -> Self {
         Self {
-            meta: Meta::filtered(&ds.metadata),
+            meta: Meta::filtered_for_ds(&ds.metadata),
             spec: ds.spec,
             status: ds.status.unwrap_or_default(),
             unsupported: Unsupported::default(),

@@ -202,6 +202,16 @@ impl Meta {
         Self::with_keys(meta, is_cached_key)
     }
 
+    /// Converts the metadata of a DisaggregatedSet, whose Volcano annotations apply to its roles.
+    /// They are not kept for other kinds, because Volcano adds such annotations to pods.
+    pub(super) fn filtered_for_ds(meta: &ObjectMeta) -> Self {
+        Self::with_keys(meta, |key| {
+            is_cached_key(key)
+                || key == annotation::VOLCANO_QUEUE_NAME
+                || key.starts_with(annotation::VOLCANO_PREFIX)
+        })
+    }
+
     /// Converts metadata, keeping all labels and annotations.
     pub fn all(meta: &ObjectMeta) -> Self {
         Self::with_keys(meta, |_| true)

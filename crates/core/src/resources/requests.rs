@@ -35,7 +35,7 @@ impl Requests {
     ///
     /// Values that admission adds, such as the defaults of a LimitRange or the overhead of a
     /// RuntimeClass, are not in the template and do not count.
-    pub fn for_pod(template: &PodTemplate) -> Self {
+    fn for_pod(template: &PodTemplate) -> Self {
         let mut total = Self::for_containers(template);
         let pod_level = |pointer| Self::parse(template.as_value().pointer(pointer));
         // A pod-level limit is the default only for what no container requests, and for huge pages,
@@ -83,6 +83,11 @@ impl Requests {
         let mut requests = list("/resources/limits");
         requests.0.extend(list("/resources/requests").0);
         requests
+    }
+
+    /// Returns the number of different resources.
+    pub fn resource_count(&self) -> usize {
+        self.0.len()
     }
 
     /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.

@@ -1,7 +1,8 @@
 //! Deletes unused PodGroups.
 //!
 //! A PodGroup can reach the cache before the pods that reference it, so it is deleted only after it
-//! has been continuously unused for a grace period.
+//! has been continuously unused for a grace period. The exception is a *superseded* PodGroup, for
+//! which the provider can tell that no pod will join it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use lws_api::names::label;
 
 use super::interface::{LwsGangPlan, LwsInput};
 use crate::model::{Kind, Meta};
+use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -23,6 +25,7 @@ impl LwsGangPlan {
         kind: Kind,
         stored: impl Iterator<Item = &'m Meta>,
         desired: &BTreeSet<String>,
+        is_superseded: impl Fn(&Meta) -> bool,
     ) {
         let (gangs, lws) = (input.gangs, input.lws);
         let unused = stored.filter(|group| {
@@ -35,13 +38,25 @@ impl LwsGangPlan {
         for group in unused {
             self.status.unused.push(group.uid.clone());
             let since = gangs.unused_since.get(&group.key.name);
-            if let Some(remaining) = remaining_grace(since.copied(), input.now) {
+            let remaining = remaining_grace(since.copied(), input.now);
+            if let Some(remaining) = remaining
+                && !is_superseded(group)
+            {
                 self.requeue(remaining);
-            } else if !has_uncached_leader(group) {
-                let intent = Intent::delete_unchanged(kind, group);
-                let step = Step::new(Reason::PodGroupObsolete, intent);
-                self.plan.steps.push(step.on_error(OnError::Continue));
+                continue;
             }
+            if has_uncached_leader(group) {
+                continue;
+            }
+            // Without the grace period, a stale spec has had no time to catch up.
+            if remaining.is_some() && !self.checks_lws {
+                let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
+                self.plan.steps.push(check);
+                self.checks_lws = true;
+            }
+            let intent = Intent::delete_unchanged(kind, group);
+            let step = Step::new(Reason::PodGroupObsolete, intent);
+            self.plan.steps.push(step.on_error(OnError::Continue));
         }
     }
 }

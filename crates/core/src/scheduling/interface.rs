@@ -111,6 +111,8 @@ impl GroupInput<'_> {
 pub(crate) struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
+    /// A write that nothing waits for, so that its failure does not affect the group.
+    pub optional_step: Option<Step>,
     /// A warning about the reason in `blocked`, unless that is a routine wait.
     pub event: Option<Event>,
     /// The reason why the leader must keep its scheduling gate and get no workers, if any.

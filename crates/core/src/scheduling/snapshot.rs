@@ -9,9 +9,9 @@ use super::error::SchedulingError;
 use super::native::names::{PodGroupScope, worker_annotation};
 use super::native::parent::{self, Parent, TemplateSource};
 use super::volcano::names as volcano;
-use crate::cache::{Cache, PodGroups};
+use crate::cache::{Cache, PodGroups, PriorityClasses};
 use crate::model::{
-    Capabilities, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
+    Capabilities, Ds, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
 };
 
 /// The gang scheduling objects of a LeaderWorkerSet, or of one of its groups.
@@ -31,6 +31,9 @@ pub struct GangSnapshot {
     pub referenced: BTreeSet<Arc<str>>,
     /// The time at which each unused PodGroup was first found unused.
     pub unused_since: BTreeMap<Arc<str>, Timestamp>,
+    /// The DisaggregatedSet that controls the LeaderWorkerSet, if Volcano is the provider.
+    pub(super) ds: Option<Arc<Ds>>,
+    pub(super) priority_classes: Arc<PriorityClasses>,
     pub(super) orphaned_workloads: Vec<Arc<Workload>>,
     pub(super) orphaned_volcano_groups: Vec<Arc<VolcanoGroup>>,
 }
@@ -104,7 +107,10 @@ impl GangSnapshot {
             capabilities: cache.capabilities(),
             ..Self::default()
         };
-        if lws.spec.scheduling.is_some() && !gangs.uses_volcano() {
+        if gangs.uses_volcano() {
+            gangs.ds = controlling_ds(lws, cache);
+            gangs.priority_classes = cache.priority_classes().clone();
+        } else if lws.spec.scheduling.is_some() {
             gangs.workloads = cache.workloads_by(&lws.meta.uid).cloned().collect();
             gangs.parent = parent::find(lws, cache);
         }
@@ -129,4 +135,13 @@ impl GangSnapshot {
     pub(super) fn source(&self, lws: &Lws) -> Result<Option<TemplateSource<'_>>, SchedulingError> {
         TemplateSource::resolve(lws, &self.workloads, self.parent.as_ref())
     }
+}
+
+fn controlling_ds(lws: &Lws, cache: &Cache) -> Option<Arc<Ds>> {
+    let owner = lws.meta.controller_ref.as_ref()?;
+    let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
+    if ds.meta.uid != owner.uid {
+        return None;
+    }
+    Some(ds.clone())
 }

@@ -160,7 +160,8 @@ fn via<Api: DeserializeOwned + Into<T>, T>(object: Value) -> T {
 }
 
 fn decode_volcano_group(object: Value) -> VolcanoGroup {
-    VolcanoGroup::new(&metadata_of(object))
+    let spec = serde_json::from_value(object["spec"].clone()).unwrap_or_default();
+    VolcanoGroup::new(&metadata_of(object), &spec)
 }
 
 fn decode_claim(object: Value) -> VolumeClaim {

@@ -116,6 +116,7 @@ fn required_permissions_are_those_of_the_cluster_roles() {
         ("delete nodes", false, false),
         (volcano, false, false),
         (volcano, true, true),
+        ("watch priorityclasses in scheduling.k8s.io", true, true),
     ] {
         let found = permission(description, uses_volcano);
         assert_eq!(found.is_some(), is_required, "{description}");

@@ -105,9 +105,10 @@ impl Update<'_> {
             }
             Kind::Workload => cache.apply_workloads(self.map(decode::<scheduling::Workload, _>)),
             Kind::PodGroup => cache.apply_pod_groups(self.map(decode::<scheduling::PodGroup, _>)),
-            Kind::VolcanoPodGroup => {
-                cache.apply_volcano_groups(self.map(|o| VolcanoGroup::new(&metadata(o))))
-            }
+            Kind::VolcanoPodGroup => cache.apply_volcano_groups(self.map(|object| {
+                let spec = serde_json::from_value(object["spec"].clone()).unwrap_or_default();
+                VolcanoGroup::new(&metadata(object), &spec)
+            })),
             Kind::Node => cache.apply_nodes(self.map(decode::<wire::WireNode, _>)),
             Kind::PersistentVolumeClaim => {
                 cache.apply_claims(self.map(|o| VolumeClaim::new(&metadata(o))))

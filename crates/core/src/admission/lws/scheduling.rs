@@ -6,6 +6,8 @@ mod policy;
 mod templates;
 mod update;
 
+use std::collections::BTreeMap;
+
 pub(super) use delegation::check_owner;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
@@ -14,7 +16,8 @@ use policy::{CoveredPods, PodGroupConfig};
 
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
-use crate::model::{Capabilities, ErrorList, Level, SchedulerProvider};
+use crate::admission::volcano::{self, AnnotatedGroup};
+use crate::model::{Capabilities, ErrorList, Kind, Level, SchedulerProvider};
 
 const PATH: &str = "spec.scheduling";
 
@@ -30,6 +33,22 @@ pub(super) fn check(
         errors.forbidden(PATH, "cannot be removed from an existing LeaderWorkerSet");
     }
     check_spec(new, old, had_scheduling, capabilities, errors);
+    // The annotations of a role are validated with its DisaggregatedSet, which may add to them.
+    let mut owners = new.metadata.controllers();
+    let is_role = owners.any(|owner| owner.kind == Kind::DisaggregatedSet.name());
+    if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) && !is_role {
+        errors.ratchet(new, old, check_volcano_annotations);
+    }
+}
+
+fn check_volcano_annotations(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let group = AnnotatedGroup {
+        prefix: "",
+        own: &lws.metadata.annotations,
+        template: lws.template(),
+        ds: &BTreeMap::new(),
+    };
+    volcano::check(&group, errors);
 }
 
 /// Validates `spec.scheduling` if it is set. A DisaggregatedSet role passes no `old`, because a

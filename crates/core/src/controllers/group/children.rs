@@ -20,6 +20,8 @@ pub(super) struct GroupChildren<'a> {
     preparations: Vec<Preparation<'a>>,
     /// A warning of the gang scheduling provider.
     gang_warning: Option<Event>,
+    /// A write to a PodGroup that the workers do not wait for.
+    gang_update: Option<Box<Step>>,
     pub workers: Workers,
 }
 
@@ -37,6 +39,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> Group
     let unprepared = |preparations, gang_warning, obstacle| GroupChildren {
         preparations,
         gang_warning,
+        gang_update: None,
         workers: Workers::Unprepared(obstacle),
     };
     if let Err(obstacle) = workers::check_not_a_worker(group) {
@@ -67,6 +70,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> Group
     GroupChildren {
         preparations,
         gang_warning: gang.event,
+        gang_update: gang.optional_step.map(Box::new),
         workers: workers::assess(group, timers).unwrap_or_else(Workers::Blocked),
     }
 }
@@ -97,5 +101,6 @@ impl GroupChildren<'_> {
             Workers::Create(domain) => plan.steps.push(workers::create(group, domain.as_ref())),
             Workers::Unchanged | Workers::InAnotherGang => {}
         }
+        plan.steps.extend(self.gang_update.map(|step| *step));
     }
 }

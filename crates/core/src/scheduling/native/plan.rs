@@ -3,7 +3,7 @@
 //! The reconcile of a LeaderWorkerSet writes the Workload and the PodGroup that spans all groups.
 //! The reconcile of a group writes the PodGroups of that group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::scheduling::Scheduling;
@@ -14,7 +14,7 @@ use super::parent::TemplateSource;
 use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
-use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet, state};
+use crate::model::{Kind, Level, Lws, Meta, Pod, PodGroupRef, StatefulSet, state};
 use crate::plan::Purpose;
 use crate::plan::ownership::{adopt_by_lws, check_owner};
 use crate::resources::group_size;
@@ -50,6 +50,7 @@ pub(crate) fn plan_lws(
             Kind::PodGroup,
             stored,
             &reserved_names(input, &reference),
+            superseded_check(input),
         );
         out.readiness = GangReadiness::Ready(Some(reference));
     }
@@ -162,6 +163,30 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
                 PodGroupScope::Workers.name_for(worker_annotation(leader, workload), leader)
             })
             .collect(),
+    }
+}
+
+/// Returns a predicate for whether an unused PodGroup holds devices for a leader that was replaced.
+///
+/// An empty PodGroup reserves nothing but its ResourceClaims. It is created after its leader, so a
+/// younger leader at the same index is a replacement.
+fn superseded_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
+    let leaders_created: BTreeMap<u32, _> = input
+        .leaders
+        .iter()
+        .filter_map(|leader| Some((leader.meta.group_index()?, leader.meta.creation_timestamp?)))
+        .collect();
+    let pod_groups = &input.gangs.pod_groups;
+    move |meta| {
+        let stored = pod_groups.get(&meta.key.name);
+        let has_claims = stored.is_some_and(|group| !group.settings.claims.is_empty());
+        let leader = meta
+            .group_index()
+            .and_then(|index| leaders_created.get(&index));
+        match (leader, &meta.creation_timestamp) {
+            (Some(leader), Some(group)) => has_claims && leader > group,
+            (None, _) | (_, None) => false,
+        }
     }
 }
 

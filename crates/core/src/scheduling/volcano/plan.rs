@@ -6,9 +6,9 @@ use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
 use super::names::{is_member, name, name_for};
-use super::pod_groups::{check_existing, create};
+use super::pod_groups::{check_existing, complete, create};
 use super::resources::{DesiredVolcanoGroup, Owner, volcano_group};
-use crate::model::{Kind, Level, Lws, Pod};
+use crate::model::{Kind, Level, Lws, Meta, Pod};
 use crate::plan::Purpose;
 use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::plan::events::Reference;
@@ -89,6 +89,7 @@ fn ensure_pod_groups(
                 Ok(spec) => {
                     let pod_group = DesiredVolcanoGroup {
                         lws,
+                        gangs: input.gangs,
                         spec: spec.as_ref().unwrap_or(&lws.spec),
                         name: &name,
                         group,
@@ -106,8 +107,35 @@ fn ensure_pod_groups(
         desired.insert(name);
     }
     let stored = input.gangs.volcano_groups.values().map(|group| &group.meta);
-    out.clean_up(input, Kind::VolcanoPodGroup, stored, &desired);
+    let is_superseded = superseded_check(input, ordinals);
+    out.clean_up(
+        input,
+        Kind::VolcanoPodGroup,
+        stored,
+        &desired,
+        is_superseded,
+    );
     SchedulingError::combine(errors)
+}
+
+/// Returns a predicate for whether the leader StatefulSet has moved past an unused PodGroup: the
+/// leader at its index has the current revision, or that index is scaled away.
+///
+/// Volcano reserves `minResources` even for an empty PodGroup, which would keep the replacement of
+/// the group waiting on a full cluster.
+fn superseded_check(input: &LwsInput<'_>, ordinals: &Ordinals<'_>) -> impl Fn(&Meta) -> bool {
+    let updated: BTreeSet<u32> = input
+        .leaders
+        .iter()
+        .filter(|leader| leader.meta.label(label::REVISION) == ordinals.revision)
+        .filter_map(|leader| leader.meta.group_index())
+        .collect();
+    let applied = input.leader_sts.map(|sts| i64::from(sts.replicas));
+    move |group| {
+        group.group_index().is_some_and(|index| {
+            updated.contains(&index) || applied.is_some_and(|count| i64::from(index) >= count)
+        })
+    }
 }
 
 /// Lists the group indexes below `replicas` that have a leader or a PodGroup, or are among the
@@ -152,7 +180,7 @@ fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Exp
     indexes.range(..ordinals.replicas).map(expected).collect()
 }
 
-/// Checks the PodGroup of one group, and creates it if the leader is to own it.
+/// Checks and completes the PodGroup of one group, or creates it if the leader is to own it.
 pub(crate) fn plan_group(
     input: &GroupInput<'_>,
     out: &mut GroupGangPlan,
@@ -175,27 +203,29 @@ pub(crate) fn plan_group(
         }
     }
     let (name, owner) = (&name_for(leader), owner(lws, leader));
-    let stored = input.gangs.volcano_groups.get(name.as_str());
-    match stored.map(|stored| check_existing(stored, owner)) {
-        Some(Ok(())) => {}
-        Some(Err(blocked)) => {
-            out.event = blocked.event(leader.into());
-            out.blocked = Some(blocked.into_error());
-        }
+    let pod_group = DesiredVolcanoGroup {
+        lws,
+        gangs: input.gangs,
+        spec,
+        name,
+        group: leader.meta.label(label::GROUP_INDEX),
+        revision: leader.meta.label(label::REVISION),
+        owner,
+        regarding: leader.into(),
+    };
+    match input.gangs.volcano_groups.get(name.as_str()) {
+        Some(stored) => match check_existing(stored, owner) {
+            Ok(()) => out.optional_step = complete(&pod_group, stored),
+            Err(blocked) => {
+                out.event = blocked.event(leader.into());
+                out.blocked = Some(blocked.into_error());
+            }
+        },
         // The LeaderWorkerSet controller creates it.
         None if matches!(owner, Owner::Lws(_)) => {
             out.blocked = Some(SchedulingError::pod_group_missing(name))
         }
         None => {
-            let pod_group = DesiredVolcanoGroup {
-                lws,
-                spec,
-                name,
-                group: leader.meta.label(label::GROUP_INDEX),
-                revision: leader.meta.label(label::REVISION),
-                owner,
-                regarding: leader.into(),
-            };
             let step = create(&pod_group, volcano_group(&pod_group));
             let note = format!("Failed to create PodGroup {name}");
             let event = input.warning(SchedulingReason::PodGroupCreateFailed, note);

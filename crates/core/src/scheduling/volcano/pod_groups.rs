@@ -1,12 +1,12 @@
-//! Creates a Volcano PodGroup, or checks that an existing one is usable.
+//! Creates a Volcano PodGroup, or checks and completes an existing one.
 
 use serde_json::Value;
 
-use super::resources::{DesiredVolcanoGroup, Owner};
+use super::resources::{DesiredVolcanoGroup, Owner, missing_fields};
 use crate::model::{Kind, Target, VolcanoGroup};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{self, ExpectedController, Ownership};
-use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
 use crate::scheduling::error::{SchedulingError, SchedulingReason};
 
 /// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
@@ -50,6 +50,17 @@ pub(super) fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
     };
     let intent = Intent::create(target, body, on_already_exists);
     Step::new(Reason::PodGroupMissing, intent)
+}
+
+/// Builds the step that adds the [`missing_fields`] of an owned PodGroup, if there are any.
+pub(super) fn complete(desired: &DesiredVolcanoGroup<'_>, stored: &VolcanoGroup) -> Option<Step> {
+    // Volcano keeps writing the status, so a resourceVersion would only cause conflicts.
+    let intent = Intent::patch(
+        Target::of(Kind::VolcanoPodGroup, &stored.meta),
+        Precondition::same_object(&stored.meta),
+        missing_fields(desired, stored)?,
+    );
+    Some(Step::new(Reason::PodGroupDiffers, intent).on_error(OnError::Continue))
 }
 
 /// The reason why an existing PodGroup is unusable.

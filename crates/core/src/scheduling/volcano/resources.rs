@@ -1,21 +1,28 @@
 //! The Volcano PodGroup of one group.
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 
+use super::annotations::{NetworkTopology, VolcanoAnnotations};
 use super::names::is_member;
-use crate::model::{Kind, Lws, Pod};
+use super::priority::priority_class;
+use crate::model::{Kind, Lws, Pod, VolcanoGroup};
 use crate::plan::events::Reference;
 use crate::plan::ownership::{ExpectedController, controller};
 use crate::resources::requests::Requests;
 use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
+use crate::scheduling::snapshot::GangSnapshot;
+
+/// The pod labels that Volcano copies to the PodGroups that it creates itself.
+const POD_LABELS: [&str; 2] = ["volcano.sh/preemptable", "volcano.sh/cooldown-time"];
 
 /// A desired PodGroup.
 #[derive(Clone, Debug)]
 pub(super) struct DesiredVolcanoGroup<'a> {
     pub lws: &'a Lws,
+    pub gangs: &'a GangSnapshot,
     /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
     pub name: &'a str,
@@ -55,45 +62,99 @@ struct PodGroupSpec<'a> {
     min_resources: Option<Requests>,
     #[serde(skip_serializing_if = "Option::is_none")]
     queue: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    priority_class_name: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network_topology: Option<NetworkTopology<'a>>,
 }
 
-/// Builds the PodGroup. It inherits the queue and the Volcano annotations of the LeaderWorkerSet.
+/// Builds the PodGroup.
 pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
-    let lws = input.lws;
-    let (owner_kind, owner, is_gang) = match input.owner {
-        // A leader created before Volcano was enabled does not reference the PodGroup, so a full
-        // gang could not form. Its workers are scheduled individually.
-        Owner::Leader(leader) => (Kind::Pod, &leader.meta, is_member(leader)),
-        Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta, true),
+    let (lws, group) = (input.lws, &input.spec.leader_worker_template);
+    let (owner_kind, owner) = match input.owner {
+        Owner::Leader(leader) => (Kind::Pod, &leader.meta),
+        Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta),
     };
-    let labels = [
+    let mut labels = vec![
         (label::GROUP_INDEX, input.group),
         (label::REVISION, input.revision),
     ];
+    for key in POD_LABELS {
+        let on_leader = group.leader_template().label(key);
+        if let Some(value) = on_leader.or(group.worker_template.label(key)) {
+            labels.push((key, value));
+        }
+    }
     let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), owner_kind, owner);
-    let inherited = string_map(
-        lws.meta
-            .annotations
-            .iter()
-            .filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX)),
+    let ds = input.gangs.ds.iter();
+    let annotations = VolcanoAnnotations::merge(
+        lws.meta.annotations.iter(),
+        group,
+        ds.flat_map(|ds| ds.meta.annotations.iter()),
     );
+    let inherited = string_map(annotations.inherited());
     if !inherited.is_empty() {
         metadata.annotations = Some(inherited);
     }
-    let (min_member, min_resources) = if is_gang {
-        (
-            min_member(input.spec),
-            Some(Requests::for_group(input.spec)),
-        )
-    } else {
-        (1, None)
-    };
     let spec = PodGroupSpec {
-        min_member,
-        min_resources,
-        queue: lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME),
+        min_member: if input.is_gang() {
+            min_member(input.spec)
+        } else {
+            1
+        },
+        min_resources: input.min_resources(),
+        queue: annotations.queue().map(|(_, name)| name),
+        priority_class_name: priority_class(input.spec, &input.gangs.priority_classes),
+        // An invalid topology was stored before admission checked it, and must not stop the group.
+        network_topology: annotations.network_topology().unwrap_or_default(),
     };
     custom_resource(Kind::VolcanoPodGroup, metadata, spec)
+}
+
+/// Builds the merge patch that adds the priority class and the resources that `stored` lacks, as a
+/// PodGroup from upstream does. Returns `None` if it lacks neither.
+///
+/// The queue and the topology are left alone: Volcano could evict a running group to enforce the
+/// quota of another queue, or be unable to replace a pod within a new topology.
+pub(super) fn missing_fields(
+    input: &DesiredVolcanoGroup<'_>,
+    stored: &VolcanoGroup,
+) -> Option<Value> {
+    let mut spec = Map::new();
+    if !stored.has_priority_class
+        && let Some(class) = priority_class(input.spec, &input.gangs.priority_classes)
+    {
+        spec.insert("priorityClassName".to_owned(), json!(class));
+    }
+    if let Some(requests) = input.min_resources()
+        && requests.resource_count() > stored.resource_count
+    {
+        spec.insert("minResources".to_owned(), json!(requests));
+    }
+    if spec.is_empty() {
+        return None;
+    }
+    Some(json!({"spec": spec}))
+}
+
+impl DesiredVolcanoGroup<'_> {
+    /// A leader created before Volcano was enabled does not reference the PodGroup, so a full gang
+    /// could not form. Its workers are scheduled individually.
+    fn is_gang(&self) -> bool {
+        match self.owner {
+            Owner::Leader(leader) => is_member(leader),
+            Owner::Lws(_) => true,
+        }
+    }
+
+    /// Covers the whole group even if `minMember` is 1, so that Volcano starts a leader only if its
+    /// queue has room for the workers.
+    fn min_resources(&self) -> Option<Requests> {
+        if !self.is_gang() {
+            return None;
+        }
+        Some(Requests::for_group(self.spec))
+    }
 }
 
 /// Returns `spec.minMember`.
@@ -112,7 +173,7 @@ fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use lws_api::names::annotation;
 
     use super::*;
     use crate::testing::{leader, lws};
@@ -144,6 +205,7 @@ mod tests {
             .build();
         volcano_group(&DesiredVolcanoGroup {
             lws,
+            gangs: &GangSnapshot::default(),
             spec: &lws.spec,
             name: "lws-1-dd6699c7c",
             group: "1",

@@ -3,16 +3,18 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
+use k8s_openapi::api::scheduling::v1 as scheduling;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_blocked};
 use super::hash;
 use super::node_loss::start_and_lose_node;
-use crate::model::{Capabilities, Kind, ServedKinds};
+use crate::cache::Change;
+use crate::model::{Capabilities, Kind, PriorityClass, ServedKinds};
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
-use crate::testing::{owner, volcano, volcano_group};
+use crate::testing::{controlled_by, disaggregated_set, owner, volcano, volcano_group};
 
 /// The PodGroup of group 0: `<LeaderWorkerSet>-<group index>-<revision>`.
 const POD_GROUP: &str = "x-0-r";
@@ -46,7 +48,7 @@ fn leader_owner(fixture: &Fixture) -> Value {
 }
 
 #[test]
-fn pod_group_precedes_the_workers_and_is_never_updated() {
+fn pod_group_precedes_the_workers_and_ignores_later_annotations() {
     let mut fixture = with_volcano(json!({}));
     fixture.assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
     let group = fixture.object(Kind::VolcanoPodGroup, POD_GROUP).unwrap();
@@ -267,4 +269,155 @@ fn group_that_loses_a_node_is_replaced_once_its_pod_group_is_gone() {
     assert_blocked(&result, "PodGroup x-0-r belongs to a previous Pod x-0");
     fixture.remove(Kind::VolcanoPodGroup, POD_GROUP);
     fixture.assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
+}
+
+/// Builds the spec of groups with a merge patch for each of the two pod templates.
+fn with_templates(leader: Value, worker: Value) -> Value {
+    json!({"leaderWorkerTemplate": {"leaderTemplate": leader, "workerTemplate": worker}})
+}
+
+/// Returns the PodGroup that is created for group 0.
+fn created(mut fixture: Fixture) -> Value {
+    fixture.reconcile("x-0");
+    fixture
+        .object(Kind::VolcanoPodGroup, POD_GROUP)
+        .unwrap()
+        .clone()
+}
+
+fn with_gpus() -> Value {
+    let container = json!({"name": "c", "resources": {"limits": {"nvidia.com/gpu": 8}}});
+    json!({"spec": {"containers": [container], "priorityClassName": "high"}})
+}
+
+#[test]
+fn leader_that_starts_first_reserves_the_gpu_limits_of_its_group() {
+    let mut spec = with_templates(with_gpus(), with_gpus());
+    spec["startupPolicy"] = json!("LeaderReady");
+    assert_eq!(
+        created(with_volcano(spec))["spec"],
+        json!({"minMember": 1, "minResources": {"nvidia.com/gpu": "24"}, "priorityClassName": "high"})
+    );
+}
+
+#[test]
+fn pod_group_has_the_higher_priority_class() {
+    let pod = |class: Option<&str>| json!({"spec": {"priorityClassName": class}});
+    let (low, high, unknown) = (Some("low"), Some("high"), Some("unknown"));
+    for (leader, worker, global_default, size, expected) in [
+        (low, high, "", 3, high),
+        (high, low, "", 3, high),
+        (low, high, "", 1, low),
+        (None, low, "", 3, low),
+        (None, None, "high", 3, None),
+        // Volcano applies the global default to a PodGroup without a class.
+        (low, None, "high", 3, None),
+        (Some("negative"), None, "", 3, None),
+        (low, unknown, "", 3, low),
+        (None, unknown, "", 3, unknown),
+    ] {
+        let mut spec = with_templates(pod(leader), pod(worker));
+        spec["leaderWorkerTemplate"]["size"] = json!(size);
+        let mut fixture = with_volcano(spec);
+        fixture.annotate("x-0", annotation::SIZE, &size.to_string());
+        for (name, value) in [("negative", -1), ("low", 10), ("high", 1000)] {
+            let class = json!({"metadata": {"name": name}, "value": value, "globalDefault": name == global_default});
+            let class: scheduling::PriorityClass = serde_json::from_value(class).unwrap();
+            let change = Change::Applied(PriorityClass::from(class));
+            fixture.cache.apply_priority_classes(change);
+        }
+        let group = created(fixture);
+        let actual = group["spec"]["priorityClassName"].as_str();
+        assert_eq!(actual, expected, "{leader:?} and {worker:?}");
+    }
+}
+
+#[test]
+fn annotations_come_from_the_lws_then_the_templates_then_the_disaggregated_set() {
+    let places = ["lws", "leader", "worker", "ds"];
+    for (tier, expected) in places.into_iter().enumerate() {
+        // The places before the expected one have no annotations.
+        let [lws, leader, worker, ds] = [0, 1, 2, 3].map(|index: usize| {
+            if index < tier {
+                return json!({"metadata": {"annotations": {annotation::VOLCANO_QUEUE_NAME: ""}}});
+            }
+            json!({"metadata": {"annotations": {
+                annotation::VOLCANO_QUEUE_NAME: places[index],
+                annotation::VOLCANO_HIGHEST_TIER: index.to_string(),
+                "volcano.sh/preemptable": places[index],
+            }}})
+        });
+        let mut fixture = with_volcano(with_templates(leader, worker));
+        fixture.add(disaggregated_set("pd").uid("pd").patch(ds));
+        fixture.edit(Kind::LeaderWorkerSet, "x", lws);
+        let child = json!({"metadata": controlled_by("DisaggregatedSet", "pd", "pd")});
+        fixture.edit(Kind::LeaderWorkerSet, "x", child);
+        let group = created(fixture.clone());
+        assert_eq!(group["spec"]["queue"], expected);
+        assert_eq!(
+            group["spec"]["networkTopology"],
+            json!({"mode": "hard", "highestTierAllowed": tier})
+        );
+        assert_eq!(
+            group["metadata"]["annotations"]["volcano.sh/preemptable"],
+            expected
+        );
+
+        fixture.edit(
+            Kind::DisaggregatedSet,
+            "pd",
+            json!({"metadata": {"uid": "successor"}}),
+        );
+        assert_ne!(created(fixture)["spec"]["queue"], "ds");
+    }
+}
+
+#[test]
+fn pod_group_gets_the_preemption_labels_of_its_pods() {
+    let labels = json!({"metadata": {"labels": {"volcano.sh/preemptable": "false", "team": "a"}}});
+    let group = created(with_volcano(with_templates(json!({}), labels)));
+    assert_eq!(
+        group["metadata"]["labels"]["volcano.sh/preemptable"],
+        "false"
+    );
+    assert_eq!(group["metadata"]["labels"].get("team"), None);
+}
+
+#[test]
+fn invalid_network_topology_is_left_out() {
+    let soft = json!({"mode": "soft", "highestTierAllowed": 2});
+    for (mode, tier, expected) in [
+        ("soft", "2", soft),
+        ("firm", "2", Value::Null),
+        ("hard", "-1", Value::Null),
+    ] {
+        let mut fixture = with_volcano(json!({}));
+        fixture.annotate_lws(annotation::VOLCANO_TOPOLOGY_MODE, mode);
+        fixture.annotate_lws(annotation::VOLCANO_HIGHEST_TIER, tier);
+        assert_eq!(created(fixture)["spec"]["networkTopology"], expected);
+    }
+}
+
+#[test]
+fn existing_pod_group_gets_only_its_missing_priority_class_and_resources() {
+    let gpus = json!({"nvidia.com/gpu": "24"});
+    let chosen = json!({"priorityClassName": "other", "minResources": {"nvidia.com/gpu": "1"}});
+    for (stored, writes, expected) in [
+        (
+            json!({"minResources": {}, "queue": "default"}),
+            vec!["patch PodGroup x-0-r"],
+            json!({"minResources": gpus, "queue": "default", "priorityClassName": "high"}),
+        ),
+        (chosen.clone(), vec![], chosen),
+    ] {
+        let mut fixture = with_volcano(with_templates(with_gpus(), with_gpus()));
+        fixture.add_worker_sts(0);
+        fixture.annotate_lws(annotation::VOLCANO_QUEUE_NAME, "q1");
+        let owners = leader_owner(&fixture);
+        put_pod_group(&mut fixture, owners);
+        fixture.edit(Kind::VolcanoPodGroup, POD_GROUP, json!({"spec": stored}));
+        assert_eq!(fixture.reconcile("x-0").writes(), writes);
+        assert!(fixture.reconcile("x-0").writes().is_empty());
+        assert_eq!(created(fixture)["spec"], expected);
+    }
 }

@@ -366,6 +366,28 @@ fn unused_pod_group_is_deleted_after_the_grace_period() {
 }
 
 #[test]
+fn pod_group_with_claims_is_deleted_once_its_leader_is_replaced() {
+    let claims = json!([{"name": "gpus", "resourceClaimTemplateName": "gpus"}]);
+    for (claims, index, leader_delay, deletions) in [
+        (&claims, "0", 1, 1),
+        (&claims, "0", 0, 0),
+        (&claims, "2", 1, 0),
+        (&json!([]), "0", 1, 0),
+    ] {
+        let mut snapshot = two_groups();
+        let metadata =
+            json!({"creationTimestamp": NOW.to_string(), "labels": {label::GROUP_INDEX: index}});
+        let patch = json!({"metadata": metadata, "spec": {"resourceClaims": claims}});
+        add_pod_group(&mut snapshot, "old", patch);
+        Arc::make_mut(&mut snapshot.leaders[0])
+            .meta
+            .creation_timestamp = Some(NOW + SignedDuration::from_secs(leader_delay));
+        let (actual, _) = plan_cleanup(&snapshot, NOW);
+        assert_eq!(actual, deletions, "{claims} {index} {leader_delay}");
+    }
+}
+
+#[test]
 fn lws_level_pod_group_is_kept_while_pods_exist() {
     let mut snapshot = new_lws(LWS_GANG);
     add_workload(&mut snapshot, json!({}));

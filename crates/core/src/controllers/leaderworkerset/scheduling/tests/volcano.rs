@@ -15,10 +15,12 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::ordinal::rollout::RolloutStep;
 use crate::controllers::leaderworkerset::scheduling::prepare_gangs;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    Replicas, key_of, leader_sts, reconcile, revision, running, two_ready_groups, without_children,
+    Replicas, change_leader_sts, key_of, leader_sts, reconcile, revision, running,
+    two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
 use crate::model::{Capabilities, Kind, Lws, ServedKinds};
+use crate::plan::Reason;
 use crate::testing::{NOW, controlled_by, default_lws, demo_with, leader, volcano, volcano_group};
 
 fn with_scheduling(scheduling: Value) -> Lws {
@@ -237,6 +239,76 @@ fn obsolete_pod_group_is_deleted_once_unreferenced() {
     assert_eq!(deletes(&snapshot, later), 1);
     snapshot.gangs.referenced.insert("demo-0-old".into());
     assert_eq!(deletes(&snapshot, later), 0);
+}
+
+#[test]
+fn superseded_pod_group_is_deleted_without_a_grace_period() {
+    type Edit = fn(&mut LwsSnapshot);
+    let cases: [(&str, u32, Edit, bool); 8] = [
+        ("the leader is updated", 0, |_| {}, true),
+        ("the index is scaled away", 2, |_| {}, true),
+        (
+            "the StatefulSet is not scaled down yet",
+            2,
+            |snapshot| change_leader_sts(snapshot, |sts| sts.replicas = 3),
+            false,
+        ),
+        (
+            "the leader is not recreated yet",
+            1,
+            |snapshot| {
+                snapshot.leaders.truncate(1);
+                change_leader_sts(snapshot, |sts| sts.status.replicas = 1);
+            },
+            false,
+        ),
+        (
+            "the leader has a third revision",
+            0,
+            |snapshot| {
+                snapshot.leaders[0] = leader("demo", 0).in_group(0).revision("other").shared();
+            },
+            false,
+        ),
+        (
+            "a pod is still terminating",
+            0,
+            |snapshot| {
+                snapshot.gangs.referenced.insert("old".into());
+            },
+            false,
+        ),
+        (
+            "a leader is missing from the cache",
+            0,
+            |snapshot| change_leader_sts(snapshot, |sts| sts.status.replicas = 3),
+            false,
+        ),
+        (
+            "it has another owner",
+            0,
+            |snapshot| {
+                let mut metadata = controlled_by("LeaderWorkerSet", "demo", "predecessor");
+                metadata["labels"] = json!({label::GROUP_INDEX: "0"});
+                put_pod_group(snapshot, "old", metadata);
+            },
+            false,
+        ),
+    ];
+    for (case, index, edit, is_deleted) in cases {
+        let mut snapshot = two_groups();
+        let labels = json!({"labels": {label::GROUP_INDEX: index.to_string()}});
+        put_pod_group(&mut snapshot, "old", labels);
+        edit(&mut snapshot);
+        let steps = plan(&snapshot, NOW).plan.steps;
+        let position = |reason| steps.iter().position(|step| step.reason == reason);
+        let deletion = position(Reason::PodGroupObsolete);
+        assert_eq!(deletion.is_some(), is_deleted, "{case}");
+        if let Some(deletion) = deletion {
+            let check = position(Reason::OwnerCheck);
+            assert!(check.is_some_and(|check| check < deletion), "{case}");
+        }
+    }
 }
 
 #[test]

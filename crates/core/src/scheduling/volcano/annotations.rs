@@ -1,0 +1,121 @@
+//! The annotations by which users configure the PodGroups of a LeaderWorkerSet.
+
+use std::collections::BTreeMap;
+
+use lws_api::leaderworkerset::LeaderWorkerTemplate;
+use lws_api::names::annotation::{
+    VOLCANO_HIGHEST_TIER, VOLCANO_PREFIX, VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE,
+};
+use lws_api::template::PodTemplate;
+use serde::Serialize;
+
+/// The values of [`VOLCANO_TOPOLOGY_MODE`].
+pub(crate) const TOPOLOGY_MODES: [&str; 2] = [DEFAULT_TOPOLOGY_MODE, "soft"];
+const DEFAULT_TOPOLOGY_MODE: &str = "hard";
+
+/// The effective Volcano annotations of a group, each with the place where it is set.
+///
+/// Volcano copies these from a pod only to a PodGroup that it creates itself, so those of the pod
+/// templates take effect only through this type.
+#[derive(Debug)]
+pub(crate) struct VolcanoAnnotations<'a>(BTreeMap<&'a str, (AnnotationSource, &'a str)>);
+
+/// A place for Volcano annotations, in order of decreasing precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AnnotationSource {
+    /// The LeaderWorkerSet, or the role that it is created from.
+    Lws,
+    LeaderTemplate,
+    WorkerTemplate,
+    DisaggregatedSet,
+}
+
+/// `spec.networkTopology` of a PodGroup.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct NetworkTopology<'a> {
+    mode: &'a str,
+    highest_tier_allowed: u32,
+}
+
+/// The reason why the annotations describe no valid [`NetworkTopology`].
+#[derive(Debug)]
+pub(crate) enum TopologyError<'a> {
+    UnknownMode(AnnotationSource, &'a str),
+    InvalidTier(AnnotationSource, &'a str),
+    /// The mode is set in this place, and the tier nowhere.
+    MissingTier(AnnotationSource),
+}
+
+impl<'a> VolcanoAnnotations<'a> {
+    /// Takes each key from the first [`AnnotationSource`] that has it.
+    pub fn merge(
+        lws: impl Iterator<Item = (&'a str, &'a str)>,
+        group: &'a LeaderWorkerTemplate,
+        ds: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> Self {
+        let leader = group.leader_template.iter();
+        let mut merged = Self(BTreeMap::new());
+        merged.add_missing(AnnotationSource::Lws, lws);
+        merged.add_missing(
+            AnnotationSource::LeaderTemplate,
+            leader.flat_map(PodTemplate::annotations),
+        );
+        merged.add_missing(
+            AnnotationSource::WorkerTemplate,
+            group.worker_template.annotations(),
+        );
+        merged.add_missing(AnnotationSource::DisaggregatedSet, ds);
+        merged
+    }
+
+    /// Returns the name of the queue, or `None` to let Volcano choose the default one.
+    pub fn queue(&self) -> Option<(AnnotationSource, &'a str)> {
+        self.0.get(VOLCANO_QUEUE_NAME).copied()
+    }
+
+    /// Returns the network topology, or `None` if none is requested.
+    pub fn network_topology(&self) -> Result<Option<NetworkTopology<'a>>, TopologyError<'a>> {
+        let mode = self.0.get(VOLCANO_TOPOLOGY_MODE).copied();
+        if let Some((source, mode)) = mode
+            && !TOPOLOGY_MODES.contains(&mode)
+        {
+            return Err(TopologyError::UnknownMode(source, mode));
+        }
+        let Some(&(source, tier)) = self.0.get(VOLCANO_HIGHEST_TIER) else {
+            return match mode {
+                Some((source, _)) => Err(TopologyError::MissingTier(source)),
+                None => Ok(None),
+            };
+        };
+        let Ok(highest_tier_allowed) = tier.parse() else {
+            return Err(TopologyError::InvalidTier(source, tier));
+        };
+        Ok(Some(NetworkTopology {
+            mode: mode.map_or(DEFAULT_TOPOLOGY_MODE, |(_, mode)| mode),
+            highest_tier_allowed,
+        }))
+    }
+
+    /// Iterates over the annotations that are copied to the PodGroup.
+    pub fn inherited(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.0
+            .iter()
+            .filter(|(key, _)| key.starts_with(VOLCANO_PREFIX))
+            .map(|(&key, &(_, value))| (key, value))
+    }
+
+    fn add_missing(
+        &mut self,
+        source: AnnotationSource,
+        annotations: impl Iterator<Item = (&'a str, &'a str)>,
+    ) {
+        for (key, value) in annotations {
+            // Charts often render an unset queue as an empty string.
+            let is_queue = key == VOLCANO_QUEUE_NAME && !value.is_empty();
+            if is_queue || key.starts_with(VOLCANO_PREFIX) {
+                self.0.entry(key).or_insert((source, value));
+            }
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The priority class of a group. Volcano preempts by the priority of the PodGroup, whatever the
+//! priority of its pods.
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+
+use crate::cache::PriorityClasses;
+use crate::model::ObjectKey;
+use crate::resources::group_size;
+
+/// Returns the class of the group's most important pod, because losing any pod stops the group.
+///
+/// If a class is not cached, as when the manager may not list PriorityClasses, the values cannot be
+/// compared. The result is then the leader's class, or the workers' if the leader has none.
+pub(super) fn priority_class<'a>(
+    spec: &'a LeaderWorkerSetSpec,
+    classes: &PriorityClasses,
+) -> Option<&'a str> {
+    let group = &spec.leader_worker_template;
+    let leader = group.leader_template().priority_class_name();
+    if group_size(spec) < 2 {
+        return leader;
+    }
+    let worker = group.worker_template.priority_class_name();
+    match (priority(leader, classes), priority(worker, classes)) {
+        (Some(of_leader), Some(of_worker)) if of_worker > of_leader => worker,
+        (Some(_), Some(_)) => leader,
+        (None, _) | (_, None) => leader.or(worker),
+    }
+}
+
+/// Returns the priority that the API server gives a pod of this class, or `None` if it is unknown.
+fn priority(name: Option<&str>, classes: &PriorityClasses) -> Option<i32> {
+    if let Some(name) = name {
+        return Some(classes.get(&ObjectKey::new("", name))?.value);
+    }
+    let defaults = classes.values().filter(|class| class.is_global_default);
+    Some(defaults.map(|class| class.value).min().unwrap_or(0))
+}
