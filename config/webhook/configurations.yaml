@@ -13,6 +13,7 @@ webhooks:
       namespace: system
       path: /mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
+  reinvocationPolicy: IfNeeded
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
@@ -26,6 +27,7 @@ webhooks:
       namespace: system
       path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
@@ -43,9 +45,10 @@ webhooks:
   rules:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
-# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet, and denies it for a
-# worker StatefulSet. It fails open, in which case maxUnavailable applies only once the controller
-# observes the change.
+# Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
+# webhooks from changing a pod template when the controller scales. It must also match updates that
+# leave the template unchanged so far, or it would not be reinvoked after those webhooks. It can fail
+# open, because vworkload.kb.io checks the result.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -58,9 +61,10 @@ webhooks:
     matchExpressions:
     - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
   matchConditions:
-  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  reinvocationPolicy: IfNeeded
   rules:
-  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets], scope: '*'}
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -89,6 +93,33 @@ webhooks:
   failurePolicy: Fail
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
+  sideEffects: None
+# Denies changes to pod templates that would replace groups outside the rollout budget. It fails
+# closed, because no pod of a group can be created while the manager is down.
+- name: vworkload.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: webhook-service
+      namespace: system
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  objectSelector:
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
+  matchConditions:
+  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  - name: runs-groups
+    expression: >-
+      object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod'])
+  - name: not-a-rollout
+    expression: >-
+      request.options.?fieldManager.orValue('') != 'lws' ||
+      object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
+      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.

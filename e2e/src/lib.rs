@@ -28,6 +28,7 @@ mod background;
 mod builders;
 mod cluster;
 mod context;
+mod foreign_webhook;
 mod kueue;
 mod object;
 mod scrape;
@@ -44,6 +45,7 @@ pub use context::{
     CommandOutput, Denial, RESERVED_TAINT, TestContext, on_new_installation, on_own_cluster,
     on_own_cluster_in, on_own_cluster_with, on_shared_cluster, run_exclusively, wait_for,
 };
+pub use foreign_webhook::ForeignWebhook;
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, is_admitted};
 pub use lws_testenv::{Request, TestEnv};
 pub use object::{Kind, Object};

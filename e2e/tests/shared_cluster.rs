@@ -13,6 +13,7 @@ mod lws {
     mod group_readiness;
     mod hash_identity;
     mod name_reuse;
+    mod other_writers;
     mod ownership;
     mod recreate;
     mod rejected_writes;

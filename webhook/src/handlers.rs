@@ -5,7 +5,8 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
-use lws_core::admission::{disaggregatedset, lws, pod, stateful_set, write_back};
+use lws_core::admission::template_edit::ObjectUpdate;
+use lws_core::admission::{disaggregatedset, lws, pod, write_back};
 use lws_core::model::{Capabilities, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -36,8 +37,11 @@ pub(crate) enum Webhook {
     MutateDs,
     #[strum(serialize = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset")]
     ValidateDs,
+    /// Receives Deployments too.
     #[strum(serialize = "/mutate-apps-v1-statefulset")]
-    MutateStatefulSet,
+    MutateWorkload,
+    #[strum(serialize = "/validate-apps-v1-workload")]
+    ValidateWorkload,
     #[strum(serialize = "/mutate--v1-pod")]
     MutatePod,
     /// Allows everything. Upstream's webhook configuration calls it during a migration.
@@ -58,7 +62,7 @@ impl Webhook {
         match self {
             Self::MutateLws | Self::ValidateLws | Self::Convert => "leaderworkerset",
             Self::MutateDs | Self::ValidateDs => "disaggregatedset",
-            Self::MutateStatefulSet => "statefulset",
+            Self::MutateWorkload | Self::ValidateWorkload => "workload",
             Self::MutatePod | Self::ValidatePod => "pod",
         }
     }
@@ -141,26 +145,33 @@ impl Webhook {
             response.result = *failure(403, "Forbidden", &message);
             response
         };
+        let update = old.map(|old| ObjectUpdate {
+            new: object,
+            old,
+            field_manager: field_manager(request),
+        });
         let patch = match self {
             Self::MutateLws | Self::MutateDs => {
+                // The stored state, the templates and the defaults are in different fields, so
+                // their patches are independent.
                 let mut patch = match old {
                     Some(old) => write_back::restore_state(object, old, field_manager(request)),
                     None => Default::default(),
                 };
-                // The defaults are all in the spec, so the two patches are independent.
+                if let Some(update) = update {
+                    patch.0.extend(update.mutate_set());
+                }
                 if self == Self::MutateLws {
                     patch.0.extend(lws::mutate(object).unwrap_or_default().0);
                 }
                 if patch.is_empty() { None } else { Some(patch) }
             }
-            Self::MutateStatefulSet => {
-                let Some(old) = old else {
-                    return Ok(response);
-                };
-                match stateful_set::admit_update(object, old) {
-                    Ok(patch) => patch,
-                    Err(denial) => return Ok(deny(response, "spec.template", denial)),
+            Self::MutateWorkload => update.and_then(ObjectUpdate::mutate_workload),
+            Self::ValidateWorkload => {
+                if let Some(Err(denial)) = update.map(ObjectUpdate::validate_workload) {
+                    return Ok(deny(response, "spec.template", denial));
                 }
+                None
             }
             Self::MutatePod if old.is_none() => {
                 let namespace = request.namespace.as_deref().unwrap_or_default();
@@ -190,6 +201,11 @@ impl Webhook {
                 }
                 if let Some(first) = errors.iter().next() {
                     return Ok(deny(response, &first.path, errors.to_string()));
+                }
+                if self == Self::ValidateLws
+                    && let Some(Err(denial)) = update.map(ObjectUpdate::validate_lws)
+                {
+                    return Ok(deny(response, "spec.leaderWorkerTemplate", denial));
                 }
                 None
             }

@@ -111,10 +111,10 @@ impl Admission {
         self.metrics.record_denial(webhook.kind(), &status.reason);
         reader.drain().await;
 
-        // Respond with an HTTP error instead of a denial. The StatefulSet webhook relies on
+        // Respond with an HTTP error instead of a denial. The mutation of workloads relies on
         // `failurePolicy: Ignore`, which does not apply to denials, and a conversion cannot be
         // denied.
-        if matches!(webhook, Webhook::MutateStatefulSet | Webhook::Convert) {
+        if matches!(webhook, Webhook::MutateWorkload | Webhook::Convert) {
             let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::BAD_REQUEST);
             return (code, status.message).into_response();
         }

@@ -17,6 +17,7 @@ webhooks:
       namespace: {{ .Release.Namespace }}
       path: /mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
+  reinvocationPolicy: IfNeeded
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
@@ -32,6 +33,7 @@ webhooks:
       namespace: {{ .Release.Namespace }}
       path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
@@ -52,9 +54,10 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-# Applies maxUnavailable to `kubectl rollout restart` of a leader StatefulSet, and denies it for a
-# worker StatefulSet. It fails open, in which case maxUnavailable applies only once the controller
-# observes the change.
+# Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
+# webhooks from changing a pod template when the controller scales. It must also match updates that
+# leave the template unchanged so far, or it would not be reinvoked after those webhooks. It can fail
+# open, because vworkload.kb.io checks the result.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -67,9 +70,10 @@ webhooks:
     matchExpressions:
     - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
   matchConditions:
-  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  reinvocationPolicy: IfNeeded
   rules:
-  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets], scope: '*'}
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 ---
@@ -110,6 +114,34 @@ webhooks:
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 {{- end }}
+# Denies changes to pod templates that would replace groups outside the rollout budget. It fails
+# closed, because no pod of a group can be created while the manager is down.
+- name: vworkload.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  objectSelector:
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
+  matchConditions:
+  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  - name: runs-groups
+    expression: >-
+      object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod'])
+  - name: not-a-rollout
+    expression: >-
+      request.options.?fieldManager.orValue('') != 'lws' ||
+      object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
+      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io

@@ -67,6 +67,9 @@ pub mod annotation {
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
     /// Number of groups before the rollout, on the leader workload while old groups exist.
     pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
+    /// On the leader workload: changes whenever the controller submits the pod template again
+    /// without a new revision.
+    pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";
     /// `true`, set by the user on a LeaderWorkerSet or DisaggregatedSet: new pod templates roll out
     /// without a dry-run pod creation.
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";

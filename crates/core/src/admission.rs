@@ -13,6 +13,6 @@ pub mod formats;
 pub mod lws;
 mod object;
 pub mod pod;
-pub mod stateful_set;
+pub mod template_edit;
 mod volcano;
 pub mod write_back;

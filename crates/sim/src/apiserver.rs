@@ -20,6 +20,8 @@ use lws_core::model::Capabilities;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::{Map, Value, json};
 
+use crate::actors::external_edits::ForeignWebhook;
+
 /// Finalizer of an object that waits for its dependents.
 pub const FOREGROUND: &str = "foregroundDeletion";
 /// Finalizer of an object whose dependents are being orphaned.
@@ -95,6 +97,7 @@ pub struct Store {
     /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
+    foreign_webhook: Option<ForeignWebhook>,
     now: Timestamp,
     objects: BTreeMap<Key, Arc<Value>>,
     log: Vec<Commit>,
@@ -109,6 +112,7 @@ impl Store {
             instances: BTreeMap::new(),
             generated: 0,
             admission: Capabilities::default(),
+            foreign_webhook: None,
             now,
             objects: BTreeMap::new(),
             log: Vec::new(),
@@ -133,6 +137,16 @@ impl Store {
     /// Configures the admission webhooks.
     pub fn set_admission(&mut self, capabilities: Capabilities) {
         self.admission = capabilities;
+    }
+
+    /// Returns the mutating webhook that runs beside ours, if there is one.
+    pub fn foreign_webhook(&self) -> Option<ForeignWebhook> {
+        self.foreign_webhook
+    }
+
+    /// Installs, replaces or removes that webhook.
+    pub fn set_foreign_webhook(&mut self, webhook: Option<ForeignWebhook>) {
+        self.foreign_webhook = webhook;
     }
 
     /// Sets the clock for creation and deletion timestamps.
@@ -246,6 +260,17 @@ impl Store {
 
     /// Performs a forced server-side apply. The body must carry the UID.
     pub fn apply(&mut self, by: &'static str, key: &Key, body: &Value) -> Response {
+        self.admit_apply(by, key, body, |_, _| Ok(()))
+    }
+
+    /// Performs [`Self::apply`] and passes the new and old versions to `admission`.
+    pub fn admit_apply(
+        &mut self,
+        by: &'static str,
+        key: &Key,
+        body: &Value,
+        admission: impl FnOnce(&mut Value, &Value) -> Result<(), Failure>,
+    ) -> Response {
         let uid = str_at(body, "/metadata/uid").unwrap_or_default();
         let Some(live) = self.objects.get(key).cloned() else {
             return Err(fail(
@@ -259,6 +284,8 @@ impl Store {
         let mut object = (*live).clone();
         apply::apply(by, body, &mut object);
         defaults::fill(key.kind, &mut object);
+        apply::release_edited_fields(&live, &mut object);
+        admission(&mut object, &live)?;
         self.update(by, key, &live, object)
     }
 
@@ -302,6 +329,7 @@ impl Store {
         json_patch::merge(&mut object, &patch);
         keep_system_metadata(&live, &mut object);
         defaults::fill(key.kind, &mut object);
+        apply::record_template_edit(by, &live, &mut object);
         admission(&mut object, &live)?;
         self.update(by, key, &live, object)
     }

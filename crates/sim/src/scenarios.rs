@@ -41,6 +41,7 @@ mod managers;
 mod min_ready;
 mod node_loss;
 mod ordinal;
+mod other_writers;
 mod ownership;
 mod rollouts;
 mod write_back;
@@ -87,6 +88,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "budgets" => budgets::scenarios(),
         "ownership" => ownership::scenarios(),
         "write_back" => write_back::scenarios(),
+        "other_writers" => other_writers::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),

@@ -188,6 +188,12 @@ impl Installation {
         &self.target
     }
 
+    /// Returns the directory with `ca.crt`, and with `tls.crt` and `tls.key` for a server on
+    /// loopback.
+    pub fn cert_dir(&self) -> PathBuf {
+        cert_dir(&self.target)
+    }
+
     /// Returns the port in the webhook configurations.
     pub fn webhook_port(&self) -> u16 {
         self.port

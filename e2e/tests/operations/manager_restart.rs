@@ -28,6 +28,14 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         );
 
         ctx.env().terminate_manager()?;
+        // No pod could be recreated now, so template edits are refused, and only those.
+        for name in ["demo", "demo-0"] {
+            let edit = format!("set env statefulset/{name} RELOADED=1");
+            let error = ctx.kubectl_line(&edit).await.expect_err(&edit);
+            assert!(format!("{error:#}").contains("vworkload.kb.io"), "{error}");
+            ctx.annotate(Kind::StatefulSet, name, json!({"a": "b"}))
+                .await?;
+        }
         let revision = ctx.state().revisions_of("demo")[0].clone();
         let reencoded = reencoded(revision.json())?;
         ctx.delete(Kind::Revision, revision.name()).await?;

@@ -336,7 +336,7 @@ fn user_facing_cluster_roles_are_aggregated() {
 
 #[test]
 fn webhooks_point_to_the_service() {
-    // The configuration, the webhook's name and path, its `group/resource`, and its operations.
+    // The configuration, the webhook's name and path, its `group/resources`, and its operations.
     let table = [
         (
             "Mutating",
@@ -363,7 +363,14 @@ fn webhooks_point_to_the_service() {
             "Mutating",
             "mstatefulset.kb.io",
             "/mutate-apps-v1-statefulset",
-            "apps/statefulsets",
+            "apps/statefulsets,deployments",
+            json!(["UPDATE"]),
+        ),
+        (
+            "Validating",
+            "vworkload.kb.io",
+            "/validate-apps-v1-workload",
+            "apps/statefulsets,deployments",
             json!(["UPDATE"]),
         ),
         (
@@ -394,7 +401,7 @@ fn webhooks_point_to_the_service() {
             hook["rules"],
             json!([{
                 "apiGroups": [group], "apiVersions": ["v1"], "operations": operations,
-                "resources": [resource], "scope": "*",
+                "resources": Vec::from_iter(resource.split(',')), "scope": "*",
             }])
         );
         let is_optional = matches!(name, "mstatefulset.kb.io" | "mdisaggregatedset.kb.io");
@@ -404,7 +411,7 @@ fn webhooks_point_to_the_service() {
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io")
+            group == "apps" || name == "mpod.kb.io"
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

@@ -14,7 +14,8 @@
 //!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
-//!    identities share. They append to the plan in `builder`.
+//!    identities share. They append to the plan in `builder`. `stored_template` and `overruled`
+//!    deal with what other clients and webhooks do to the leader workload.
 //! 5. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
@@ -30,16 +31,18 @@ pub(crate) mod leader_workload;
 pub mod limits;
 pub mod ordinal;
 mod output;
+mod overruled;
 mod ownership;
 mod reconcile;
 pub mod revisions;
 mod scheduling;
 mod snapshot;
 mod status;
+mod stored_template;
 mod summary;
 mod template_check;
 
-pub use leader_workload::Applied;
+pub use leader_workload::{Applied, Overruled, TemplateHashes};
 pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};

@@ -24,6 +24,8 @@ pub struct Deployment {
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
+    /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
+    pub edited_fields: Box<[Box<str>]>,
     /// `spec.strategy` as stored, or null if absent.
     pub strategy: Value,
     /// The counts that the Deployment controller last reported, which can lag behind the pods.
@@ -61,6 +63,7 @@ impl From<wire::WireDeployment> for Deployment {
             template_annotations: template_annotations(template),
             meta,
             metadata_hash: deployment.metadata.hash,
+            edited_fields: deployment.metadata.edited_fields,
             needs_managed_fields_upgrade: deployment.metadata.needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             strategy: spec.strategy.unwrap_or_default(),

@@ -41,6 +41,7 @@
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
+//! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
@@ -81,9 +82,10 @@ pub use self::group::{
 };
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
-    applied_replicas, encode_applied_replicas, encode_deleted_when_scaled,
-    encode_records_placement, encode_rollout_baseline, encode_template_labeled,
-    is_deleted_when_scaled, is_template_labeled, records_placement, rollout_baseline,
+    applied_replicas, copy_restoration, encode_applied_replicas, encode_deleted_when_scaled,
+    encode_records_placement, encode_restoration, encode_rollout_baseline, encode_template_labeled,
+    is_deleted_when_scaled, is_template_labeled, records_placement, restored_generation,
+    rollout_baseline,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,

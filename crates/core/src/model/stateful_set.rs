@@ -38,6 +38,8 @@ pub struct StatefulSet {
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Arc<Value>>,
+    /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
+    pub edited_fields: Box<[Box<str>]>,
     /// The state that the StatefulSet controller last reported, which can lag behind the pods.
     pub status: StatefulSetStatus,
 }
@@ -123,6 +125,11 @@ impl From<wire::WireStatefulSet> for StatefulSet {
                 Box::default()
             },
             tool_keys: sts.metadata.tool_keys,
+            edited_fields: if runs_leaders {
+                sts.metadata.edited_fields
+            } else {
+                Box::default()
+            },
             leader_template: leader_template(&meta, template),
             template_annotations: template_annotations(template),
             meta,

@@ -246,6 +246,17 @@ impl Executor {
 
     fn handle_success(&mut self, step: &Step, object: Value) {
         match &step.intent {
+            // The response still has the resourceVersion from before the patch.
+            Intent::Patch { precondition, .. }
+                if step.must_change && precondition.is_met_by(&metadata(&object)) =>
+            {
+                let failure = Failure {
+                    kind: ErrorKind::Rejected,
+                    message: "a mutating webhook or policy undid the change".to_owned(),
+                    retry_after: None,
+                };
+                return self.fail_with_event(step, failure, Some(ApiDenial::Other));
+            }
             Intent::Delete {
                 target,
                 precondition,

@@ -27,6 +27,8 @@ pub struct Step {
     pub on_error: OnError,
     /// The batch for [`OnError::SkipBatch`]: consecutive steps with the same number.
     pub batch: u32,
+    /// Whether the step is a conditional patch that counts as rejected if it changes nothing.
+    pub must_change: bool,
 }
 
 impl Step {
@@ -43,6 +45,7 @@ impl Step {
             context: None,
             on_error: OnError::Stop,
             batch: 0,
+            must_change: false,
         }
     }
 
@@ -115,6 +118,13 @@ impl Step {
     #[must_use]
     pub fn on_error(mut self, policy: OnError) -> Self {
         self.on_error = policy;
+        self
+    }
+
+    /// Sets whether the step [must change](Self::must_change) its target.
+    #[must_use]
+    pub fn requiring_change(mut self, must_change: bool) -> Self {
+        self.must_change = must_change;
         self
     }
 

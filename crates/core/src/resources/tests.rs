@@ -365,3 +365,13 @@ fn addresses_resolve_before_pods_are_ready() {
         }
     }
 }
+
+#[test]
+fn only_the_leaders_ask_reloader_for_restarts() {
+    let key = "secret.reloader.stakater.com/reload";
+    let built = build_both(&demo_with(
+        json!({"metadata": {"annotations": {key: "token"}}}),
+    ));
+    let has_annotation = built.map(|sts| sts["metadata"]["annotations"].get(key).is_some());
+    assert_eq!(has_annotation, [true, false]);
+}

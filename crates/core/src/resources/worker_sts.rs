@@ -14,6 +14,9 @@ use super::{
 };
 use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
+/// The domain of the annotations that ask Reloader to restart a workload.
+const RELOADER_DOMAIN: &str = "reloader.stakater.com/";
+
 /// The inputs of a worker StatefulSet.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkerSts<'a> {
@@ -43,10 +46,13 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
     pod_labels.extend(string_map([from_leader(label::REVISION)]));
     let mut labels = inherit(&lws.meta.labels, pod_labels.clone());
     labels.insert(label::ROLE.to_owned(), role::WORKER.to_owned());
+    let mut annotations = inherit(&lws.meta.annotations, StringMap::new());
+    // Restarting the leaders replaces the workers too. Reloader would only run into denials here.
+    annotations.retain(|key, _| !key.contains(RELOADER_DOMAIN));
     let mut sts = to_json(StatefulSet {
         metadata: ObjectMeta {
             namespace: Some(lws.key().namespace.to_string()),
-            annotations: Some(inherit(&lws.meta.annotations, StringMap::new())),
+            annotations: Some(annotations),
             ..owned_metadata(worker_sts_name(leader), labels, Kind::Pod, &leader.meta)
         },
         spec: StatefulSetSpec {

@@ -13,7 +13,7 @@ use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
-use crate::controllers::leaderworkerset::{Applied, ReportedWrite};
+use crate::controllers::leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::model::state::recent_failures;
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
@@ -110,6 +110,8 @@ pub struct Runtime {
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
+    /// The leader templates of each LeaderWorkerSet that need no further write.
+    settled_templates: ObjectState<TemplateHashes>,
     /// The failed write that each LeaderWorkerSet reports, so that retries do not reword it.
     reported_writes: ObjectState<ReportedWrite>,
     /// The latest group failures of each LeaderWorkerSet, whose next status write includes them.
@@ -136,6 +138,7 @@ impl Runtime {
             resync_period: config.resync_period,
             is_leading: false,
             applied: BTreeMap::new(),
+            settled_templates: BTreeMap::new(),
             reported_writes: BTreeMap::new(),
             failures: BTreeMap::new(),
             ignored_children: BTreeMap::new(),
@@ -285,6 +288,7 @@ impl Runtime {
             Controller::LeaderWorkerSet => {
                 let mut snapshot = leaderworkerset::observe(key, &self.cache)?;
                 snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
+                snapshot.settled_templates = state_of(&self.settled_templates, &snapshot.lws.meta);
                 snapshot.reported_write = state_of(&self.reported_writes, &snapshot.lws.meta);
                 snapshot.failures =
                     state_of(&self.failures, &snapshot.lws.meta).unwrap_or_default();
@@ -350,6 +354,13 @@ impl Runtime {
                     .mark_unneeded(key, &plan.unneeded, completed.finished_at);
                 let lws = &snapshot.lws.meta;
                 set_state(&mut self.applied, lws, completed.applied.clone());
+                if completed.settled_templates.is_some() {
+                    set_state(
+                        &mut self.settled_templates,
+                        lws,
+                        completed.settled_templates,
+                    );
+                }
                 set_state(
                     &mut self.reported_writes,
                     lws,
@@ -392,6 +403,7 @@ impl Runtime {
         match controller {
             Controller::LeaderWorkerSet => {
                 self.applied.remove(key);
+                self.settled_templates.remove(key);
                 self.reported_writes.remove(key);
                 self.failures.remove(key);
             }

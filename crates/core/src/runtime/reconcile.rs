@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::workqueue::ReconcileResult;
-use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite};
+use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite, TemplateHashes};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::plan::Plan;
 use crate::plan::events::Event;
@@ -90,6 +90,8 @@ pub struct Reconcile {
     plan_outcome: Option<Outcome>,
     /// The last server-side apply of the leader StatefulSet or Deployment, if it is known.
     applied: Option<Applied>,
+    /// The leader templates that a write of this reconcile has settled.
+    settled_templates: Option<TemplateHashes>,
     /// The failed write that the status of a LeaderWorkerSet reports.
     reported_write: Option<ReportedWrite>,
 }
@@ -122,6 +124,7 @@ impl Reconcile {
             planned_at: now,
             plan_outcome: None,
             applied: None,
+            settled_templates: None,
             reported_write,
         }
     }
@@ -158,6 +161,7 @@ impl Reconcile {
                 Arc::make_mut(snapshot).create_failure = create_failure;
                 let report = leaderworkerset::plan_status(snapshot, plan, outcome, self.planned_at);
                 self.applied = report.applied;
+                self.settled_templates = report.settled_templates;
                 self.reported_write = report.reported_write;
                 report.steps
             }
@@ -191,6 +195,7 @@ impl Reconcile {
             all_steps_succeeded: outcomes.iter().all(|outcome| outcome.is_complete()),
             planned: self.planned,
             applied: self.applied,
+            settled_templates: self.settled_templates,
             reported_write: self.reported_write,
             finished_at: now,
         }
@@ -213,6 +218,7 @@ pub struct Completed {
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,
+    pub(super) settled_templates: Option<TemplateHashes>,
     pub(super) reported_write: Option<ReportedWrite>,
     pub(super) finished_at: Timestamp,
 }

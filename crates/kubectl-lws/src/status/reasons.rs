@@ -14,7 +14,7 @@ use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
-use lws_core::status::conditions::{NODE_LOST, find_true};
+use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 
 use super::report::{Snapshot, is_controlled_by, is_leader, is_ready, node_name, warnings};
@@ -57,6 +57,12 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         .conditions()
         .iter()
         .find(|condition| condition.reason == DEADLINE_EXCEEDED)
+    {
+        reasons.push(condition.message.clone());
+    }
+    // Failed creations are reported with the object that is missing.
+    if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
+        && condition.reason == "FailedUpdate"
     {
         reasons.push(condition.message.clone());
     }

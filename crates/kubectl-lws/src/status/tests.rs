@@ -427,3 +427,13 @@ fn explains_that_a_pod_group_was_rejected() {
     assert_reason(&snapshot, "workers cannot be created: unable to find queue");
     assert_reason(&snapshot, "or for its PodGroup: unable to find queue");
 }
+
+#[test]
+fn reports_an_update_that_did_not_take_effect() {
+    let mut snapshot = healthy();
+    let message = "a mutating webhook or policy changed spec.replicas from 3 to 2";
+    let failure = json!({"reason": "FailedUpdate", "message": message, "lastTransitionTime": "1970-01-01T00:00:00Z"});
+    let failure = merged(json!({"type": "ReplicaFailure", "status": "True"}), failure);
+    snapshot.lws.status = Some(from_json(json!({"conditions": [failure]})));
+    assert_reason(&snapshot, message);
+}

@@ -4,6 +4,7 @@ use lws_api::names::annotation as names;
 use serde_json::{Value, json};
 
 use super::ds_user::DsEdit;
+use super::external_edits::{ChildEdit, ForeignWebhook};
 use super::kubelet::{Event, UNREADY_LABEL};
 use crate::apiserver::{Cascade, Key, Kind};
 use crate::random::Rng;
@@ -101,6 +102,10 @@ pub enum UserAction {
     AdmittedPatch(Key, Value),
     /// Reads a set and writes it back, as a [client with upstream's types](super::go_client) does.
     WriteBack(Key),
+    /// Edits the children through the admission webhooks, which may deny some of the edits.
+    EditChildren(ChildEdit),
+    /// Installs, replaces or removes another mutating webhook.
+    SetWebhook(Option<ForeignWebhook>),
     /// Deletes an object, optionally overriding its grace period.
     Delete(Key, Cascade, Option<i64>),
     /// Creates an object.

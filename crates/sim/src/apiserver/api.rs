@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use lws_core::admission::{disaggregatedset, lws, pod, stateful_set};
+use lws_core::admission::template_edit::ObjectUpdate;
+use lws_core::admission::{disaggregatedset, lws, pod};
 use lws_core::model::ErrorList;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
@@ -24,17 +25,18 @@ pub fn perform(store: &mut Store, by: &'static str, request: &Request) -> Respon
 
 fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response {
     let key = Key::from(request.target());
+    let admission = template_admission(store, by, key.kind);
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
         Request::Read { .. } => store.read(&key),
-        Request::Apply { body, .. } => store.apply(by, &key, body),
+        Request::Apply { body, .. } => store.admit_apply(by, &key, body, admission),
         Request::Patch {
             subresource: Subresource::Status,
             body,
             ..
         } => store.patch_status(by, &key, body),
-        Request::Patch { body, .. } => store.patch(by, &key, body),
+        Request::Patch { body, .. } => store.admit_patch(by, &key, body, admission),
         Request::MergeStatus { body, .. } => merge_status(store, by, &key, body),
         Request::Delete {
             uid,
@@ -102,6 +104,9 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
         Kind::Pod => admit_pod(store, &key.namespace, &mut body)?,
         _ => {}
     }
+    if let Some(webhook) = store.foreign_webhook() {
+        webhook.mutate(key.kind, &mut body, None, store.version());
+    }
     store.create(by, key, body)
 }
 
@@ -147,21 +152,61 @@ pub fn generate(store: &mut Store, by: &'static str, key: &Key, mut body: Value)
 /// Admits and applies a merge patch.
 pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Response {
     let capabilities = store.admission();
+    let admit_templates = template_admission(store, by, key.kind);
     store.admit_patch(by, key, body, |new, old| {
+        admit_templates(new, old)?;
         if key.kind == Kind::LeaderWorkerSet {
             lws::default(new);
             require_valid(lws::validate(new, Some(old), &capabilities))?;
-        }
-        if key.kind == Kind::StatefulSet
-            && let Some(patch) = stateful_set::admit_update(new, old).map_err(rejected)?
-        {
-            json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }
         if key.kind == Kind::DisaggregatedSet {
             require_valid(disaggregatedset::validate(new, Some(old), &capabilities))?;
         }
         Ok(())
     })
+}
+
+/// Returns the admission of an update as far as it concerns pod templates: our mutation and that of
+/// the foreign webhook in their order, the reinvocations, and then our validation.
+fn template_admission(
+    store: &Store,
+    by: &'static str,
+    kind: Kind,
+) -> impl Fn(&mut Value, &Value) -> Result<(), Failure> + use<> {
+    let (foreign, version) = (store.foreign_webhook(), store.version());
+    move |new: &mut Value, old: &Value| {
+        for is_reinvocation in [false, true] {
+            let foreign = foreign.filter(|webhook| webhook.is_reinvoked || !is_reinvocation);
+            if let Some(webhook) = foreign.filter(|webhook| !webhook.runs_after_ours) {
+                webhook.mutate(kind, new, Some(old), version);
+            }
+            let operations = match kind {
+                Kind::LeaderWorkerSet | Kind::DisaggregatedSet => update(new, old, by).mutate_set(),
+                Kind::StatefulSet | Kind::Deployment => {
+                    update(new, old, by).mutate_workload().unwrap_or_default().0
+                }
+                _ => Vec::new(),
+            };
+            json_patch::patch(new, &operations).map_err(|error| rejected(error.to_string()))?;
+            if let Some(webhook) = foreign.filter(|webhook| webhook.runs_after_ours) {
+                webhook.mutate(kind, new, Some(old), version);
+            }
+        }
+        let verdict = match kind {
+            Kind::LeaderWorkerSet => update(new, old, by).validate_lws(),
+            Kind::StatefulSet | Kind::Deployment => update(new, old, by).validate_workload(),
+            _ => Ok(()),
+        };
+        verdict.map_err(rejected)
+    }
+}
+
+fn update<'a>(new: &'a Value, old: &'a Value, by: &'a str) -> ObjectUpdate<'a> {
+    ObjectUpdate {
+        new,
+        old,
+        field_manager: apiserver::apply::manager(by),
+    }
 }
 
 /// Converts the first validation error, if any, into a rejection.

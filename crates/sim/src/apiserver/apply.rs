@@ -2,7 +2,8 @@
 //!
 //! `metadata.managedFields` holds the submitted configuration instead of a field set. That is
 //! enough to compute the fields that a later apply removes, and to model that a create and an apply
-//! own their fields separately even under the same field manager.
+//! own their fields separately even under the same field manager. Only the pod template edits of
+//! other clients are recorded as real field sets, because the manager reads those.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +47,76 @@ pub fn apply(by: &str, body: &Value, object: &mut Value) {
     metadata(object).insert("managedFields".into(), json!(entries));
 }
 
-fn manager(by: &str) -> &str {
+/// Makes a client other than the manager the owner of the template fields that its patch changes.
+pub fn record_template_edit(by: &str, old: &Value, new: &mut Value) {
+    if manager(by) == MANAGER {
+        return;
+    }
+    let Some(fields) = changed_fields(&old["spec"]["template"], &new["spec"]["template"]) else {
+        return;
+    };
+    let fields = json!({"f:spec": {"f:template": fields}});
+    let entries = metadata(new).entry("managedFields").or_insert(json!([]));
+    if let Some(entries) = entries.as_array_mut() {
+        entries.push(json!({"manager": by, "operation": "Update", "fieldsV1": fields}));
+    }
+}
+
+/// Takes the template fields that a forced apply changes away from the clients that edited them.
+pub fn release_edited_fields(old: &Value, new: &mut Value) {
+    let Some(changed) = changed_fields(&old["spec"]["template"], &new["spec"]["template"]) else {
+        return;
+    };
+    let entries = new["metadata"]["managedFields"].as_array_mut();
+    for entry in entries.into_iter().flatten() {
+        if let Some(owned) = entry.pointer_mut("/fieldsV1/f:spec/f:template")
+            && remove_fields(owned, &changed)
+        {
+            entry["fieldsV1"] = json!({});
+        }
+    }
+}
+
+/// Returns the fields that `new` adds or changes, in the `FieldsV1` format.
+fn changed_fields(old: &Value, new: &Value) -> Option<Value> {
+    if old == new {
+        return None;
+    }
+    let mut fields = serde_json::Map::new();
+    match new {
+        Value::Object(members) => {
+            for (name, member) in members {
+                let changed = changed_fields(&old[name], member);
+                fields.extend(changed.map(|set| (format!("f:{name}"), set)));
+            }
+        }
+        Value::Array(items) if is_keyed(items) => {
+            let old = index(old.as_array().map_or(&[], Vec::as_slice));
+            for item in items {
+                let changed = changed_fields(find(&old, item).unwrap_or(&Value::Null), item);
+                let key = json!({"name": item["name"]});
+                fields.extend(changed.map(|set| (format!("k:{key}"), set)));
+            }
+        }
+        _ => return Some(json!({})),
+    }
+    (!fields.is_empty()).then_some(Value::Object(fields))
+}
+
+/// Removes one field set from another, and returns whether nothing is left.
+fn remove_fields(owned: &mut Value, removed: &Value) -> bool {
+    let Some(fields) = owned.as_object_mut() else {
+        return true;
+    };
+    fields.retain(|name, set| {
+        let removed = removed.get(name);
+        !removed.is_some_and(|removed| remove_fields(set, removed))
+    });
+    fields.is_empty()
+}
+
+/// Returns the field manager of a client.
+pub fn manager(by: &str) -> &str {
     if by.starts_with(MANAGER) { MANAGER } else { by }
 }
 

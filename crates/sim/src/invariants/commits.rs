@@ -18,7 +18,7 @@ use super::objects::{
     controller_uid, elements, group_size, is_by_manager, is_exhausted, lws_of, starts_deletion,
 };
 use super::status::check_status_update;
-use super::updated::{awaits_restart, is_restarted};
+use super::updated::{awaits_restart, is_restarted, was_edited};
 use super::{History, Invariant, ObjectRecord, Violation, claims};
 use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
 use crate::actors::scheduler::{is_live, node_name};
@@ -58,8 +58,8 @@ pub fn check_commit(
                 check_worker_sts(store, history, commit)?;
             }
             (Some(before), Some(Reason::LeaderWorkloadDiffers)) => {
-                check_leader_template(before, &commit.object)?;
-                check_partition(history, before, &commit.object, context)?;
+                check_leader_template(store, before, &commit.object)?;
+                check_partition(store, history, before, &commit.object, context)?;
             }
             _ => {}
         },
@@ -309,19 +309,28 @@ fn check_exclusive_placement(store: &Store, sts: &Value, leader: &Value) -> Resu
 }
 
 /// Checks that a new leader template has a new revision. Otherwise old leaders would count as
-/// updated.
-fn check_leader_template(before: &Value, new: &Value) -> Result<(), Violation> {
+/// updated. The exception is a restoration, which another writer must have caused.
+fn check_leader_template(store: &Store, before: &Value, new: &Value) -> Result<(), Violation> {
     let same = label(before, labels::REVISION) == label(new, labels::REVISION);
-    if same && before["spec"]["template"] != new["spec"]["template"] {
+    let is_changed = before["spec"]["template"] != new["spec"]["template"];
+    if same && is_changed && !is_justified_restoration(store, before, new) {
         return Invariant::RevisionConsistency
             .fail("leaders have another template under the same revision");
     }
     Ok(())
 }
 
+/// Returns whether the manager submits the template again because of another client or webhook.
+fn is_justified_restoration(store: &Store, before: &Value, new: &Value) -> bool {
+    let key = annotations::TEMPLATE_RESTORED;
+    annotation(before, key) != annotation(new, key)
+        && (store.foreign_webhook().is_some() || was_edited(store, label(new, labels::NAME)))
+}
+
 /// Checks that the partition does not increase. A manager whose snapshot still had the previous
 /// revision is starting a rollout, so it may increase the partition.
 fn check_partition(
+    store: &Store,
     history: &History,
     before: &Value,
     new: &Value,
@@ -335,7 +344,13 @@ fn check_partition(
     let may_rise = before["spec"]["updateStrategy"]["type"] == "OnDelete"
         || is_restarted(&new["spec"]["template"]);
     let (from, to) = (partition_of(before), partition_of(new));
-    if same && !may_rise && to > from && to > history.user_partition {
+    if same
+        && !may_rise
+        && to > from
+        && to > history.user_partition
+        && !is_justified_restoration(store, before, new)
+        && !was_edited(store, label(new, labels::NAME))
+    {
         return Invariant::PartitionNeverRises.fail(format!("partition {from} rose to {to}"));
     }
     Ok(())
@@ -391,7 +406,8 @@ fn check_pod(
         }
         Some(Reason::GroupBlocksRollout)
             if context.observed_revision.as_deref() != Some(label(pod, labels::REVISION))
-                || awaits_restart(store, pod) =>
+                || awaits_restart(store, pod)
+                || was_edited(store, label(pod, labels::NAME)) =>
         {
             Ok(())
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use lws_api::names::{annotation as annotations, label as labels};
 use serde_json::Value;
 
+use super::objects::is_by_manager;
 use super::{Invariant, Violation};
 use crate::actors::user::key;
 use crate::actors::{annotation, is_leader, label, number};
@@ -44,11 +45,28 @@ pub(crate) fn awaits_restart(store: &Store, pod: &Value) -> bool {
     is_requested && is_leader(pod) && !is_restarted(pod)
 }
 
+/// Returns whether another client or a webhook has changed the template of a leader workload
+/// without a new revision. Like a restart, that starts a rollout under the same revision.
+pub(crate) fn was_edited(store: &Store, name: &str) -> bool {
+    store.log().iter().any(|commit| {
+        let (Some(old), new) = (&commit.before, &commit.object) else {
+            return false;
+        };
+        matches!(commit.key.kind, Kind::StatefulSet | Kind::Deployment)
+            && &*commit.key.name == name
+            && label(old, labels::REVISION) == label(new, labels::REVISION)
+            && old["spec"]["template"] != new["spec"]["template"]
+            && (!is_by_manager(commit) || store.foreign_webhook().is_some())
+    })
+}
+
 /// Returns whether a pod has the image and the group size that the spec requires.
 pub(crate) fn matches_spec(pod: &Value, lws: &Value) -> bool {
     let group = &lws["spec"]["leaderWorkerTemplate"];
     let leader_template = group.get("leaderTemplate").filter(|_| is_leader(pod));
-    str_at(pod, IMAGE) == str_at(leader_template.unwrap_or(&group["workerTemplate"]), IMAGE)
+    // A webhook may have pinned the tag to a digest.
+    let tag = str_at(pod, IMAGE).and_then(|image| image.split('@').next());
+    tag == str_at(leader_template.unwrap_or(&group["workerTemplate"]), IMAGE)
         && annotation(pod, annotations::SIZE).parse() == Ok(number(group, "/size"))
 }
 

@@ -49,7 +49,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn random_spec(rng: &mut Rng) -> LwsSpec {
+pub(super) fn random_spec(rng: &mut Rng) -> LwsSpec {
     let spec = LwsSpec::new(rng.i64(1..=4), 2);
     let is_hash = rng.random_bool(0.3);
     if is_hash { spec.hash() } else { spec }
@@ -62,7 +62,8 @@ fn max_unavailable(spec: &LwsSpec) -> i64 {
     )
 }
 
-fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
+/// Creates the set, and checks that it stays within `maxUnavailable` and ends up updated.
+pub(super) fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
     let min_available = number(&spec.0, "/replicas") - max_unavailable(&spec);
     Case::lws(spec)
         .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.5))

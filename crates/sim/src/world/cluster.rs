@@ -162,6 +162,12 @@ impl World {
                         .expect("an equivalent spec is valid");
                 }
             }
+            UserAction::EditChildren(edit) => {
+                for (key, patch) in edit.patches(&self.store) {
+                    self.user_patch(&key, &patch);
+                }
+            }
+            UserAction::SetWebhook(webhook) => self.store.set_foreign_webhook(webhook),
             UserAction::Create(key, body) => drop(api::create(&mut self.store, "user", key, body)),
             UserAction::Delete(key, cascade, grace) => self.delete("user", &key, cascade, grace),
             UserAction::Wait(seconds) => self.wait_until = after(seconds),

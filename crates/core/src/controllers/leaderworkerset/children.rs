@@ -1,16 +1,17 @@
 //! Writes the objects that a LeaderWorkerSet (LWS) owns, whatever its `groupIdentity`: the
 //! ControllerRevision, the leader workload, the shared Service and the PodDisruptionBudget.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
+use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use serde_json::Value;
 
 use super::builder::{LEFTOVER_REQUEUE_DELAY, LwsPlanBuilder};
 use super::context::LwsContext;
 use super::events;
-use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
+use super::overruled::{self, Controls};
 use super::revisions::{RevisionObject, RevisionReason};
+use super::stored_template::{TemplateWrite, hash, template_of};
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::disruption::PdbWrite;
 use crate::model::{Kind, Service, Target};
@@ -28,7 +29,36 @@ pub(crate) struct WorkloadWrite {
     /// False if the write is unnecessary or blocked.
     pub is_planned: bool,
     /// The hash of the desired object, with which the next reconcile can skip an identical apply.
-    pub desired_hash: u64,
+    desired_hash: u64,
+    /// The hash of the desired pod template.
+    desired_template: u64,
+    /// The hash of the stored pod template, if the write leaves it as it is.
+    kept_template: Option<u64>,
+    controls: Controls,
+}
+
+impl WorkloadWrite {
+    /// Builds the record of this write, which returned `response`, decoded as `stored`.
+    pub(super) fn record(
+        &self,
+        stored: LeaderWorkload<'_>,
+        response: &Value,
+        now: Timestamp,
+    ) -> (Applied, TemplateHashes) {
+        let applied = Applied {
+            desired_hash: self.desired_hash,
+            uid: stored.meta.uid.clone(),
+            generation: stored.meta.generation,
+            metadata_hash: stored.metadata_hash,
+            overruled: self.controls.overruled_in(response, now),
+        };
+        let templates = TemplateHashes {
+            desired: self.desired_template,
+            // If a write that kept the template returns another one, that has yet to be checked.
+            stored: self.kept_template.unwrap_or_else(|| hash(stored.template)),
+        };
+        (applied, templates)
+    }
 }
 
 /// Creates the current revision if it is missing. A failure skips the remaining writes, because
@@ -62,7 +92,7 @@ pub(super) fn create_revision(context: &LwsContext<'_>, builder: &mut LwsPlanBui
 pub(super) struct WorkloadVerdict<'a> {
     change: WorkloadChange<'a>,
     desired: Value,
-    desired_hash: u64,
+    write: WorkloadWrite,
 }
 
 enum WorkloadChange<'a> {
@@ -76,10 +106,7 @@ enum WorkloadChange<'a> {
 impl WorkloadVerdict<'_> {
     /// Returns whether the workload is to be created or applied.
     pub fn needs_write(&self) -> bool {
-        match self.change {
-            WorkloadChange::Create | WorkloadChange::Apply(_) => true,
-            WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,
-        }
+        self.write.is_planned
     }
 }
 
@@ -87,6 +114,8 @@ impl WorkloadVerdict<'_> {
 pub(super) fn assess_workload<'a>(
     context: &LwsContext<'a>,
     mut desired: Value,
+    template: TemplateWrite,
+    now: Timestamp,
 ) -> WorkloadVerdict<'a> {
     let (lws, kind) = (context.lws, context.kind);
     // A template with unsupported values must not be rolled out, so keep the stored one.
@@ -100,10 +129,12 @@ pub(super) fn assess_workload<'a>(
     {
         *template = crate::revision::without_nulls(stored);
     }
-    let desired_hash = hash(&desired);
+    template.annotate(context, &mut desired);
+    let desired_hash = hash(Some(&desired));
     let change = match context.workload {
         WorkloadOwnership::Owned(workload)
-            if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash) =>
+            if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash)
+                && !overruled::is_retry_due(context, now) =>
         {
             WorkloadChange::Unchanged
         }
@@ -116,10 +147,23 @@ pub(super) fn assess_workload<'a>(
             WorkloadChange::Blocked(events::workload_name_conflict(lws, kind))
         }
     };
+    let write = WorkloadWrite {
+        is_planned: matches!(change, WorkloadChange::Create | WorkloadChange::Apply(_)),
+        desired_hash,
+        desired_template: hash(template_of(&desired)),
+        kept_template: match (&change, template) {
+            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => Some(hash(workload.template)),
+            _ => None,
+        },
+        controls: Controls::of(&desired),
+    };
+    if let WorkloadChange::Apply(workload) = &change {
+        template.keep_stored_values(*workload, &mut desired);
+    }
     WorkloadVerdict {
         change,
         desired,
-        desired_hash,
+        write,
     }
 }
 
@@ -134,10 +178,6 @@ pub(super) fn write_workload(
     removes_groups: bool,
 ) -> WorkloadWrite {
     let (lws, kind) = (context.lws, context.kind);
-    let write = WorkloadWrite {
-        is_planned: verdict.needs_write(),
-        desired_hash: verdict.desired_hash,
-    };
     match verdict.change {
         WorkloadChange::Unchanged => {}
         WorkloadChange::Create => {
@@ -160,7 +200,7 @@ pub(super) fn write_workload(
             builder.report_blocked(id, events::leaders_not_created(lws, kind), error);
         }
     }
-    write
+    verdict.write
 }
 
 /// Verifies that the cached LWS is current before it adopts `workload`. The LWS may just have
@@ -342,10 +382,4 @@ pub(super) fn report_withheld_template(context: &LwsContext<'_>, builder: &mut L
         events::leaders_not_updated(context.lws, context.kind),
         context.lws.unsupported.message(),
     );
-}
-
-fn hash(object: &Value) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    object.hash(&mut hasher);
-    hasher.finish()
 }

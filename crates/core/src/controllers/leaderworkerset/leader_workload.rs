@@ -1,5 +1,6 @@
 //! A common view of the StatefulSet or Deployment that runs the leader pods.
 
+use jiff::Timestamp;
 use lws_api::names::{GROUP_READY, annotation};
 use serde_json::{Value, json};
 
@@ -19,6 +20,28 @@ pub struct Applied {
     pub generation: i64,
     /// The hash of the metadata in the response, whose edits do not raise the generation.
     pub metadata_hash: u64,
+    /// The part of the apply that did not take effect, if any.
+    pub overruled: Option<Overruled>,
+}
+
+/// The hashes of the desired and the stored pod template. They are valid only within one process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TemplateHashes {
+    /// The template that the controller builds from the spec.
+    pub desired: u64,
+    /// The template in the leader workload, with defaults and the changes of webhooks.
+    pub stored: u64,
+}
+
+/// A field for which admission stored another value than the controller wrote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overruled {
+    /// The JSON pointer to the field in the leader workload.
+    pub field: &'static str,
+    /// The explanation for the user, with both values.
+    pub message: String,
+    /// The time of the write.
+    pub at: Timestamp,
 }
 
 /// The *leader workload* of a LeaderWorkerSet (LWS), which creates the leader pods: a StatefulSet
@@ -28,8 +51,10 @@ pub(crate) struct LeaderWorkload<'a> {
     pub meta: &'a Meta,
     pub template_annotations: &'a CompactMap,
     pub template: Option<&'a Value>,
+    /// See [`StatefulSet::edited_fields`].
+    pub edited_fields: &'a [Box<str>],
     selector: Option<&'a CompactMap>,
-    metadata_hash: u64,
+    pub metadata_hash: u64,
     /// The `managedFields` entry of the create has yet to be converted from `Update` to `Apply`.
     pub needs_managed_fields_upgrade: bool,
 }
@@ -40,6 +65,7 @@ impl<'a> From<&'a StatefulSet> for LeaderWorkload<'a> {
             meta: &sts.meta,
             template_annotations: &sts.template_annotations,
             template: sts.leader_template.as_deref(),
+            edited_fields: &sts.edited_fields,
             selector: sts.selector.as_ref(),
             metadata_hash: sts.metadata_hash,
             needs_managed_fields_upgrade: sts.needs_managed_fields_upgrade,
@@ -53,6 +79,7 @@ impl<'a> From<&'a Deployment> for LeaderWorkload<'a> {
             meta: &deployment.meta,
             template_annotations: &deployment.template_annotations,
             template: deployment.leader_template.as_deref(),
+            edited_fields: &deployment.edited_fields,
             selector: deployment.selector.as_ref(),
             metadata_hash: deployment.metadata_hash,
             needs_managed_fields_upgrade: deployment.needs_managed_fields_upgrade,
@@ -98,17 +125,12 @@ impl LeaderWorkload<'_> {
     /// Returns whether both the desired and the stored object are unchanged since the last apply.
     pub fn is_unchanged_since(&self, applied: Option<&Applied>, desired_hash: u64) -> bool {
         !self.needs_managed_fields_upgrade
-            && applied.is_some_and(|last| *last == self.applied(desired_hash))
-    }
-
-    /// Builds the record of a server-side apply that returned this object.
-    pub fn applied(&self, desired_hash: u64) -> Applied {
-        Applied {
-            desired_hash,
-            uid: self.meta.uid.clone(),
-            generation: self.meta.generation,
-            metadata_hash: self.metadata_hash,
-        }
+            && applied.is_some_and(|last| {
+                last.desired_hash == desired_hash
+                    && last.uid == self.meta.uid
+                    && last.generation == self.meta.generation
+                    && last.metadata_hash == self.metadata_hash
+            })
     }
 }
 
@@ -122,7 +144,7 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
 }
 
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.
-fn includes(stored: &Value, written: &Value) -> bool {
+pub(super) fn includes(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
         (Value::Object(stored), Value::Object(written)) => written
             .iter()

@@ -16,7 +16,7 @@ use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
-use super::{children, ordinal, ownership, revisions, scheduling, template_check};
+use super::{children, ordinal, overruled, ownership, revisions, scheduling, template_check};
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
 use crate::scheduling::GangReadiness;
@@ -65,6 +65,9 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         }
     };
     if let Some(delay) = next_timer(snapshot, now) {
+        builder.requeue_after(delay);
+    }
+    if let Some(delay) = overruled::requeue_delay(&context, now) {
         builder.requeue_after(delay);
     }
 
@@ -130,7 +133,7 @@ fn emit(
     let workload = match (readiness, rollout) {
         (GangReadiness::Blocked, _) => None,
         (GangReadiness::Ready(pod_group), LeaderRollout::Ordinal(rollout)) => {
-            Some(rollout.write_leaders(context, builder, pod_group.as_ref()))
+            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), now))
         }
         (GangReadiness::Ready(pod_group), LeaderRollout::Hash(rollout)) => {
             Some(rollout.write_leaders(context, builder, pod_group.as_ref(), now))

@@ -13,7 +13,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use self::availability::Availability;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
-use super::leader_workload::{Applied, LeaderWorkload};
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{
@@ -64,6 +64,9 @@ pub struct LwsSnapshot {
     pub revisions: Vec<Arc<Revision>>,
     /// The last server-side apply of the leader workload. Set by the `runtime` module.
     pub applied: Option<Applied>,
+    /// The leader templates that were last found or made to agree, whatever their differences.
+    /// Unlike `applied`, this outlasts a failed write. Set by the `runtime` module.
+    pub settled_templates: Option<TemplateHashes>,
     /// The failed write that this manager last reported. Set by the `runtime` module.
     pub reported_write: Option<ReportedWrite>,
     /// The group failures that this manager has observed. Set by the `runtime` module.
@@ -128,6 +131,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
         applied: None,
+        settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
         create_failure: None,

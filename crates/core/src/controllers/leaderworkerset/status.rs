@@ -18,11 +18,11 @@ use serde_json::Value;
 use self::results::{WorkloadResult, WriteResults};
 use self::update::{StatusUpdate, build_status};
 use super::builder::write_restart_counts;
-use super::leader_workload::{Applied, LeaderWorkload};
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::summary::StatusSummary;
-use super::{hash, ordinal};
+use super::{events, hash, ordinal};
 use crate::controllers::disruption;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::{RestartCounts, recent_failures};
@@ -30,7 +30,7 @@ use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, Precondition, Reason, Step};
+use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
 use crate::status::history;
 use crate::status::patch::lws_status_patch;
 
@@ -41,6 +41,8 @@ pub struct StatusPlan {
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
+    /// The next [`LwsSnapshot::settled_templates`], or `None` if they stay as they are.
+    pub settled_templates: Option<TemplateHashes>,
     /// The failed write that the status reports, if any.
     pub reported_write: Option<ReportedWrite>,
 }
@@ -77,6 +79,8 @@ pub fn plan_status(
         failed_writes.push(write);
     }
     failed_writes.extend_from_slice(&results.failed_writes);
+    let (applied, settled_templates) = last_applied(snapshot, status_input, results.workload, now);
+    failed_writes.extend(overruled_write(snapshot, status_input, applied.as_ref()));
     let reported_write = health::write_to_report(snapshot, &failed_writes);
     health::diagnose(
         &mut summary,
@@ -119,7 +123,8 @@ pub fn plan_status(
     }
     StatusPlan {
         steps,
-        applied: last_applied(snapshot, status_input, results.workload),
+        applied,
+        settled_templates,
         reported_write,
     }
 }
@@ -280,7 +285,7 @@ fn replicas(leader_sts: &Value) -> i32 {
 }
 
 /// Returns the record of the last server-side apply, with which the next reconcile can skip an
-/// identical one.
+/// identical one, and the templates that this reconcile has settled.
 ///
 /// A write without a response may still have succeeded. The record is then dropped, so that the next
 /// reconcile does not skip its apply.
@@ -288,19 +293,43 @@ fn last_applied(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
     result: WorkloadResult<'_>,
-) -> Option<Applied> {
-    let hash = match &status_input.workload {
-        Some(write) if write.is_planned => write.desired_hash,
-        _ => return snapshot.applied.clone(),
+    now: Timestamp,
+) -> (Option<Applied>, Option<TemplateHashes>) {
+    let write = match &status_input.workload {
+        Some(write) if write.is_planned => write,
+        _ => return (snapshot.applied.clone(), None),
     };
     let WorkloadResult::Written(response) = result else {
-        return None;
+        return (None, None);
     };
-    Some(match status_input.group_input {
-        GroupStatusInput::Ordinal(_) => {
-            LeaderWorkload::from(&stateful_set(response)?).applied(hash)
-        }
-        GroupStatusInput::Hash(_) => LeaderWorkload::from(&deployment(response)?).applied(hash),
+    let record = |stored: LeaderWorkload<'_>| write.record(stored, response, now);
+    let recorded = match status_input.group_input {
+        GroupStatusInput::Ordinal(_) => stateful_set(response).map(|sts| record((&sts).into())),
+        GroupStatusInput::Hash(_) => deployment(response).map(|found| record((&found).into())),
+    };
+    recorded.unzip()
+}
+
+/// Returns the last write of the leader workload as a failure, if it did not take effect.
+fn overruled_write(
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
+    applied: Option<&Applied>,
+) -> Option<FailedWrite> {
+    let overruled = applied?.overruled.as_ref()?;
+    let kind = match status_input.group_input {
+        GroupStatusInput::Ordinal(_) => Kind::StatefulSet,
+        GroupStatusInput::Hash(_) => Kind::Deployment,
+    };
+    Some(FailedWrite {
+        id: WriteId {
+            purpose: Purpose::LeaderWorkload,
+            target: Target::of(kind, &snapshot.lws.meta),
+            is_create: false,
+        },
+        event: events::leaders_not_updated(&snapshot.lws, kind),
+        error: overruled.message.clone(),
+        denial: None,
     })
 }
 

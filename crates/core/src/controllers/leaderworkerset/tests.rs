@@ -5,6 +5,7 @@ pub(crate) mod fixture;
 mod history;
 mod malformed_objects;
 mod missing_revision;
+mod other_writers;
 mod ownership;
 mod progress;
 mod reconcile;

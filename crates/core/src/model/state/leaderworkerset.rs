@@ -27,6 +27,26 @@ pub fn encode_rollout_baseline(groups: u32) -> Annotation {
     (annotation::ROLLOUT_BASELINE, groups.to_string())
 }
 
+/// Returns the generation that the LeaderWorkerSet had when the controller last restored the pod
+/// template of its leader workload.
+pub fn restored_generation(workload: &Meta) -> Option<i64> {
+    let value = workload.annotation(annotation::TEMPLATE_RESTORED);
+    value.split_once('/')?.0.parse().ok()
+}
+
+/// Encodes [`restored_generation`], followed by the generation of the workload, which makes the
+/// value differ from the previous one.
+pub fn encode_restoration(lws: &Meta, workload: &Meta) -> Annotation {
+    let value = format!("{}/{}", lws.generation, workload.generation);
+    (annotation::TEMPLATE_RESTORED, value)
+}
+
+/// Returns the stored result of [`encode_restoration`], if there is one.
+pub fn copy_restoration(workload: &Meta) -> Option<Annotation> {
+    let value = workload.annotations.get(annotation::TEMPLATE_RESTORED)?;
+    Some((annotation::TEMPLATE_RESTORED, value.to_owned()))
+}
+
 /// Returns whether the data of a ControllerRevision includes `placementPolicy` if one was set.
 pub fn records_placement(revision: &Meta) -> bool {
     revision.annotation(annotation::PLACEMENT_RECORDED) == "true"

@@ -1,5 +1,5 @@
-//! Metadata of pods and workloads. Skips the field sets in `managedFields`, which make up about
-//! half of each object.
+//! Metadata of pods and workloads. Skips most of the field sets in `managedFields`, which make up
+//! about half of each object.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -7,6 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use lws_api::names::FIELD_MANAGER;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::model::{Meta, is_tool_key};
 
@@ -27,6 +28,8 @@ pub struct Metadata {
     pub(crate) needs_managed_fields_upgrade: bool,
     /// The [tool keys](is_tool_key) among the labels and annotations.
     pub(crate) tool_keys: Box<[Box<str>]>,
+    /// The fields of `spec.template` that other clients own, as `FieldsV1` JSON for each client.
+    pub(crate) edited_fields: Box<[Box<str>]>,
 }
 
 #[derive(Deserialize)]
@@ -53,9 +56,32 @@ struct FieldManager {
     manager: Option<String>,
     operation: Option<String>,
     subresource: Option<String>,
+    #[serde(rename = "fieldsV1")]
+    fields: Option<ManagedFields>,
+}
+
+#[derive(Deserialize)]
+struct ManagedFields {
+    #[serde(rename = "f:spec")]
+    spec: Option<ManagedSpecFields>,
+}
+
+#[derive(Deserialize)]
+struct ManagedSpecFields {
+    #[serde(rename = "f:template")]
+    template: Option<Box<RawValue>>,
 }
 
 impl FieldManager {
+    /// Returns the fields of the pod template that this entry gives to another client.
+    fn edited_fields(&self) -> Option<Box<str>> {
+        if self.manager.as_deref() == Some(FIELD_MANAGER) {
+            return None;
+        }
+        let fields = self.fields.as_ref()?.spec.as_ref()?.template.as_ref()?;
+        Some(fields.get().into())
+    }
+
     /// Returns whether this entry comes from the controller's create request.
     fn is_create_by_manager(&self) -> bool {
         self.manager.as_deref() == Some(FIELD_MANAGER)
@@ -95,6 +121,12 @@ impl From<PartialMetadata> for Metadata {
                 .iter()
                 .flatten()
                 .any(FieldManager::is_create_by_manager),
+            edited_fields: wire
+                .managed_fields
+                .iter()
+                .flatten()
+                .filter_map(FieldManager::edited_fields)
+                .collect(),
             tool_keys: keys
                 .filter(|key| is_tool_key(key))
                 .map(|key| key.as_str().into())

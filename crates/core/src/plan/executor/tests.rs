@@ -407,3 +407,23 @@ fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
         assert_eq!(executor.outcome().failure.is_some(), is_error);
     }
 }
+
+#[test]
+fn patch_that_must_change_its_target_is_rejected_if_the_version_stays() {
+    for (must_change, version, fails) in
+        [(true, "7", true), (true, "8", false), (false, "7", false)]
+    {
+        let precondition = Precondition {
+            uid: "u".into(),
+            resource_version: Some("7".into()),
+        };
+        let intent = Intent::patch(target("x"), precondition, json!({"spec": {"replicas": 2}}));
+        let step = Step::new(Reason::LeaderWorkloadDiffers, intent).requiring_change(must_change);
+        let mut executor = Executor::new(vec![step]);
+        executor.next_request().unwrap();
+        executor.handle_response(Ok(
+            json!({"metadata": {"uid": "u", "resourceVersion": version}}),
+        ));
+        assert_eq!(executor.finish().failure.is_some(), fails);
+    }
+}

@@ -61,10 +61,14 @@ impl<'a> PendingPatches<'a> {
             let Some(patch) = self.by_name.remove(child.name()) else {
                 continue;
             };
+            // The rest of a rollout step relies on the new size, but not on other fields.
+            let replicas = patch.body.pointer("/spec/replicas");
+            let scales = replicas.is_some_and(|replicas| *replicas != child.lws.spec.replicas());
             let intent =
                 Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, patch.body);
             let step = Step::new(patch.reason, intent)
                 .purpose(Purpose::DsUpdate)
+                .requiring_change(scales)
                 .events_on_success(patch.events)
                 .in_batch(batch)
                 .on_error(on_error);

@@ -15,6 +15,7 @@ use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::model::{Kind, Pod, PodGroupRef, state};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::ownership::check_owner;
@@ -113,7 +114,8 @@ impl<'a> HashRollout<'a> {
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         // During a rollout, the limits decide how many old groups the Deployment removes.
         let removes_groups = scales_down || self.baseline.is_some();
-        let verdict = children::assess_workload(context, desired);
+        let template = TemplateWrite::decide(context, &desired, now);
+        let verdict = children::assess_workload(context, desired, template, now);
         let workload =
             children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
         children::ensure_service(context, builder);

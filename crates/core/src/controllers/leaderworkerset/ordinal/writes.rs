@@ -14,6 +14,8 @@ use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
+use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
+use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
@@ -68,6 +70,7 @@ impl<'a> OrdinalRollout<'a> {
         context: &LwsContext<'_>,
         builder: &mut LwsPlanBuilder<'_>,
         pod_group: Option<&PodGroupRef>,
+        now: Timestamp,
     ) -> WorkloadWrite {
         let mut desired = leader_sts(&LeaderSts {
             leaders: context.leader_template(pod_group),
@@ -76,7 +79,16 @@ impl<'a> OrdinalRollout<'a> {
             partition: self.next.partition,
             max_unavailable: context.limits.sts_max_unavailable(),
         });
-        let mut on_update = self.update_events(context);
+        let template = TemplateWrite::decide(context, &desired, now);
+        // Like a new template, a restored one must release no group in the same write.
+        let mut next = self.next;
+        if template.restores()
+            && let Some(current) = self.current
+        {
+            next.partition = next.partition.max(current.replicas);
+            json_patch::merge(&mut desired, &partition_patch(next.partition));
+        }
+        let mut on_update = self.update_events(context, next);
         if let Some(sts) = self.sts {
             on_update.extend(claims::keep_templates(context.lws, sts, &mut desired));
         }
@@ -90,12 +102,12 @@ impl<'a> OrdinalRollout<'a> {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
         let removes_groups = self.current.is_some_and(|current| {
-            self.next.replicas < current.replicas || self.next.partition < current.partition
+            next.replicas < current.replicas || next.partition < current.partition
         });
-        let verdict = children::assess_workload(context, desired);
+        let verdict = children::assess_workload(context, desired, template, now);
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
-        let may_delete_leaders = !verdict.needs_write();
+        let may_delete_leaders = !verdict.needs_write() && self.is_step_in_effect(context);
         let workload =
             children::write_workload(context, builder, verdict, on_update, removes_groups);
         children::ensure_service(context, builder);
@@ -103,6 +115,14 @@ impl<'a> OrdinalRollout<'a> {
             self.replace_blocked_groups(context, builder);
         }
         workload
+    }
+
+    /// Returns whether the last write took effect as far as deleting a leader depends on it. If a
+    /// policy forces `OnDelete`, a deleted leader still returns on the new template.
+    fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
+        overruled::last(context).is_none_or(|overruled| {
+            overruled.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
+        })
     }
 
     /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
@@ -189,8 +209,8 @@ impl<'a> OrdinalRollout<'a> {
     }
 
     /// Returns the events to emit once the StatefulSet has been updated.
-    fn update_events(&self, context: &LwsContext<'_>) -> Vec<Event> {
-        let (lws, next) = (context.lws, self.next);
+    fn update_events(&self, context: &LwsContext<'_>, next: RolloutStep) -> Vec<Event> {
+        let lws = context.lws;
         let Some(current) = self.current else {
             return Vec::new();
         };
@@ -209,6 +229,10 @@ impl<'a> OrdinalRollout<'a> {
         }
         on_update
     }
+}
+
+fn partition_patch(partition: u32) -> Value {
+    json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}})
 }
 
 fn on_delete_patch() -> Value {

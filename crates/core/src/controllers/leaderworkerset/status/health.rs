@@ -88,7 +88,9 @@ pub(super) fn write_to_report(
         && reported.generation == generation
         && reported.write.id == write.id
     {
-        return Some(reported.clone());
+        let mut reported = reported.clone();
+        reported.write.denial = write.denial;
+        return Some(reported);
     }
     Some(ReportedWrite {
         generation,

@@ -55,6 +55,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         stateful_sets: Default::default(),
         revisions: Vec::new(),
         applied: None,
+        settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
         create_failure: None,

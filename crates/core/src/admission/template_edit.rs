@@ -1,0 +1,226 @@
+//! Keeps changes to the pod templates of our own objects within the rollout budget.
+//!
+//! The StatefulSet controller knows nothing about groups. After an edit of the templates, it would
+//! delete leaders regardless of their workers, and a worker of every group at the same time.
+//!
+//! | The update changes the template of | By the controller | By another client |
+//! |---|---|---|
+//! | A leader StatefulSet | Undone, unless intended | The partition is raised |
+//! | A leader Deployment | Undone, unless intended | Allowed: the Deployment counts whole groups |
+//! | A worker StatefulSet | Undone | Denied |
+//! | A LeaderWorkerSet or DisaggregatedSet | Undone | Allowed: it starts a rollout |
+//!
+//! The controller changes a template without intending to if another mutating webhook rewrites its
+//! request. Such a webhook can run before or after ours, so mutation asks to be reinvoked, and
+//! validation checks the final object.
+
+use json_patch::jsonptr::Pointer;
+use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
+use lws_api::names::{
+    FIELD_MANAGER, PATCH_FIELD_MANAGER, annotation, ds_annotation, ds_label, label,
+};
+use serde_json::{Value, json};
+
+use super::object::{is_terminating, raw};
+use crate::model::Kind;
+use crate::revision::normalize;
+
+const TEMPLATE: &str = "/spec/template";
+const LWS_TEMPLATES: [&str; 2] = [
+    "/spec/leaderWorkerTemplate/leaderTemplate",
+    "/spec/leaderWorkerTemplate/workerTemplate",
+];
+const DS_ROLES: &str = "/spec/roles";
+const ROLLING_UPDATE: &str = "/spec/updateStrategy/rollingUpdate";
+
+/// An update of a StatefulSet, a Deployment or a set.
+#[derive(Clone, Copy, Debug)]
+pub struct ObjectUpdate<'a> {
+    /// The object as the admission plugins so far have left it.
+    pub new: &'a Value,
+    /// The stored object.
+    pub old: &'a Value,
+    /// The field manager of the request, which is empty if it names none. Any client can claim
+    /// that of the controllers, so these rules prevent accidents and are no security boundary.
+    pub field_manager: &'a str,
+}
+
+impl ObjectUpdate<'_> {
+    /// Returns the patch for a StatefulSet or Deployment, or `None` if nothing changes.
+    pub fn mutate_workload(self) -> Option<Patch> {
+        if !self.changes(TEMPLATE) {
+            return None;
+        }
+        if self.is_by_controller() {
+            if self.has_new_revision() || self.restores_template() {
+                return None;
+            }
+            return Some(Patch(vec![self.undo(TEMPLATE)]));
+        }
+        controller_name(self.new, Kind::LeaderWorkerSet)?;
+        if !self.releases_leaders() {
+            return None;
+        }
+        // The LeaderWorkerSet controller lowers the partition again, group by group.
+        let mut rolling_update = raw(self.new, ROLLING_UPDATE).clone();
+        let partition = json!({"partition": raw(self.old, "/spec/replicas")});
+        json_patch::merge(&mut rolling_update, &partition);
+        Some(Patch(vec![set(ROLLING_UPDATE, rolling_update)]))
+    }
+
+    /// Validates the update of a StatefulSet or Deployment.
+    ///
+    /// # Errors
+    /// Returns the denial message if the new template would replace pods outside the budget.
+    pub fn validate_workload(self) -> Result<(), String> {
+        if !self.changes(TEMPLATE) || is_terminating(self.new) {
+            return Ok(());
+        }
+        // A partition cannot delay the restart of workers, because a group is unready while its
+        // StatefulSet has an update pending.
+        if let Some(leader) = controller_name(self.new, Kind::Pod) {
+            return Err(format!(
+                "changing the pod template of a worker StatefulSet would bypass the rollout \
+                 budget; edit or restart the LeaderWorkerSet to replace all groups, or delete pod \
+                 {leader} to replace this one"
+            ));
+        }
+        if controller_name(self.new, Kind::LeaderWorkerSet).is_none() {
+            return Ok(());
+        }
+        if !self.is_by_controller() {
+            let groups = annotation_of(self.old, annotation::REPLICAS);
+            self.check_own_budget(groups.and_then(|groups| groups.parse().ok()))?;
+        } else if self.has_new_revision() {
+            return Ok(());
+        }
+        if self.releases_leaders() {
+            return Err(
+                "the request or a mutating webhook changes the pod template while the partition is \
+                 below the replicas, which would bypass the rollout budget; exclude this \
+                 StatefulSet from webhooks that change it on every update"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the operations that keep the pod templates of either kind of set when a controller
+    /// updates it, for example to scale it. No controller ever intends to change them.
+    pub fn mutate_set(self) -> Vec<PatchOperation> {
+        if !self.is_by_controller() {
+            return Vec::new();
+        }
+        LWS_TEMPLATES
+            .into_iter()
+            .chain([DS_ROLES])
+            .filter(|template| self.changes(template))
+            .map(|template| self.undo(template))
+            .collect()
+    }
+
+    /// Validates the update of a LeaderWorkerSet that may be a child of a DisaggregatedSet.
+    ///
+    /// # Errors
+    /// Returns the denial message if a rollout within the child would exceed a budget of its set.
+    pub fn validate_lws(self) -> Result<(), String> {
+        if self.is_by_controller()
+            || is_terminating(self.new)
+            || controller_name(self.new, Kind::DisaggregatedSet).is_none()
+        {
+            return Ok(());
+        }
+        let normalized = |lws, template| normalize(&json!({"workerTemplate": raw(lws, template)}));
+        let starts_rollout = LWS_TEMPLATES
+            .into_iter()
+            .any(|template| normalized(self.new, template) != normalized(self.old, template));
+        if !starts_rollout {
+            return Ok(());
+        }
+        self.check_own_budget(raw(self.old, "/spec/replicas").as_u64())
+    }
+
+    /// Fails if the object is a child of a DisaggregatedSet with this many `groups`, or the leader
+    /// workload of one, and the limits of that child do not express the budget of its role.
+    fn check_own_budget(self, groups: Option<u64>) -> Result<(), String> {
+        let labels = raw(self.old, "/metadata/labels");
+        let Some(set) = labels.get(ds_label::NAME).and_then(Value::as_str) else {
+            return Ok(());
+        };
+        if groups == Some(0) {
+            return Ok(());
+        }
+        let full_size = annotation_of(self.old, ds_annotation::INITIAL_REPLICAS);
+        let full_size: Option<u64> = full_size.and_then(|groups| groups.parse().ok());
+        let budget = if annotation_of(self.old, ds_annotation::SUBROLE_REPLICAS).is_some() {
+            "the budgets of the sub-roles"
+        } else if full_size.is_some() && full_size != groups {
+            "the budget of the rollout in progress"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "changing this pod template would bypass {budget} of DisaggregatedSet {set}; edit that \
+             set, or run `kubectl lws rollout restart dset/{set}`"
+        ))
+    }
+
+    /// Returns whether the StatefulSet controller would replace an existing pod by itself. It is
+    /// false for a Deployment.
+    fn releases_leaders(self) -> bool {
+        let number = |value: &Value| value.as_i64().unwrap_or_default();
+        let partition = raw(raw(self.new, ROLLING_UPDATE), "/partition");
+        raw(self.new, "/spec/updateStrategy/type") == "RollingUpdate"
+            && number(partition) < number(raw(self.old, "/spec/replicas"))
+    }
+
+    fn is_by_controller(self) -> bool {
+        [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&self.field_manager)
+    }
+
+    fn has_new_revision(self) -> bool {
+        let [new, old] = [self.new, self.old].map(|workload| raw(workload, "/metadata/labels"));
+        new.get(label::REVISION) != old.get(label::REVISION)
+    }
+
+    fn restores_template(self) -> bool {
+        let key = annotation::TEMPLATE_RESTORED;
+        annotation_of(self.new, key) != annotation_of(self.old, key)
+    }
+
+    fn changes(self, pointer: &str) -> bool {
+        self.new.pointer(pointer) != self.old.pointer(pointer)
+    }
+
+    fn undo(self, pointer: &'static str) -> PatchOperation {
+        match self.old.pointer(pointer) {
+            Some(stored) => set(pointer, stored.clone()),
+            None => PatchOperation::Remove(RemoveOperation {
+                path: Pointer::from_static(pointer).to_buf(),
+            }),
+        }
+    }
+}
+
+fn set(pointer: &'static str, value: Value) -> PatchOperation {
+    PatchOperation::Add(AddOperation {
+        path: Pointer::from_static(pointer).to_buf(),
+        value,
+    })
+}
+
+/// Returns the name of the object's controller, if it is of this kind.
+fn controller_name(object: &Value, kind: Kind) -> Option<&str> {
+    let owners = raw(object, "/metadata/ownerReferences").as_array()?;
+    let controller = owners
+        .iter()
+        .find(|owner| owner["controller"] == true && owner["kind"] == kind.name())?;
+    controller["name"].as_str()
+}
+
+fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    raw(object, "/metadata/annotations").get(key)?.as_str()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,91 @@
+//! Detects a write of the leader workload that succeeded but did not take effect, because a
+//! mutating webhook or policy stored another value.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::context::LwsContext;
+use super::leader_workload::Overruled;
+use crate::status::conditions::find_true;
+
+/// Delay before an overruled write is repeated. No watch reports that the webhook was fixed.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+
+const REPLICAS: &str = "/spec/replicas";
+/// The update strategy of a StatefulSet.
+pub(super) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
+/// The fields through which the controller scales and rolls out, the most important first.
+const CONTROLS: [&str; 8] = [
+    "/spec/template/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
+    "/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
+    REPLICAS,
+    UPDATE_STRATEGY,
+    "/spec/updateStrategy/rollingUpdate/partition",
+    "/spec/strategy/type",
+    "/spec/strategy/rollingUpdate/maxUnavailable",
+    "/spec/strategy/rollingUpdate/maxSurge",
+];
+
+/// The values that a write gives to the fields that control scaling and rollouts.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Controls(Vec<(&'static str, Value)>);
+
+impl Controls {
+    /// Reads them from the desired leader workload.
+    pub(super) fn of(desired: &Value) -> Self {
+        let values = CONTROLS
+            .into_iter()
+            .filter_map(|field| Some((field, desired.pointer(field)?.clone())));
+        Self(values.collect())
+    }
+
+    /// Returns the first field that has another value in `response`, the object as it was stored.
+    pub(super) fn overruled_in(&self, response: &Value, now: Timestamp) -> Option<Overruled> {
+        let stored = |field| response.pointer(field).unwrap_or(&Value::Null);
+        let (field, written) = self
+            .0
+            .iter()
+            .find(|(field, written)| stored(field) != written)?;
+        let path = field.trim_start_matches('/').replace('/', ".");
+        Some(Overruled {
+            field,
+            message: format!(
+                "a mutating webhook or policy changed {} from {written} to {}",
+                path.replace("~1", "/"),
+                stored(field)
+            ),
+            at: now,
+        })
+    }
+}
+
+/// Returns how the last write was overruled, if it was.
+pub(super) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a Overruled> {
+    context.snapshot.applied.as_ref()?.overruled.as_ref()
+}
+
+/// Returns the time until the last write is repeated, or `None` if it needs no retry.
+pub(super) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
+    let overruled = last(context)?;
+    // A policy may force a strategy for good, and steady state must cost no requests.
+    let is_available = find_true(&context.lws.status.conditions, "Available").is_some();
+    if is_available && overruled.field != REPLICAS {
+        return None;
+    }
+    let elapsed = Duration::try_from(now.duration_since(overruled.at)).unwrap_or_default();
+    Some(RETRY_DELAY.saturating_sub(elapsed))
+}
+
+/// Returns whether the last write is to be repeated now.
+pub(super) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
+    retry_delay(context, now) == Some(Duration::ZERO)
+}
+
+/// Returns the delay after which the LeaderWorkerSet has to be reconciled for a retry.
+pub(super) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
+    let delay = retry_delay(context, now)?;
+    // A retry that is due is part of this reconcile, and may be overruled too.
+    Some(if delay.is_zero() { RETRY_DELAY } else { delay })
+}

@@ -1,0 +1,272 @@
+//! Decides which pod template a write of the leader workload carries.
+//!
+//! The stored template can differ from the desired one for good reasons: a mutating webhook has
+//! pinned an image tag to a digest, or Reloader has added a variable. Sending the desired template
+//! again would let the webhook resolve the tag again, and restart every group if it has moved. So a
+//! template is submitted once per revision, and again only to undo an edit by another client.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use jiff::Timestamp;
+use lws_api::names::label;
+use serde_json::{Value, json};
+
+use super::context::LwsContext;
+use super::leader_workload::{LeaderWorkload, TemplateHashes, includes};
+use super::overruled;
+use crate::model::state;
+use crate::plan::Purpose;
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::revision::normalize;
+
+/// The prefix of the labels and annotations that the controllers add to pod templates.
+const OWN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
+
+/// The effect that a write of the leader workload is meant to have on its pod template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TemplateWrite {
+    /// Store the template of another revision, or the first one.
+    Replace,
+    /// Store the desired template again, because another client has changed its values.
+    Revert,
+    /// Add what the stored template lacks, and accept what mutating webhooks make of the result.
+    Complete,
+    /// Leave it as it is. Our webhook undoes what other webhooks do to it.
+    Keep,
+}
+
+impl TemplateWrite {
+    /// Decides on the template of `desired`, the leader workload for the current revision.
+    pub fn decide(context: &LwsContext<'_>, desired: &Value, now: Timestamp) -> Self {
+        let Some(workload) = context.workload.owned() else {
+            return Self::Replace;
+        };
+        if workload.meta.label(label::REVISION) != context.revision.key {
+            return Self::Replace;
+        }
+        let (Some(stored), Some(desired)) = (workload.template, template_of(desired)) else {
+            return Self::Keep;
+        };
+        if context.lws.unsupported.blocks_rollout() {
+            return Self::Keep;
+        }
+        // Whatever differs after the controller's own write is the work of a webhook. Writing again
+        // would never end.
+        let hashes = TemplateHashes {
+            desired: hash(Some(desired)),
+            stored: hash(Some(stored)),
+        };
+        let is_settled = context.snapshot.settled_templates == Some(hashes)
+            && !overruled::is_retry_due(context, now);
+        if !is_settled {
+            if context.revision.template_changed
+                || !has_same_revision(stored, desired)
+                || is_overridden(workload, stored, desired)
+            {
+                return Self::Revert;
+            }
+            if is_incomplete(stored, desired) {
+                return Self::Complete;
+            }
+        }
+        if is_keeping_denied(context, workload) {
+            return Self::Complete;
+        }
+        Self::Keep
+    }
+
+    /// Returns whether the write can change the template without a new revision.
+    pub fn restores(self) -> bool {
+        match self {
+            Self::Revert | Self::Complete => true,
+            Self::Replace | Self::Keep => false,
+        }
+    }
+
+    /// Sets the annotation whose change tells our webhook that the write [restores](Self::restores)
+    /// the template.
+    pub fn annotate(self, context: &LwsContext<'_>, desired: &mut Value) {
+        let Some(workload) = context.workload.owned() else {
+            return;
+        };
+        let entry = if self.restores() {
+            Some(state::encode_restoration(&context.lws.meta, workload.meta))
+        } else {
+            state::copy_restoration(workload.meta)
+        };
+        if let Some(entry) = entry {
+            json_patch::merge(desired, &MetadataPatch::annotations([entry]).body());
+        }
+    }
+
+    /// Gives the fields of the template in `desired` their stored values, if they are to stay.
+    pub fn keep_stored_values(self, workload: LeaderWorkload<'_>, desired: &mut Value) {
+        if matches!(self, Self::Keep | Self::Complete)
+            && let Some(stored) = workload.template
+            && let Some(template) = desired.pointer_mut("/spec/template")
+            && has_same_revision(stored, template)
+        {
+            adopt_values("", stored, template);
+        }
+    }
+}
+
+/// Returns the pod template of a StatefulSet or Deployment.
+pub(super) fn template_of(workload: &Value) -> Option<&Value> {
+    workload.pointer("/spec/template")
+}
+
+/// Hashes JSON. The result is valid only within one process.
+pub(super) fn hash(value: Option<&Value>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns whether admission denied the last write, possibly because it kept the template.
+///
+/// A policy that is newer than the template may insist on its mutation. It gets its way once per
+/// generation of the spec, because a webhook that changes every write would otherwise cause a loop.
+fn is_keeping_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
+    let Some(reported) = &context.snapshot.reported_write else {
+        return false;
+    };
+    reported.write.id.purpose == Purpose::LeaderWorkload
+        && reported.write.denial.is_some()
+        && state::restored_generation(workload.meta) != Some(context.lws.meta.generation)
+}
+
+fn has_same_revision(stored: &Value, desired: &Value) -> bool {
+    let [stored, desired] = [stored, desired]
+        .map(|template| template.pointer("/metadata/labels")?.get(label::REVISION));
+    stored == desired
+}
+
+/// Returns whether another client has set a field of `desired` to another value. A mutating webhook
+/// owns no fields, which tells its changes from those of a client.
+fn is_overridden(workload: LeaderWorkload<'_>, stored: &Value, desired: &Value) -> bool {
+    workload
+        .edited_fields
+        .iter()
+        .filter_map(|fields| serde_json::from_str::<Value>(fields).ok())
+        .any(|fields| differs_within("", &fields, stored, desired))
+}
+
+/// Returns whether the field `name` differs in one of `fields`, a set in the `FieldsV1` format.
+/// Fields that only one side has are ignored.
+fn differs_within(name: &str, fields: &Value, stored: &Value, desired: &Value) -> bool {
+    let Some(fields) = fields.as_object() else {
+        return false;
+    };
+    if fields.is_empty() {
+        return stored != desired;
+    }
+    if !desired.is_array() {
+        return fields.iter().any(|(field, owned)| {
+            let name = field.strip_prefix("f:").unwrap_or_default();
+            match (stored.get(name), desired.get(name)) {
+                (Some(stored), Some(desired)) => differs_within(name, owned, stored, desired),
+                _ => false,
+            }
+        });
+    }
+    let Some(key) = merge_key(name) else {
+        return !includes(stored, desired);
+    };
+    let (stored, desired) = (by_key(stored, key), by_key(desired, key));
+    fields.iter().any(|(field, owned)| {
+        let item = field.strip_prefix("k:").unwrap_or_default();
+        let item: Value = serde_json::from_str(item).unwrap_or_default();
+        let id = key_of(&item, key);
+        match (stored.get(id), desired.get(id)) {
+            (Some(stored), Some(desired)) => differs_within("", owned, stored, desired),
+            _ => false,
+        }
+    })
+}
+
+/// Returns whether `stored` lacks a field of `desired`, or has other labels and annotations of the
+/// controllers.
+fn is_incomplete(stored: &Value, desired: &Value) -> bool {
+    let normalized = |template| normalize(&json!({"leaderTemplate": template}));
+    own_metadata(stored) != own_metadata(desired)
+        || lacks_field("", &normalized(stored), &normalized(desired))
+}
+
+fn own_metadata(template: &Value) -> BTreeMap<&String, &Value> {
+    ["/metadata/labels", "/metadata/annotations"]
+        .into_iter()
+        .filter_map(|pointer| template.pointer(pointer)?.as_object())
+        .flatten()
+        .filter(|(key, _)| key.starts_with(OWN_PREFIX))
+        .collect()
+}
+
+fn lacks_field(name: &str, stored: &Value, desired: &Value) -> bool {
+    match (desired, merge_key(name)) {
+        (Value::Object(fields), _) => fields.iter().any(|(name, field)| {
+            let found = stored.get(name);
+            found.is_none_or(|found| lacks_field(name, found, field))
+        }),
+        (Value::Array(items), Some(key)) => {
+            let stored = by_key(stored, key);
+            items.iter().any(|item| {
+                let found = stored.get(key_of(item, key));
+                found.is_none_or(|found| lacks_field("", found, item))
+            })
+        }
+        _ => false,
+    }
+}
+
+/// Overwrites each value in the field `name` of `desired` with the stored one.
+///
+/// Applying all of `stored` would be simpler, but would take ownership of injected fields, which
+/// the next revision would then remove.
+fn adopt_values(name: &str, stored: &Value, desired: &mut Value) {
+    match (desired, merge_key(name)) {
+        (Value::Object(fields), _) => {
+            for (name, field) in fields {
+                if !name.starts_with(OWN_PREFIX)
+                    && let Some(found) = stored.get(name)
+                {
+                    adopt_values(name, found, field);
+                }
+            }
+        }
+        (Value::Array(items), Some(key)) => {
+            let stored = by_key(stored, key);
+            for item in items {
+                if let Some(found) = stored.get(key_of(item, key)).copied() {
+                    adopt_values("", found, item);
+                }
+            }
+        }
+        (desired, _) => {
+            if !includes(stored, desired) {
+                desired.clone_from(stored);
+            }
+        }
+    }
+}
+
+/// Returns the field by which server-side apply merges the items of a list in a pod template. Other
+/// lists are treated as one value.
+fn merge_key(list: &str) -> Option<&'static str> {
+    match list {
+        "containers" | "initContainers" | "env" | "volumes" | "imagePullSecrets"
+        | "resourceClaims" | "schedulingGates" => Some("name"),
+        "volumeMounts" => Some("mountPath"),
+        _ => None,
+    }
+}
+
+fn by_key<'a>(list: &'a Value, key: &str) -> BTreeMap<&'a str, &'a Value> {
+    let items = list.as_array().into_iter().flatten();
+    items.map(|item| (key_of(item, key), item)).collect()
+}
+
+fn key_of<'a>(item: &'a Value, key: &str) -> &'a str {
+    item.get(key).and_then(Value::as_str).unwrap_or_default()
+}
