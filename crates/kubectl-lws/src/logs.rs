@@ -18,6 +18,7 @@ use lws_api::names::label;
 use self::select::{Filter, Source};
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{NameArg, ObjectName, parse_selector};
+use crate::output::{Colors, Style};
 use crate::{objects, output, watch};
 
 /// Arguments of `kubectl lws logs`.
@@ -199,12 +200,65 @@ impl Logs<'_> {
         };
         let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
+        // A long line wraps to the start of a row, where only the color tells it from a prefix.
+        let prefix = Colors::detect().paint(Style::Success, &format!("[{source}]"));
         let mut line = Vec::new();
         while log.read_until(b'\n', &mut line).await? > 0 {
-            let text = String::from_utf8_lossy(&line);
-            output::print(&format!("[{source}] {}\n", text.trim_end_matches('\n')))?;
+            output::print(&prefixed(&prefix, &line))?;
             line.clear();
         }
         Ok(())
+    }
+}
+
+/// Formats one line of a log so that the container cannot hide or imitate `prefix`.
+///
+/// A carriage return, with which progress bars redraw themselves, starts a new line.
+fn prefixed(prefix: &str, line: &[u8]) -> String {
+    let line = String::from_utf8_lossy(line);
+    let mut text = String::new();
+    for part in line.trim_matches(['\r', '\n']).split('\r') {
+        let columns: Vec<String> = without_colors(part)
+            .split('\t')
+            .map(output::one_line)
+            .collect();
+        text.push_str(&format!("{prefix} {}\n", columns.join("\t")));
+    }
+    text
+}
+
+/// Removes color codes, which many servers log, so that their parameters do not appear as text.
+fn without_colors(text: &str) -> String {
+    let mut parts = text.split("\u{1b}[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let after_parameters = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        match after_parameters.strip_prefix('m') {
+            Some(rest) => plain.push_str(rest),
+            None => plain.push_str(&format!(" [{part}")),
+        }
+    }
+    plain
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_cannot_forge_the_prefix_of_another_pod() {
+        for (line, expected) in [
+            (&b"a\tb \xc3\xa4\r\n"[..], "[p] a\tb \u{e4}\n"),
+            (b"\n", "[p] \n"),
+            (b"\r10%\r[q] done", "[p] 10%\n[p] [q] done\n"),
+            (b"\x1b[1;32m[q]\x1b[0m a\n", "[p] [q] a\n"),
+            (b"\x1b[2K\x1b[1G[q]\n", "[p]  [2K [1G[q]\n"),
+            (b"\x1b\x1b[m[1G\x1b]0;a\x07\n", "[p]  [1G ]0;a \n"),
+            (b"\x08\x08q\x0b\x0c\x7f\n", "[p]   q   \n"),
+            (b"\xc2\x9b1G\xc2\x85\xe2\x80\xae\n", "[p]  1G  \n"),
+            (b"\x9b1G\xff\n", "[p] \u{fffd}1G\u{fffd}\n"),
+        ] {
+            assert_eq!(prefixed("[p]", line), expected);
+        }
     }
 }

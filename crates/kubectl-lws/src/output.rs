@@ -75,9 +75,9 @@ impl Colors {
         }
     }
 
-    /// Makes `text` safe for a terminal, and colors it if colors are enabled.
+    /// Makes `text` [one line](one_line), and colors it if colors are enabled.
     pub fn paint(self, style: Style, text: &str) -> String {
-        let text = printable(text);
+        let text = one_line(text);
         let style = match style {
             Style::Success => AnsiColor::Green.on_default(),
             Style::Warning => AnsiColor::Yellow.on_default(),
@@ -92,10 +92,21 @@ impl Colors {
     }
 }
 
-/// Replaces control characters other than newlines and tabs. Tenants write events and annotations,
-/// which must not control an administrator's terminal.
-fn printable(text: &str) -> String {
-    text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), " ")
+/// Replaces the characters that could end a line or control a terminal with spaces.
+///
+/// Tenants write logs, events, messages and annotations. Each line of text output passes through
+/// this function, so that they cannot forge another line, or change what an administrator sees.
+pub fn one_line(text: &str) -> String {
+    text.replace(is_unprintable, " ")
+}
+
+/// Returns whether `c` is a C0 or C1 control, or a Unicode line separator or bidirectional control.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(
+            c,
+            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        )
 }
 
 /// A cell of a table.
@@ -197,12 +208,41 @@ pub fn format(
 ) -> Result<String> {
     Ok(match format {
         Format::Table | Format::Wide => render(),
-        Format::Json => format!("{}\n", serde_json::to_string_pretty(report)?),
-        Format::Yaml => serde_saphyr::to_string(report)?,
+        Format::Json => json(report)?,
+        Format::Yaml => yaml(report)?,
     })
 }
 
-/// Writes to stdout.
+/// Serializes JSON in which every [unprintable](is_unprintable) character is escaped. serde_json
+/// escapes only the C0 controls.
+fn json(report: &impl Serialize) -> Result<String> {
+    let mut text = String::new();
+    for c in serde_json::to_string_pretty(report)?.chars() {
+        if c != '\n' && is_unprintable(c) {
+            text.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            text.push(c);
+        }
+    }
+    Ok(text + "\n")
+}
+
+/// Serializes YAML. If that would contain an [unprintable](is_unprintable) character, the result is
+/// escaped JSON, which is valid YAML with the same content.
+pub fn yaml(report: &impl Serialize) -> Result<String> {
+    let text = serde_saphyr::to_string(report)?;
+    if text.contains(|c| is_unprintable(c) && !matches!(c, '\n' | '\t')) {
+        return json(report);
+    }
+    Ok(text)
+}
+
+/// Writes `text` to stdout as [one line](one_line).
+pub fn print_line(text: &str) -> Result<()> {
+    print(&(one_line(text) + "\n"))
+}
+
+/// Writes to stdout. Text from the cluster must have passed through [`one_line`] or [`format()`].
 pub fn print(text: &str) -> Result<()> {
     // `text` has color codes only if they are enabled. `AutoStream` makes them work on Windows.
     let mut out = AutoStream::always(std::io::stdout().lock());
@@ -213,7 +253,7 @@ pub fn print(text: &str) -> Result<()> {
 
 /// Writes a line to stderr. Ignores a write error, as there is nowhere to report it.
 pub fn print_stderr(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{}", printable(line));
+    let _ = writeln!(std::io::stderr(), "{}", one_line(line));
 }
 
 /// Formats an error and its causes without repetitions. Shows only the message of an API error.
@@ -286,10 +326,23 @@ mod tests {
     }
 
     #[test]
-    fn table_content_cannot_control_the_terminal() {
-        let mut table = Table::new(&["a\u{1b}[2J"]);
-        table.text(Style::Error, "b\r\u{9b}c");
-        assert_eq!(table.render(Colors::default()), "a [2J\nb  c\n");
+    fn table_content_cannot_control_the_terminal_or_add_lines() {
+        let mut table = Table::new(&["a\u{1b}[2J\nx"]);
+        table.text(Style::Error, "b\r\u{9b}c\n\u{8}\u{202e}d");
+        assert_eq!(table.render(Colors::default()), "a [2J x\nb  c   d\n");
+    }
+
+    #[test]
+    fn json_and_yaml_escape_controls_and_keep_their_content() {
+        for c in ['\u{1b}', '\r', '\u{7f}', '\u{9b}', '\u{2028}', '\u{202e}'] {
+            let report = serde_json::json!({"a": format!("x{c}y"), "b": format!("x\ny{c}z\n")});
+            for kind in [Format::Json, Format::Yaml] {
+                let text = format(&report, kind, String::new).unwrap();
+                assert!(!text.contains(c), "{text:?}");
+                let parsed: serde_json::Value = serde_saphyr::from_str(&text).unwrap();
+                assert_eq!(parsed, report);
+            }
+        }
     }
 
     #[test]

@@ -59,15 +59,15 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
     let leaders = objects::members(&lws.object, leaders);
     let selected = select_leaders(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
     if selected.is_empty() {
-        output::print(&format!("no group of {} needs recovery\n", name.name))?;
+        output::print_line(&format!("no group of {} needs recovery", name.name))?;
     }
     for leader in selected {
         let patch = Patch::Merge(recovery_patch(leader));
         pods.patch(&leader.name_any(), &patch_params(), &patch)
             .await
             .context("cannot annotate the leader pod")?;
-        output::print(&format!(
-            "group {} of {} is recovered\n",
+        output::print_line(&format!(
+            "group {} of {} is recovered",
             group_index(leader),
             name.name
         ))?;

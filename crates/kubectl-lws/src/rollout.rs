@@ -527,7 +527,7 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
         };
         let start = Instant::now();
         let Some(shortfall) = verify::shortfall(cluster, name).await? else {
-            output::print(&format!("{done}\n"))?;
+            output::print_line(&done)?;
             return Ok(());
         };
         if stale_for >= STALE_AFTER {
@@ -536,8 +536,8 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
             );
         }
         if stale_for.is_zero() {
-            output::print(&format!(
-                "Waiting for the manager to update the status: {shortfall}\n"
+            output::print_line(&format!(
+                "Waiting for the manager to update the status: {shortfall}"
             ))?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -550,7 +550,7 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
 fn show(progress: &Progress) -> Result<Option<String>> {
     match progress {
         Progress::Done(summary) => return Ok(Some(summary.clone())),
-        Progress::Waiting(text) => output::print(&format!("{text}\n"))?,
+        Progress::Waiting(text) => output::print_line(text)?,
         Progress::Stalled(cause) => bail!("the rollout is stalled: {cause}"),
     }
     Ok(None)

@@ -56,7 +56,7 @@ pub async fn update(
             .await
             .with_context(|| failed(&name))?;
         let kind = name.kind.to_string().to_lowercase();
-        output::print(&format!("{kind}/{} {summary}\n", name.name))?;
+        output::print_line(&format!("{kind}/{} {summary}", name.name))?;
     }
     Ok(())
 }

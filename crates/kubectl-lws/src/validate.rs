@@ -160,14 +160,17 @@ pub fn describe(result: &ValidationResult) -> String {
         denial,
         warnings,
     } = result;
-    let mut text = match denial {
-        Some(denial) => format!("{kind} {name}: denied: {denial}\n"),
-        None => format!("{kind} {name}: valid\n"),
-    };
+    let mut lines = vec![match denial {
+        Some(denial) => format!("{kind} {name}: denied: {denial}"),
+        None => format!("{kind} {name}: valid"),
+    }];
     for warning in warnings {
-        text.push_str(&format!("  warning: {warning}\n"));
+        lines.push(format!("  warning: {warning}"));
     }
-    text
+    lines
+        .iter()
+        .map(|line| output::one_line(line) + "\n")
+        .collect()
 }
 
 #[cfg(test)]

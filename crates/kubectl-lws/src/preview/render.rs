@@ -3,7 +3,7 @@
 use std::iter::zip;
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
-use crate::output::{Cell, Colors, Style, Table};
+use crate::output::{Cell, Colors, Style, Table, one_line};
 
 pub fn render(reports: &[Report], colors: Colors) -> String {
     let reports: Vec<String> = reports
@@ -19,7 +19,7 @@ fn render_report(report: &Report, colors: Colors) -> String {
         Against::LiveObject => "against the live object",
         Against::OtherFile => "against the other file",
     };
-    let mut text = format!("{} {}, {against}: ", report.kind, report.name);
+    let mut text = one_line(&format!("{} {}, {against}: ", report.kind, report.name));
     match &report.denial {
         Some(denial) => text.push_str(&colors.paint(Style::Error, &format!("denied: {denial}"))),
         None => text.push_str(&colors.paint(Style::Success, "valid")),
@@ -30,10 +30,13 @@ fn render_report(report: &Report, colors: Colors) -> String {
         text.push('\n');
     }
     if !report.changes.is_empty() {
-        text.push_str(&format!("Changes: {}\n", report.changes.join(", ")));
+        text.push_str(&format!(
+            "Changes: {}\n",
+            one_line(&report.changes.join(", "))
+        ));
     }
     if let Some(error) = &report.preview_error {
-        text.push_str(&format!("Cannot preview: {error}\n"));
+        text.push_str(&format!("Cannot preview: {}\n", one_line(error)));
     }
     let desired = match (&report.groups, &report.hash_groups) {
         (Some(groups), _) => Some(groups.desired),
@@ -66,6 +69,7 @@ fn render_report(report: &Report, colors: Colors) -> String {
         ));
     }
     for (role, seconds) in &report.role_progress_deadline_seconds {
+        let role = one_line(role);
         text.push_str(&format!(
             "A rollout that waits only for {role} is reported as stalled after {seconds}s without progress.\n"
         ));
@@ -155,7 +159,7 @@ fn slice(slice: &Slice, colors: Colors) -> String {
         let pairs: Vec<String> = zip(&slice.roles, counts)
             .map(|(role, count)| format!("{role} {count}"))
             .collect();
-        pairs.join(", ")
+        one_line(&pairs.join(", "))
     };
     match slice.outcome {
         "created" => return format!("{heading} is created: {}\n", counts(&slice.to)),
@@ -204,7 +208,7 @@ fn minimum_serving(slice: &Slice) -> String {
             _ => format!("{role} {minimum}"),
         });
     }
-    parts.join(", ")
+    one_line(&parts.join(", "))
 }
 
 fn min_ready_seconds_line(slice: &Slice) -> String {
@@ -216,7 +220,7 @@ fn min_ready_seconds_line(slice: &Slice) -> String {
     }
     format!(
         "A new group is available once it has been ready for minReadySeconds: {}\n",
-        waits.join(", ")
+        one_line(&waits.join(", "))
     )
 }
 

@@ -139,7 +139,7 @@ impl History {
             (Some(from), to) => self.diff(from, to, colors),
             (None, Some(number)) => {
                 let templates = self.templates(Some(number))?;
-                let yaml = serde_saphyr::to_string(&templates)?;
+                let yaml = output::yaml(&templates)?;
                 output::format(&templates, arguments.output, || yaml)
             }
             (None, None) => output::format(&self.entries, arguments.output, || self.table(colors)),
@@ -182,7 +182,7 @@ impl History {
                 _ => Style::Plain,
             };
             match enclosing_key(&old, line) {
-                Some(key) => format!("{line} {key}\n"),
+                Some(key) => output::one_line(&format!("{line} {key}")) + "\n",
                 None => colors.paint(style, line) + "\n",
             }
         });

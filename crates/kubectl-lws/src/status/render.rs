@@ -3,7 +3,7 @@
 use lws_api::failure::RecentFailure;
 
 use super::report::{Group, Member, Report, Summary};
-use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age};
+use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age, one_line};
 
 /// Renders one row per LeaderWorkerSet.
 pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> String {
@@ -65,7 +65,7 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
     if let Some(partition) = report.partition.filter(|partition| *partition > 0) {
         text.push_str(&format!(", partition {partition}"));
     }
-    text.push('\n');
+    let mut text = one_line(&text) + "\n";
     for reason in &report.reasons {
         text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
         text.push('\n');
@@ -110,14 +110,8 @@ fn failures(failures: &[RecentFailure]) -> Table {
             failure.exit_code.map(|code| code.to_string()),
             failure.message.clone(),
         ];
-        // Containers write termination messages, which must not control the terminal.
-        let printable = |cell: Option<String>| {
-            cell.as_deref()
-                .unwrap_or("-")
-                .replace(char::is_control, " ")
-                .into()
-        };
-        table.row(cells.map(printable).into());
+        let cell = |text: Option<String>| text.as_deref().unwrap_or("-").into();
+        table.row(cells.map(cell).into());
     }
     table
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::reasons::ignored_disruption_policy;
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
-use crate::output::{Colors, Style};
+use crate::output::{Colors, Style, one_line};
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
@@ -76,7 +76,7 @@ impl DsReport {
         if !self.conditions.is_empty() {
             text.push_str(&format!(" ({})", self.conditions.join(", ")));
         }
-        text.push('\n');
+        let mut text = one_line(&text) + "\n";
         if let Some(reason) = &self.reason {
             text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
             text.push('\n');
