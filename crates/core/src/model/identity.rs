@@ -51,14 +51,28 @@ pub fn short_key(group_key: &str) -> &str {
 /// With a `subgroup_size` of 2, the workers of a group of 4 are in the subgroups 0, 1 and 1. Those
 /// of a group of 5 are in 0, 0, 1 and 1.
 pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
+    worker
+        .checked_sub(extra_leaders(size, subgroup_size)?)?
+        .checked_div(subgroup_size)
+}
+
+/// Returns the first and the last worker index in a subgroup, as the inverse of [`subgroup_index`].
+/// The leader, with index 0, counts as part of subgroup 0. Returns `None` if `subgroup_size` is 0
+/// or a number overflows.
+pub fn subgroup_members(size: i64, subgroup_size: i64, subgroup: i64) -> Option<(i64, i64)> {
+    let start = subgroup_size
+        .checked_mul(subgroup)?
+        .checked_add(extra_leaders(size, subgroup_size)?)?;
+    let end = start.checked_add(subgroup_size)?.min(size);
+    let first = if subgroup == 0 { 0 } else { start };
+    Some((first, end.checked_sub(1)?))
+}
+
+/// Returns 1 if the workers alone fill the subgroups, so that the leader is an extra pod, or else 0.
+fn extra_leaders(size: i64, subgroup_size: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;
-    let position = if workers_divide && !all_divide {
-        worker.checked_sub(1)?
-    } else {
-        worker
-    };
-    position.checked_div(subgroup_size)
+    Some(i64::from(workers_divide && !all_divide))
 }
 
 /// Returns the key of a subgroup. `group` is the leader's name, or the key of a Hash group.

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::Denial;
 use super::env::{Addition, CONTAINER_LISTS};
 use super::object::{MemberRole, SubmittedPod, list_at, str_at};
+use crate::model::identity::subgroup_members;
 use crate::model::{is_positive, state};
 
 /// Default port of the first TPU container.
@@ -51,7 +52,7 @@ pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Additio
         return Ok(Vec::new());
     }
     if in_subgroup {
-        Ok(vec![subgroup_variables(pod, first)?])
+        Ok(vec![subgroup_variables(pod, size, first)?])
     } else {
         group_variables(pod, size, &containers)
     }
@@ -84,7 +85,8 @@ fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContai
         })
 }
 
-fn requests_tpus(container: &Value) -> bool {
+/// Returns whether a container has a request or a limit for TPUs that is above 0.
+pub(in crate::admission) fn requests_tpus(container: &Value) -> bool {
     ["limits", "requests"]
         .iter()
         .filter_map(|kind| container.get("resources")?.get(kind)?.get(TPU_RESOURCE))
@@ -132,31 +134,24 @@ fn group_variables(
     Ok(additions.collect())
 }
 
-/// Builds the variables for a slice that spans a subgroup. Only one container per pod takes part.
+/// Builds the variables for a slice that spans a subgroup, without a leader that is no TPU host.
+/// Only one container per pod takes part.
 fn subgroup_variables(
     pod: &SubmittedPod<'_>,
+    group_size: i64,
     container: &TpuContainer<'_>,
 ) -> Result<Addition, Denial> {
     let size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
     let subgroup = pod.label_number(label::SUBGROUP_INDEX)?;
     let worker = pod.label_number(label::WORKER_INDEX)?;
+    let (mut first, last) = subgroup_members(group_size, size, subgroup)
+        .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
     let with_leader = pod.role == MemberRole::Leader
         || (state::leader_requests_tpus(pod) && !state::is_leader_excluded(pod));
-    let position = worker.saturating_sub(if with_leader { 0 } else { 1 });
-    let invalid_size = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
-    let id = position.checked_rem(size).ok_or_else(invalid_size)?;
-    let first = match pod.role {
-        MemberRole::Leader => Some(0),
-        MemberRole::Worker if with_leader => size.checked_mul(subgroup),
-        MemberRole::Worker => position
-            .checked_div(size)
-            .and_then(|own| size.checked_mul(own)?.checked_add(1)),
-    };
-    let first = first.ok_or_else(invalid_size)?;
-    let last = first
-        .checked_add(size)
-        .and_then(|end| end.checked_sub(1))
-        .ok_or_else(invalid_size)?;
+    if !with_leader {
+        first = first.max(1);
+    }
+    let id = worker.saturating_sub(first);
     let slice = slice(pod, first, last)?;
     slice.check_size(pod, std::slice::from_ref(container))?;
 

@@ -1,6 +1,8 @@
 //! Variables that describe a TPU slice. 8476 is the default TPU port. Pods are built from their
 //! name and group size; see [`Pod`].
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
@@ -259,17 +261,45 @@ fn leader_excluded_policy_keeps_a_leader_with_tpus_out_of_the_tpu_slice() {
 }
 
 #[test]
-fn leader_beyond_the_subgroup_size_shares_a_tpu_worker_id_with_a_worker() {
-    let expected = hosts("demo-0", "demo", 0..=1);
-    for (pod, id) in [
-        (Pod::leader("demo-0", 3), "0"),
-        (Pod::worker("demo-0-1", 3), "1"),
-        (Pod::worker("demo-0-2", 3), "0"),
-    ] {
+fn tpu_slice_consists_of_the_tpu_hosts_of_one_subgroup() {
+    for size in 1..=9 {
+        for subgroup_size in 1..=size {
+            let divides_workers = (size - 1) % subgroup_size == 0;
+            for leader_has_tpus in [true, false] {
+                if divides_workers || size % subgroup_size == 0 {
+                    assert_subgroup_slices(size, subgroup_size, "LeaderWorker", leader_has_tpus);
+                }
+                if divides_workers {
+                    assert_subgroup_slices(size, subgroup_size, "LeaderExcluded", leader_has_tpus);
+                }
+            }
+        }
+    }
+}
+
+/// Admits the TPU hosts of a group, and asserts that each lists exactly those with its subgroup
+/// label, and has its position in that list as its id.
+fn assert_subgroup_slices(size: u32, subgroup_size: u32, policy: &str, leader_has_tpus: bool) {
+    let mut subgroups: BTreeMap<String, Vec<(u32, Admitted)>> = BTreeMap::new();
+    let with_leader = leader_has_tpus && policy == "LeaderWorker";
+    for index in u32::from(!with_leader)..size {
+        let pod = match index {
+            0 => Pod::leader("demo-0", size),
+            _ => Pod::worker(&format!("demo-0-{index}"), size),
+        };
         let pod = tpu(pod)
-            .annotation("subgroup-size", "2")
-            .annotation("leader-requests-tpus", "true");
-        assert_slice(&pod.admit(), &expected, id, "demo-0", "8476");
+            .annotation("subgroup-size", &subgroup_size.to_string())
+            .annotation("subgroup-policy-type", policy)
+            .annotation("leader-requests-tpus", &leader_has_tpus.to_string())
+            .admit();
+        let subgroup = pod.label("subgroup-index").to_owned();
+        subgroups.entry(subgroup).or_default().push((index, pod));
+    }
+    for members in subgroups.values() {
+        let expected = hosts("demo-0", "demo", members.iter().map(|(index, _)| *index));
+        for (id, (_, pod)) in members.iter().enumerate() {
+            assert_slice(pod, &expected, &id.to_string(), "demo-0", "8476");
+        }
     }
 }
 
