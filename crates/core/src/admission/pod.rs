@@ -14,9 +14,10 @@ use json_patch::Patch;
 use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use object::{MemberRole, SubmittedPod, list_at, str_at};
-use placement::{PlacementUnit, add_exclusive_terms};
+use placement::{Colocation, PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
+pub(super) use tpu::requests_tpus;
 
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::state::{self, Annotated};
@@ -157,14 +158,15 @@ fn identify_leader(pod: &mut SubmittedPod<'_>, random: u128) -> Result<(), Denia
         };
         pod.set(&["spec", "subdomain"], subdomain.into());
     }
-    add_exclusive_terms(pod, PlacementUnit::Group, &key);
+    let colocation = Colocation::of_leader(pod);
+    add_exclusive_terms(pod, PlacementUnit::Group, &key, colocation);
     if needs_subgroup(pod) && !state::is_leader_excluded(pod) {
         let group = if pod.is_hash() {
             key
         } else {
             pod.name.to_owned()
         };
-        join_subgroup(pod, &group, 0);
+        join_subgroup(pod, &group, 0, colocation);
     }
     Ok(())
 }
@@ -212,18 +214,18 @@ fn identify_worker(pod: &mut SubmittedPod<'_>, size: i64) -> Result<(), Denial> 
             state::raw_leader_name(pod).unwrap_or(parent)
         };
         let group = group.to_owned();
-        join_subgroup(pod, &group, index);
+        join_subgroup(pod, &group, index, Colocation::Affinity);
     }
     Ok(())
 }
 
 /// Sets the subgroup labels and the subgroup's exclusive placement.
-fn join_subgroup(pod: &mut SubmittedPod<'_>, group: &str, index: i64) {
+fn join_subgroup(pod: &mut SubmittedPod<'_>, group: &str, index: i64, colocation: Colocation) {
     let index = index.to_string();
     let key = subgroup_key(group, &index);
     pod.set_label(label::SUBGROUP_INDEX, index);
     pod.set_label(label::SUBGROUP_KEY, key.clone());
-    add_exclusive_terms(pod, PlacementUnit::Subgroup, &key);
+    add_exclusive_terms(pod, PlacementUnit::Subgroup, &key, colocation);
 }
 
 /// Adds the scheduling gate that keeps a leader from being scheduled until a controller removes it,

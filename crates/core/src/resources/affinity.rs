@@ -3,7 +3,8 @@
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
-use lws_api::names::ds_label;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::to_json;
@@ -62,6 +63,60 @@ fn required_terms<'a>(template: &'a mut Value, kind: &str) -> Option<&'a mut Vec
         }
     }
     field.as_array_mut()
+}
+
+/// Returns the topology key of the domain in which workers must follow their leader. They are then
+/// created once the leader is bound, with a node selector for its domain.
+///
+/// That is the key of the group's exclusive placement, or else that of the slice if subgroups are
+/// placed exclusively. The scheduler counts a pod only if it matches *all* required affinity terms
+/// of the incoming one, so the slice's term does not restrict the first pod of a subgroup. With
+/// `spec.scheduling`, the leader may wait for its workers, so they cannot wait for it.
+pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<&str> {
+    if let Some(key) = spec.group_topology() {
+        return Some(key);
+    }
+    if !places_subgroups(spec) || spec.scheduling.is_some() {
+        return None;
+    }
+    slice_topology(spec.leader_worker_template.leader_template().as_value())
+}
+
+/// Returns whether the workers get affinity terms for their subgroup.
+pub fn places_subgroups(spec: &LeaderWorkerSetSpec) -> bool {
+    let worker = &spec.leader_worker_template.worker_template;
+    let annotated = worker.annotation(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
+    spec.subgroup_topology().is_some() || annotated.is_some_and(|key| !key.is_empty())
+}
+
+/// Returns the topology key by which a pod or pod template is placed with its slice, if any.
+pub fn slice_topology(pod: &Value) -> Option<&str> {
+    let mut terms = required_affinity(pod).iter();
+    let term = terms.find(|term| is_slice_term(pod, term))?;
+    term.get("topologyKey")?.as_str()
+}
+
+/// Returns whether a pod template has required pod affinity other than that of its slice.
+pub fn has_own_affinity(template: &Value) -> bool {
+    required_affinity(template)
+        .iter()
+        .any(|term| !is_slice_term(template, term))
+}
+
+/// Returns the required pod affinity terms of a pod or pod template.
+pub fn required_affinity(pod: &Value) -> &[Value] {
+    pod.pointer(&format!("/spec/affinity/podAffinity/{REQUIRED}"))
+        .and_then(Value::as_array)
+        .map_or(&[], Vec::as_slice)
+}
+
+fn is_slice_term(pod: &Value, term: &Value) -> bool {
+    let label = |key: &str| pod.pointer("/metadata/labels")?.get(key)?.as_str();
+    let slice = label(ds_label::SLICE).and_then(|slice| slice.parse().ok());
+    match (label(ds_label::NAME), slice) {
+        (Some(ds), Some(slice)) => is_generated(term, ds, slice),
+        _ => false,
+    }
 }
 
 /// Removes the terms that any placement policy adds for this slice, and the fields left empty.
@@ -203,6 +258,32 @@ mod tests {
         placement(PlacementType::ExclusiveTopology, 0, "rack").add_to(&mut template);
         let yaml = serde_saphyr::to_string(&template).unwrap();
         insta::assert_snapshot!(yaml);
+    }
+
+    #[test]
+    fn workers_follow_their_leader_if_affinity_cannot_keep_them_in_the_slice() {
+        let rack = json!({"type": "ExclusiveTopology", "topology": "rack"});
+        let (groups, subgroups) = (rack.clone(), json!({"subGroup": rack}));
+        let sliced = PlacementType::ExclusiveSlice;
+        for (kind, policy, scheduling, expected) in [
+            (sliced, &Value::Null, Value::Null, None),
+            (sliced, &groups, Value::Null, Some("rack")),
+            (sliced, &subgroups, Value::Null, Some("zone")),
+            (sliced, &subgroups, json!({}), None),
+            (PlacementType::None, &subgroups, Value::Null, None),
+        ] {
+            let labels = json!({ds_label::NAME: "pd", ds_label::SLICE: "1"});
+            let mut template = json!({"metadata": {"labels": labels}});
+            placement(kind, 1, "zone").add_to(&mut template);
+            assert!(!has_own_affinity(&template));
+            let spec = json!({
+                "placementPolicy": policy,
+                "scheduling": scheduling,
+                "leaderWorkerTemplate": {"workerTemplate": template},
+            });
+            let spec = serde_json::from_value(spec).unwrap();
+            assert_eq!(leader_topology(&spec), expected, "{kind:?} {policy}");
+        }
     }
 
     #[test]

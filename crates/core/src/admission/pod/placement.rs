@@ -3,10 +3,12 @@
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use kube::core::{Expression, Selector};
 use lws_api::names::label;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::object::{SubmittedPod, list_at, str_at};
+use crate::admission::formats::is_qualified_name;
 use crate::model::state;
+use crate::resources::affinity::{required_affinity, slice_topology};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
@@ -18,12 +20,45 @@ pub(super) enum PlacementUnit {
     Subgroup,
 }
 
+/// The means by which a pod shares a topology domain with the rest of its group or subgroup.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Colocation {
+    /// The pod gets an affinity term for the others.
+    Affinity,
+    /// The pod is a leader that is bound before its workers exist, and they follow it.
+    ///
+    /// It gets no affinity term for them, which would void those that it has. The scheduler looks
+    /// for a pod that matches *all* required terms, and no pod matches the key of a new group. The
+    /// leader would be placed anywhere if it matched its other terms itself, and otherwise nowhere.
+    Followed,
+}
+
+impl Colocation {
+    /// Decides for a leader that has no terms for exclusive placement yet. See
+    /// [`leader_topology`](crate::resources::affinity::leader_topology) for when workers follow.
+    pub(super) fn of_leader(leader: &SubmittedPod<'_>) -> Self {
+        let is_followed = state::exclusive_topology(leader).is_some()
+            || (slice_topology(&leader.json).is_some()
+                && state::scheduling_level(leader).is_none());
+        if is_followed && !required_affinity(&leader.json).is_empty() {
+            Self::Followed
+        } else {
+            Self::Affinity
+        }
+    }
+}
+
 /// Requires the pod to share a topology domain with the pods whose `group-key` or `subgroup-key`
 /// label is `value`, and with no other group or subgroup in its namespace.
 ///
 /// Does nothing if no topology is requested, or if the pod already has both an affinity and an
 /// anti-affinity term for it.
-pub(super) fn add_exclusive_terms(pod: &mut SubmittedPod<'_>, level: PlacementUnit, value: &str) {
+pub(super) fn add_exclusive_terms(
+    pod: &mut SubmittedPod<'_>,
+    level: PlacementUnit,
+    value: &str,
+    colocation: Colocation,
+) {
     let (topology, key) = match level {
         PlacementUnit::Group => (state::exclusive_topology(pod), label::GROUP_KEY),
         PlacementUnit::Subgroup => (state::subgroup_topology(pod), label::SUBGROUP_KEY),
@@ -45,12 +80,50 @@ pub(super) fn add_exclusive_terms(pod: &mut SubmittedPod<'_>, level: PlacementUn
         Expression::Exists(key.to_owned()),
         Expression::NotIn(key.to_owned(), [value.to_owned()].into()),
     ];
-    for (affinity, expressions) in AFFINITIES.into_iter().zip([same, others]) {
-        let term = PodAffinityTerm {
+    let [together, apart] = [same, others].map(|expressions| {
+        json!(PodAffinityTerm {
             topology_key: topology.clone(),
             label_selector: Some(expressions.into_iter().collect::<Selector>().into()),
             ..Default::default()
-        };
-        pod.push(&["spec", "affinity", affinity, REQUIRED], json!(term));
+        })
+    });
+    // A pod that is restored from a backup was admitted before.
+    let anti_affinity = format!("/spec/affinity/podAntiAffinity/{REQUIRED}");
+    if list_at(&pod.json, &anti_affinity).contains(&apart) {
+        return;
     }
+    match colocation {
+        Colocation::Affinity => pod.push(&["spec", "affinity", "podAffinity", REQUIRED], together),
+        // The key is copied into every node selector term, so its length must be bounded. The API
+        // server rejects any other key in the anti-affinity term.
+        Colocation::Followed if is_qualified_name(&topology) => require_node_label(pod, &topology),
+        Colocation::Followed => {}
+    }
+    pod.push(&["spec", "affinity", "podAntiAffinity", REQUIRED], apart);
+}
+
+/// Keeps the pod off the nodes that belong to no domain, as a pod affinity term would.
+fn require_node_label(pod: &mut SubmittedPod<'_>, key: &str) {
+    let exists = json!({"key": key, "operator": "Exists"});
+    let path = [
+        "spec",
+        "affinity",
+        "nodeAffinity",
+        REQUIRED,
+        "nodeSelectorTerms",
+    ];
+    let mut terms = list_at(&pod.json, &format!("/{}", path.join("/"))).to_vec();
+    if terms.is_empty() {
+        return pod.push(&path, json!({"matchExpressions": [exists]}));
+    }
+    // The terms are alternatives. An empty one matches no node, and must not start to match.
+    for term in &mut terms {
+        let mut expressions = list_at(term, "/matchExpressions").to_vec();
+        let is_empty = expressions.is_empty() && list_at(term, "/matchFields").is_empty();
+        if !is_empty && let Value::Object(fields) = term {
+            expressions.push(exists.clone());
+            fields.insert("matchExpressions".to_owned(), expressions.into());
+        }
+    }
+    pod.set(&path, terms.into());
 }

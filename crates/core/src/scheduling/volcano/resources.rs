@@ -11,6 +11,7 @@ use super::priority::priority_class;
 use crate::model::{Kind, Lws, Pod, VolcanoGroup};
 use crate::plan::events::Reference;
 use crate::plan::ownership::{ExpectedController, controller};
+use crate::resources::affinity::leader_topology;
 use crate::resources::requests::Requests;
 use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
 use crate::scheduling::snapshot::GangSnapshot;
@@ -163,7 +164,7 @@ impl DesiredVolcanoGroup<'_> {
 /// deadlock. An explicit `spec.scheduling` always requests the full gang.
 fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
     let is_leader_first =
-        spec.startup_policy() == StartupPolicy::LeaderReady || spec.group_topology().is_some();
+        spec.startup_policy() == StartupPolicy::LeaderReady || leader_topology(spec).is_some();
     if spec.scheduling.is_none() && is_leader_first {
         1
     } else {

@@ -46,11 +46,11 @@ fn affinity_terms_of_the_user_are_preserved() {
     for (affinity, together, apart) in [
         (json!({}), 1, 1),
         (json!({"nodeAffinity": {"x": 1}}), 1, 1),
-        (json!({"podAffinity": {REQUIRED: [user("rack")]}}), 2, 1),
+        (json!({"podAffinity": {REQUIRED: [user("rack")]}}), 1, 1),
         (json!({"podAntiAffinity": {REQUIRED: [user("rack")]}}), 1, 2),
         (
             json!({"podAffinity": {REQUIRED: [user("rack")]}, "podAntiAffinity": {REQUIRED: [user("zone")]}}),
-            2,
+            1,
             2,
         ),
         (
@@ -73,7 +73,7 @@ fn affinity_terms_of_the_user_are_preserved() {
             terms(&pod, "podAntiAffinity").len(),
         );
         assert_eq!(found, (together, apart), "{affinity}");
-        for field in ["nodeAffinity", "podAffinity/preferred"] {
+        for field in ["nodeAffinity/x", "podAffinity/preferred"] {
             assert_eq!(
                 pod.value.pointer(&format!("/spec/affinity/{field}")),
                 affinity.pointer(&format!("/{field}"))
@@ -129,4 +129,81 @@ fn empty_annotation_counts_as_absent() {
         .annotation("exclusive-topology", "")
         .admit();
     assert_eq!(pod.value.pointer("/spec/affinity"), None);
+}
+
+fn node_terms(pod: &Admitted) -> &Value {
+    &pod.value["spec"]["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"]
+}
+
+fn exists(key: &str) -> Value {
+    json!({"key": key, "operator": "Exists"})
+}
+
+#[test]
+fn leader_with_affinity_of_its_own_gets_no_term_that_would_void_it() {
+    let own = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "cache"}}});
+    for leader in [Pod::leader("demo-0", 4), Pod::hash_leader(4)] {
+        let pod = leader
+            .annotation("exclusive-topology", "rack")
+            .annotation("subgroup-size", "2")
+            .annotation("subgroup-exclusive-topology", "host")
+            .with("/spec/affinity", json!({"podAffinity": {REQUIRED: [own]}}))
+            .admit();
+        assert_eq!(terms(&pod, "podAffinity"), std::slice::from_ref(&own));
+        assert_eq!(terms(&pod, "podAntiAffinity").len(), 2);
+        let expected = json!([{"matchExpressions": [exists("rack"), exists("host")]}]);
+        assert_eq!(node_terms(&pod), &expected);
+
+        let value = pod.value.clone();
+        let restored = Pod { value }.admit();
+        let affinity = "/spec/affinity";
+        assert_eq!(
+            restored.value.pointer(affinity),
+            pod.value.pointer(affinity)
+        );
+    }
+}
+
+#[test]
+fn topology_label_is_required_in_every_node_selector_term() {
+    let (gpu, named) = (exists("gpu"), json!([exists("metadata.name")]));
+    let selector = json!([{"matchExpressions": [gpu]}, {"matchFields": named}, {}]);
+    let affinity = json!({
+        "podAffinity": {REQUIRED: [{"topologyKey": "zone"}]},
+        "nodeAffinity": {REQUIRED: {"nodeSelectorTerms": selector}},
+    });
+    let pod = Pod::leader("demo-0", 2)
+        .annotation("exclusive-topology", "rack")
+        .with("/spec/affinity", affinity)
+        .admit();
+    let expected = json!([
+        {"matchExpressions": [gpu, exists("rack")]},
+        {"matchExpressions": [exists("rack")], "matchFields": named},
+        {},
+    ]);
+    assert_eq!(node_terms(&pod), &expected);
+}
+
+#[test]
+fn leader_keeps_its_subgroup_term_unless_the_workers_follow_it() {
+    let (name, slice) = (
+        lws_api::names::ds_label::NAME,
+        lws_api::names::ds_label::SLICE,
+    );
+    let of_slice = json!([
+        {"key": name, "operator": "In", "values": ["pd"]},
+        {"key": slice, "operator": "In", "values": ["0"]},
+    ]);
+    for (expressions, expected) in [(of_slice, 1), (json!([exists("cache")]), 2)] {
+        let term =
+            json!({"topologyKey": "zone", "labelSelector": {"matchExpressions": expressions}});
+        let pod = Pod::leader("demo-0", 4)
+            .label(name, "pd")
+            .label(slice, "0")
+            .annotation("subgroup-size", "2")
+            .annotation("subgroup-exclusive-topology", "rack")
+            .with("/spec/affinity", json!({"podAffinity": {REQUIRED: [term]}}))
+            .admit();
+        assert_eq!(terms(&pod, "podAffinity").len(), expected, "{term}");
+    }
 }

@@ -11,6 +11,7 @@ use crate::model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
+use crate::resources::affinity::leader_topology;
 use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -82,12 +83,12 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
     Ok(Workers::Create(domain))
 }
 
-/// Returns the domain of the leader's node, or `None` without a placement policy.
+/// Returns the domain of the leader's node, or `None` if the workers need not share it.
 ///
 /// Fails until the leader is bound to a node with that label. An empty value counts as missing,
 /// because it identifies no domain.
 fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, Obstacle> {
-    let Some(key) = group.spec.group_topology() else {
+    let Some(key) = leader_topology(&group.spec) else {
         return Ok(None);
     };
     if group.leader.node.is_empty() {

@@ -15,6 +15,7 @@ use crate::model::{GroupView, Kind, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
+use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
     ConditionDetail, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
     set_or_remove,
@@ -234,9 +235,10 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
             return Some(Kind::Service);
         }
     }
-    let is_exclusive = state::exclusive_topology(&leader.meta).is_some();
+    let is_followed =
+        state::exclusive_topology(&leader.meta).is_some() || leader_topology(&lws.spec).is_some();
     let workers_wait = leader.is_gated()
-        || (is_exclusive && leader.node.is_empty())
+        || (is_followed && leader.node.is_empty())
         || GroupView::of_leader(leader).waits_for_leader_containers(lws.spec.startup_policy());
     if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
         return None;
