@@ -4,6 +4,7 @@
 //! actors can interleave.
 
 pub mod autoscaler;
+pub mod batch_scheduler;
 pub mod capacity;
 pub mod child_lws;
 mod claims;

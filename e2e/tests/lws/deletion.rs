@@ -148,6 +148,43 @@ async fn cascading_deletion_stops_parallel_workers_before_their_leader_is_gone()
 }
 
 #[tokio::test]
+async fn workers_stop_while_a_finalizer_keeps_their_stopped_leader() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (name, identity) in SETS {
+            ctx.create_and_wait(LwsBuilder::new(name, 2, 2).identity(identity))
+                .await?;
+            let leaders: Vec<String> = {
+                let state = ctx.state();
+                let leaders = state.pods_of(name).filter(|pod| pod.is_leader());
+                leaders.map(|pod| pod.name().to_owned()).collect()
+            };
+            let set_finalizers = async |finalizers: &[&str]| -> Result<()> {
+                for leader in &leaders {
+                    let patch = json!({"metadata": {"finalizers": finalizers}});
+                    ctx.patch(Kind::Pod, leader, patch).await?;
+                }
+                Ok(())
+            };
+            set_finalizers(&["example.com/job"]).await?;
+            ctx.scale(name, 1).await?;
+            ctx.wait_for("the removed group has no worker", |state| {
+                state.pods_of(name).count() == 3
+            })
+            .await?;
+            ctx.delete(Kind::Lws, name).await?;
+            ctx.wait_for("only the leaders remain", |state| {
+                state.pods_of(name).all(|pod| pod.is_leader())
+            })
+            .await?;
+            set_finalizers(&[]).await?;
+            ctx.wait_for_deletion(name).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn background_delete_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;

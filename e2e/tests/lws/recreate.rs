@@ -272,6 +272,11 @@ async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
         );
 
         ctx.make_ready("demo-0-2").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let after = ctx.state().group_uids("demo", 0);
+        assert_eq!(after, before, "the restart preceded the start");
+
         ctx.restart_container("demo-0", "c").await?;
         ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.drive_rollout("demo").await?;

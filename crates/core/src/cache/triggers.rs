@@ -282,6 +282,11 @@ impl Cache {
         if old_lws != new_lws {
             waiting.gated.extend(old_lws);
         }
+        // A Hash replacement does not wait for the finalizers of a group that has stopped.
+        let lingers = |pod: &Pod| pod.has_stopped() && !pod.meta.finalizers.is_empty();
+        if new.is_some_and(|pod| pod.is_hash() && lingers(pod)) && !old.is_some_and(lingers) {
+            waiting.gated.extend(new_lws.clone());
+        }
         // Only Hash leaders compete with each other for the removal of their gates.
         if let (None, Some(added)) = (old, new)
             && is_gated_leader(added)

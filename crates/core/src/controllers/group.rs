@@ -31,6 +31,7 @@ mod recreate;
 mod respond;
 mod rules;
 mod snapshot;
+mod start;
 mod steps;
 mod upkeep;
 mod verdict;

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE, annotation, label};
+use lws_api::names::{
+    EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE, annotation, label,
+};
 use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
@@ -34,6 +36,10 @@ pub struct Restart {
     pub container: Box<str>,
     /// Whether it is an init container.
     pub init: bool,
+    /// Whether it is an init container that runs to completion before the pod starts, unlike a
+    /// sidecar. This is not stored with a failure.
+    #[serde(skip)]
+    pub blocks_start: bool,
     /// The number of restarts since the pod was created (`restartCount`).
     pub count: i32,
     /// `lastState.terminated.exitCode`, or `None` if the kubelet reports no last termination.
@@ -90,6 +96,9 @@ pub struct Pod {
     pub conditions: PodConditions,
     /// `spec.terminationGracePeriodSeconds`, 30 if absent.
     pub grace_period_seconds: u32,
+    /// The latest start of a running container that has not restarted, from the node's clock. The
+    /// pod was Pending at least until then.
+    pub pending_until: Option<jiff::Timestamp>,
     /// The init containers and containers that have restarted.
     pub restarts: Box<[Restart]>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
@@ -184,6 +193,22 @@ impl Pod {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
+    /// Returns whether the pod is being deleted and no longer waits for its containers.
+    pub fn has_stopped(&self) -> bool {
+        self.meta.is_terminating() && (self.awaits_only_finalizers || self.is_terminal())
+    }
+
+    /// Returns whether the pod [has stopped](Self::has_stopped) and is kept by a finalizer of
+    /// another program than this controller or the garbage collector.
+    ///
+    /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
+    /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
+    pub fn is_held(&self) -> bool {
+        let known = [EXHAUSTED_FINALIZER, "foregroundDeletion", "orphan"];
+        let mut finalizers = self.meta.finalizers.iter();
+        self.has_stopped() && finalizers.any(|name| !known.contains(&&**name))
+    }
+
     /// Returns whether a container or init container of a pending or running pod has restarted.
     pub fn has_restarted(&self) -> bool {
         !self.restarts.is_empty() && matches!(self.phase, Phase::Pending | Phase::Running)
@@ -200,6 +225,8 @@ impl From<wire::WirePod> for Pod {
         let unscheduled = conditions.find(|c| c.type_ == "PodScheduled" && c.status == "False");
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
+            restarts: restarts(&spec, &status),
+            pending_until: pending_until(&status),
             has_group_gate: spec
                 .readiness_gates
                 .iter()
@@ -242,7 +269,6 @@ impl From<wire::WirePod> for Pod {
                 .map_or(DEFAULT_GRACE_PERIOD_SECONDS, |seconds| {
                     seconds.max(0).try_into().unwrap_or(u32::MAX)
                 }),
-            restarts: restarts(&status),
             reason: status
                 .reason
                 .clone()
@@ -280,17 +306,30 @@ fn phase(text: Option<&str>) -> Phase {
     }
 }
 
-fn restarts(status: &wire::PodStatus) -> Box<[Restart]> {
+fn pending_until(status: &wire::PodStatus) -> Option<jiff::Timestamp> {
+    let containers = status.container_statuses.iter().flatten();
+    containers
+        .filter(|container| container.restart_count == 0)
+        .filter_map(|container| container.state.as_ref()?.running.as_ref())
+        .filter_map(|running| Some(running.started_at.as_ref()?.0))
+        .max()
+}
+
+fn restarts(spec: &wire::PodSpec, status: &wire::PodStatus) -> Box<[Restart]> {
     let init = status.init_container_statuses.iter().flatten();
     let regular = status.container_statuses.iter().flatten();
     init.map(|container| (container, true))
         .chain(regular.map(|container| (container, false)))
         .filter(|(container, _)| container.restart_count > 0)
-        .map(|(container, is_init)| restart(container, is_init))
+        .map(|(container, is_init)| restart(spec, container, is_init))
         .collect()
 }
 
-fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
+fn restart(spec: &wire::PodSpec, container: &wire::ContainerStatus, init: bool) -> Restart {
+    let is_sidecar = spec.init_containers.iter().flatten().any(|declared| {
+        declared.restart_policy.as_deref() == Some("Always")
+            && declared.name.as_ref() == Some(&container.name)
+    });
     let terminated = container
         .last_state
         .as_ref()
@@ -298,6 +337,7 @@ fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
     Restart {
         container: container.name.as_str().into(),
         init,
+        blocks_start: init && !is_sidecar,
         count: container.restart_count,
         exit_code: terminated.map(|state| state.exit_code),
         reason: terminated

@@ -84,7 +84,10 @@ pub struct NodeStatus {
 
 /// The decoded fields of a container.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Container {
+    pub(super) name: Option<String>,
+    pub(super) restart_policy: Option<String>,
     pub(super) resources: Option<core::ResourceRequirements>,
 }
 
@@ -105,6 +108,7 @@ pub struct PodStatus {
 pub struct ContainerStatus {
     pub(super) name: String,
     pub(super) restart_count: i32,
+    pub(super) state: Option<core::ContainerState>,
     pub(super) last_state: Option<core::ContainerState>,
 }
 

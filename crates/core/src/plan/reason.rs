@@ -71,6 +71,8 @@ pub enum Reason {
     BackoffStarted,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
+    /// The leader's containers have stopped, and only a finalizer of another program keeps it.
+    LeaderStopped,
     /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
     GroupReleased,
     /// The restart counts of deleted groups or revisions are removed.

@@ -93,7 +93,8 @@ fn orphan(store: &Store, key: &Key, object: &Value) -> Write {
     }
 }
 
-fn remove_finalizer(object: &Value, finalizer: &str) -> Value {
+/// Builds the patch that removes a finalizer unless the object has changed.
+pub(super) fn remove_finalizer(object: &Value, finalizer: &str) -> Value {
     let kept: Vec<&str> = finalizers(object)
         .into_iter()
         .filter(|f| *f != finalizer)

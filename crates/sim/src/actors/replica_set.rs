@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::kubelet::available_at;
 use super::scheduler::{is_live, node_name};
-use super::workload::{adopt, controller_ref, release, selects, update_status};
+use super::workload::{adopt, controller_ref, release, selects, update_status, with_finalizers};
 use super::{Write, annotation, controller, is_ready, number, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
@@ -133,7 +133,8 @@ impl Sync<'_> {
         let prefix = format!("{}-", self.key.name);
         let metadata = json!({"labels": template["metadata"]["labels"], "annotations": template["metadata"]["annotations"],
             "ownerReferences": [controller_ref(self.key, self.rs)]});
-        let body = json!({"metadata": metadata, "spec": template["spec"]});
+        let body =
+            json!({"metadata": with_finalizers(metadata, template), "spec": template["spec"]});
         Write::Generate(Key::new(Kind::Pod, &self.key.namespace, &prefix), body)
     }
 

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use super::claims::Claims;
 use super::deployment::resolve;
 use super::scheduler::is_live;
-use super::workload::{adopt, controller_ref, hash, ordinal, release, selects, update_status};
+use super::workload::{
+    adopt, controller_ref, hash, ordinal, release, selects, update_status, with_finalizers,
+};
 use super::{Write, controller, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
@@ -250,7 +252,7 @@ impl Sync<'_> {
         spec["subdomain"] = self.sts["spec"]["serviceName"].clone();
         let metadata = json!({"namespace": &*self.key.namespace, "name": name, "generateName": format!("{}-", self.key.name),
             "labels": labels, "annotations": template["metadata"]["annotations"], "ownerReferences": [controller_ref(self.key, self.sts)]});
-        let body = json!({"metadata": metadata, "spec": spec});
+        let body = json!({"metadata": with_finalizers(metadata, template), "spec": spec});
         Write::Create(Key::new(Kind::Pod, &self.key.namespace, name), body)
     }
 

@@ -58,3 +58,11 @@ pub fn hash(template: impl Hash) -> String {
     template.hash(&mut hasher);
     format!("{:08x}", hasher.finish() & 0xffff_ffff)
 }
+
+/// Adds the finalizers of a pod template to the metadata of a new pod.
+pub fn with_finalizers(mut metadata: Value, template: &Value) -> Value {
+    if let Some(finalizers) = template.pointer("/metadata/finalizers") {
+        metadata["finalizers"] = finalizers.clone();
+    }
+    metadata
+}

@@ -1,10 +1,12 @@
-//! PersistentVolumeClaim retention, restores from a backup, and orphaning deletions.
+//! PersistentVolumeClaim retention, restores from a backup, orphaning deletions, and the finalizers
+//! of other programs.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use std::collections::BTreeSet;
 
 use super::prelude::*;
+use crate::actors::batch_scheduler::JOB_FINALIZER;
 use crate::world::Setup;
 
 const SEEDS: [u64; 2] = [12, 100];
@@ -27,6 +29,43 @@ pub fn scenarios() -> Vec<Scenario> {
     for (name, case) in variants() {
         all.extend([reapplied(name, case.clone()), restored(name, case)]);
     }
+    all.extend(job_finalizers());
+    all
+}
+
+/// Removes groups in every way while a finalizer keeps each pod until its whole group has stopped.
+fn job_finalizers() -> Vec<Scenario> {
+    let held = json!({"size": 2, "workerTemplate": {"metadata": {"finalizers": [JOB_FINALIZER]}}});
+    let mut all = Vec::new();
+    for (identity, spec) in [
+        ("ordinal", LwsSpec::new(2, 2)),
+        ("hash", LwsSpec::new(2, 2).hash()),
+    ] {
+        let running = Case::running(spec.template(held.clone())).termination_seconds(5);
+        for (name, action, pods) in [
+            ("scale_down", scale(1), 2),
+            ("rollout", image("v2"), 4),
+            ("deleted_leader", DisruptPod(0, 0, PodFault::Delete), 4),
+            ("deleted_worker", DisruptPod(0, 1, PodFault::Delete), 4),
+            ("deletion", delete(demo()), 0),
+        ] {
+            let case = running.clone().then([action]).check(serving_pods(pods));
+            let name = format!("job_finalizer_{identity}_{name}");
+            all.push(case.check(count(Kind::Pod, pods)).named(&name));
+        }
+    }
+    let mut ds = DsSpec::uniform(&[2], (0, 1)).manifest();
+    json_patch::merge(
+        &mut ds["spec"]["roles"][0]["spec"]["leaderWorkerTemplate"],
+        &held,
+    );
+    all.push(
+        Case::ds_with_real_children(ds)
+            .then([Settle, images("v2")])
+            .check(count(Kind::Pod, 4))
+            .check(all_updated)
+            .named("job_finalizer_ds_rollout"),
+    );
     all
 }
 

@@ -10,7 +10,8 @@ use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::{self, Event};
 use crate::actors::user::UserAction;
 use crate::actors::{
-    Write, autoscaler, child_lws, deployment, garbage, namespace, replica_set, stateful_set,
+    Write, autoscaler, batch_scheduler, child_lws, deployment, garbage, namespace, replica_set,
+    stateful_set,
 };
 use crate::apiserver::Kind;
 use crate::invariants::{Violation, WriteContext};
@@ -225,8 +226,17 @@ impl World {
     pub(super) fn garbage_collector_actions(&self) -> Vec<(Action, Actor)> {
         let index = garbage::by_uid(&self.store);
         let all = self.store.all();
-        all.filter_map(|(key, object)| garbage::next(&self.store, &index, key, object))
-            .map(|write| Action::Write("garbage-collector", write))
+        let collected = all
+            .filter_map(|(key, object)| garbage::next(&self.store, &index, key, object))
+            .map(|write| Action::Write("garbage-collector", write));
+        // Other programs take part in a deletion by removing their finalizers.
+        let released = self
+            .store
+            .list(Kind::Pod)
+            .filter_map(|(key, pod)| batch_scheduler::next(&self.store, key, pod))
+            .map(|write| Action::Write("batch-scheduler", write));
+        collected
+            .chain(released)
             .map(|action| (action, Actor::GarbageCollector))
             .collect()
     }

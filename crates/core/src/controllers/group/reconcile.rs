@@ -97,9 +97,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             emit_gates(readiness_gate::close_if_broken(snapshot), now, plan);
         }
         GroupVerdict::TearDown { workers, retained } => {
-            if let Some(sts) = workers {
-                plan.steps
-                    .push(steps::delete_stateful_set(sts, Reason::ParallelTermination));
+            if let Some((sts, reason)) = workers {
+                plan.steps.push(steps::delete_stateful_set(sts, reason));
             }
             plan.steps.extend(exhausted::release(&retained));
         }

@@ -3,6 +3,7 @@
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 
 use super::context::GroupContext;
+use super::start::precedes_start;
 use crate::model::state::IgnoredRestarts;
 use crate::model::{Pod, Restart};
 
@@ -65,19 +66,20 @@ fn matches_code(codes: &ExitCodes, code: i32) -> bool {
 }
 
 /// Returns the restart with the most severe action, and of those the latest, unless all are
-/// ignored.
+/// ignored or precede the start of the group.
 pub(super) fn worst_restart<'a>(
     group: &GroupContext<'_>,
     pod: &'a Pod,
 ) -> Option<(FailureAction, &'a Restart)> {
     new_restarts(pod)
+        .filter(|restart| !precedes_start(group, pod, restart))
         .map(|restart| (action(group, pod, Some(restart)), restart))
         .filter(|(action, _)| *action != FailureAction::Ignore)
         .max_by_key(|(action, restart)| (*action, restart.finished))
 }
 
-/// Returns a restart that is not yet in the pod's [`IgnoredRestarts`], if the rules ignore all such
-/// restarts.
+/// Returns a restart that is not yet in the pod's [`IgnoredRestarts`], if no such restart is a
+/// failure.
 pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<&'a Restart> {
     if worst_restart(group, pod).is_some() {
         return None;

@@ -30,7 +30,8 @@ enum DueRecord<'a> {
     /// watching.
     Workers { pods: Vec<&'a Pod>, started: bool },
     /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
-    /// removal of a rule would recreate every group that it ever applied to.
+    /// removal of a rule would recreate every group that it ever applied to, and the start of a
+    /// group would make its earlier restarts count.
     IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
 }
 
@@ -47,11 +48,12 @@ pub(super) fn assess<'a>(
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
     // A record has a resourceVersion precondition, which an earlier write could invalidate. For
-    // the same reason, only one kind of record is written at a time.
+    // the same reason, only one kind of record is written at a time. Restarts come first, because
+    // those before the start are no longer recognized once the start is recorded.
     let record = if children.has_changes() || gates.is_some() {
         None
     } else {
-        unrecorded_workers(group).or_else(|| unrecorded_restarts(group))
+        unrecorded_restarts(group).or_else(|| unrecorded_workers(group))
     };
     Upkeep {
         children,
@@ -82,7 +84,7 @@ fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
     Some(DueRecord::Workers { pods, started })
 }
 
-/// Returns the restarts that the rules ignore and that their pods do not list yet.
+/// Returns the restarts that are no failures and that their pods do not list yet.
 fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
     let restarts: Vec<_> = group
         .members()

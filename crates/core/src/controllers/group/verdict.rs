@@ -15,7 +15,7 @@ use super::upkeep::{self, Upkeep};
 use super::{detect, node_loss};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::PlanError;
+use crate::plan::{PlanError, Reason};
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -30,8 +30,8 @@ pub(super) enum GroupVerdict<'a> {
     Invalid(Vec<PlanError>),
     /// The group is going away, and this controller has a part in that.
     TearDown {
-        /// The StatefulSet to delete now, so that the workers terminate together with their leader.
-        workers: Option<&'a StatefulSet>,
+        /// The StatefulSet to delete now, ahead of the garbage collector, and the reason for that.
+        workers: Option<(&'a StatefulSet, Reason)>,
         /// The pods whose finalizer is removed, in that order.
         retained: Vec<&'a Pod>,
     },
@@ -67,7 +67,7 @@ impl<'a> GroupVerdict<'a> {
     }
 
     /// Returns `Wait` if nothing is left for this controller to remove.
-    fn tear_down(workers: Option<&'a StatefulSet>, retained: Vec<&'a Pod>) -> Self {
+    fn tear_down(workers: Option<(&'a StatefulSet, Reason)>, retained: Vec<&'a Pod>) -> Self {
         if workers.is_none() && retained.is_empty() {
             return Self::Wait;
         }
@@ -110,10 +110,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     }
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
-        if !is_parallel(lws) {
-            return GroupVerdict::Wait.handling(all_tombstones());
-        }
-        let workers = snapshot.worker_sts_awaiting_collection();
+        let workers = workers_to_stop(snapshot, leader, is_parallel(lws));
         return GroupVerdict::tear_down(workers, Vec::new()).handling(all_tombstones());
     }
     if !snapshot.is_leader_owned(lws) {
@@ -238,10 +235,28 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
     let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
     let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
-    if (by_spec || by_annotation) && !leader.is_exhausted() {
-        return GroupVerdict::tear_down(snapshot.worker_sts_awaiting_collection(), retained);
+    if leader.is_exhausted() {
+        return GroupVerdict::tear_down(None, retained);
     }
-    GroupVerdict::tear_down(None, retained)
+    let workers = workers_to_stop(snapshot, leader, by_spec || by_annotation);
+    GroupVerdict::tear_down(workers, retained)
+}
+
+/// Returns the worker StatefulSet of a terminating leader, if it must not wait until the leader is
+/// gone. `Sequential` termination waits for the leader's containers, not for its finalizers.
+fn workers_to_stop<'a>(
+    snapshot: &'a GroupSnapshot,
+    leader: &Pod,
+    is_parallel: bool,
+) -> Option<(&'a StatefulSet, Reason)> {
+    let sts = snapshot.worker_sts_awaiting_collection()?;
+    if is_parallel {
+        return Some((sts, Reason::ParallelTermination));
+    }
+    if leader.is_held() {
+        return Some((sts, Reason::LeaderStopped));
+    }
+    None
 }
 
 fn is_parallel(lws: &Lws) -> bool {

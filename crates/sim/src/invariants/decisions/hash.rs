@@ -137,12 +137,20 @@ fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timesta
     (all - starting) as i64 > (i64::from(spec.replicas()) - max_unavailable).max(0)
 }
 
-/// Counts the groups that have pods but no live leader.
+/// Counts the groups that have pods but no live leader, unless they have stopped and only another
+/// program keeps them.
 fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods.iter().map(index).collect();
     let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
-    all.difference(&live).count()
+    let is_only_held = |group: &String| {
+        let members = || pods.iter().filter(|pod| index(pod) == *group);
+        members().any(|pod| pod.is_held())
+            && members().all(|pod| pod.has_stopped() && !pod.is_exhausted())
+    };
+    all.difference(&live)
+        .filter(|group| !is_only_held(group))
+        .count()
 }
 
 /// Checks that an ungated group inherits a restart count of its revision whose group no longer

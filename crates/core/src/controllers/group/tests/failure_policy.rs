@@ -16,6 +16,7 @@ use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::failure::RecordedFailure;
 use crate::model::Kind;
 use crate::plan::Intent;
+use crate::plan::Reason;
 use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
@@ -376,12 +377,15 @@ fn backoff_that_predates_the_policy_ends_without_a_recorded_failure() {
 }
 
 #[test]
-fn ignored_restart_is_recorded_after_the_worker_uids() {
+fn ignored_restart_is_recorded_before_the_worker_uids() {
     let rules = json!([{"action": "Ignore", "containerNames": ["log"]}]);
     let mut fixture = Fixture::running(json!({"failurePolicy": {"rules": rules}}));
     exit(&mut fixture, "x-0", 1, &[("log", 1)]);
-    assert_no_op(&fixture.reconcile("x-0"));
-    fixture.assert_writes("x-0", ["patch Pod x-0"]);
+    for reason in [Reason::RestartIgnored, Reason::WorkersRecorded] {
+        let result = fixture.reconcile("x-0");
+        let reasons: Vec<_> = result.steps().iter().map(|step| step.reason).collect();
+        assert_eq!(reasons, [reason]);
+    }
 }
 
 #[test]

@@ -181,3 +181,35 @@ fn gate_does_not_wait_for_workers_that_nothing_deletes() {
         );
     }
 }
+
+#[test]
+fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_finalizers() {
+    let other = "example.com/job";
+    for (finalizers, grace, phase, deletions) in [
+        (vec![other], Some(30), "Running", 0),
+        (vec![other], Some(30), "Succeeded", 1),
+        (vec![other], Some(0), "Running", 1),
+        (vec![other], None, "Failed", 0),
+        (vec![other, "orphan"], Some(0), "Failed", 0),
+        (vec!["foregroundDeletion"], Some(0), "Failed", 0),
+        (vec![], Some(30), "Failed", 0),
+    ] {
+        for is_set_deleted in [false, true] {
+            let mut fixture = group("Sequential");
+            if grace.is_some() {
+                fixture.terminate(Kind::Pod, "x-0");
+            }
+            let metadata = json!({"finalizers": finalizers, "deletionGracePeriodSeconds": grace});
+            let patch = json!({"metadata": metadata, "status": {"phase": phase}});
+            fixture.edit_pod("x-0", patch);
+            if is_set_deleted {
+                fixture.remove(Kind::LeaderWorkerSet, "x");
+            }
+            assert_eq!(
+                fixture.reconcile("x-0").writes(),
+                vec!["delete StatefulSet x-0"; deletions],
+                "{finalizers:?} {grace:?} {phase} {is_set_deleted}"
+            );
+        }
+    }
+}

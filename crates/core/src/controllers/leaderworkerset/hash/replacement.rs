@@ -183,7 +183,8 @@ enum GroupId<'a> {
     LeaderName(&'a str),
 }
 
-/// Counts the groups that still have a pod but no live leader.
+/// Counts the groups that still have a pod but no live leader, except for those that have stopped
+/// and are only [held](Pod::is_held) by another program.
 fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
@@ -202,8 +203,22 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
         .filter(|leader| LeaderState::from_pod(leader).is_live())
         .map(group)
         .collect();
-    let present: BTreeSet<_> = pods.iter().map(group).collect();
-    present.difference(&live).count()
+    let mut present: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
+    for pod in pods {
+        present.entry(group(pod)).or_default().push(pod);
+    }
+    present
+        .iter()
+        .filter(|(id, members)| !live.contains(*id) && !is_only_held(members))
+        .count()
+}
+
+/// Returns whether a group would be gone without the finalizers of other programs.
+fn is_only_held(members: &[&Pod]) -> bool {
+    members.iter().any(|pod| pod.is_held())
+        && members
+            .iter()
+            .all(|pod| pod.has_stopped() && !pod.is_exhausted())
 }
 
 fn leader_name(pod: &Pod) -> &str {

@@ -104,6 +104,30 @@ fn workers_count_with_the_group_of_their_leader() {
 }
 
 #[test]
+fn replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs() {
+    let stopped = |pod: Arc<Pod>, finalizer: &str| {
+        let mut pod = Pod::clone(&pod);
+        pod.awaits_only_finalizers = true;
+        pod.meta.finalizers = [finalizer.into()].into();
+        Arc::new(pod)
+    };
+    let (other, foreground) = ("example.com/job", "foregroundDeletion");
+    let leader = |finalizer| stopped(terminating("d"), finalizer);
+    let worker = || hash_worker("d").terminating().shared();
+    let exhausted = pods_from("1 exhausted").remove(0);
+    for (mut pods, expected) in [
+        (vec![leader(other)], "admit"),
+        (vec![leader(foreground), stopped(worker(), other)], "admit"),
+        (vec![leader(other), worker()], "defer"),
+        (vec![leader(foreground)], "defer"),
+        (vec![stopped(exhausted, other)], "defer"),
+    ] {
+        pods.push(gated_leader());
+        assert_eq!(decisions(&pods, 4, PostTermination), expected, "{pods:?}");
+    }
+}
+
+#[test]
 fn leader_removed_from_its_replica_set_is_replaced() {
     let detached = hash_leader("c")
         .orphaned()
