@@ -21,6 +21,7 @@ mod pod;
 mod pod_conditions;
 mod priority_class;
 mod quantity;
+pub(crate) mod rename;
 pub(crate) mod resource_version;
 mod revision;
 mod service;

@@ -174,3 +174,26 @@ async fn autoscaler_scales_a_role() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn external_role_keeps_its_count_when_all_roles_are_renamed() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mode = json!({"scaling": {"mode": "External"}});
+        let ds = |scaled, fixed| {
+            DsBuilder::new("llm", &[(scaled, 1), (fixed, 3)]).role(scaled, mode.clone())
+        };
+        ctx.create_ds_and_wait(ds("prefill", "decode")).await?;
+        ctx.kubectl_line("scale disaggregatedsetrolescaler llm-prefill --replicas=2")
+            .await?;
+        ctx.wait_for_role("llm", "prefill", 2).await?;
+        ctx.replace_ds_spec(ds("read", "write")).await?;
+        ctx.wait_for_object(Kind::Scaler, "llm-read").await?;
+        let state = ctx.state();
+        assert_eq!(
+            state.get(Kind::Scaler, "llm-read").int_at("/spec/replicas"),
+            2
+        );
+        Ok(())
+    })
+    .await
+}

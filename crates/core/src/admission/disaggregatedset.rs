@@ -6,6 +6,7 @@
 mod names;
 mod placement;
 mod queues;
+mod renames;
 mod role;
 mod rollout;
 mod sub_roles;
@@ -38,6 +39,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     if is_terminating(new) {
         return errors;
     }
+    warnings::check_annotations(new, old, &mut errors);
     queues::check(new, old, capabilities, &mut errors);
     if old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
@@ -90,7 +92,10 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         warnings::check_role(&name, view, &mut errors);
     }
     errors.ratchet(&spec, old_spec.as_ref(), placement::check_key);
-    placement::check(&spec, &roles, &mut errors);
+    placement::check(&spec, old_spec.as_ref(), &roles, &mut errors);
+    if let Some(old_spec) = &old_spec {
+        renames::check(&spec, old_spec, &roles, &mut errors);
+    }
     errors
 }
 

@@ -88,8 +88,12 @@ pub fn preview(
     scaler: impl Fn(&LeafKey) -> Option<i32>,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
     let revision = TargetRevision::resolve(ds, children).revision;
-    let initial =
-        |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
+    let initial = |leaf: &_| {
+        i32::try_from(scalers::initial_replicas(
+            ds, children, &revision, leaf, &scaler,
+        ))
+        .ok()
+    };
     let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| initial(leaf)))?;
     let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
     // The creation of a DisaggregatedSet is not simulated, so only its slices count towards the
@@ -126,8 +130,16 @@ pub fn preview_from_steady_state(
     let before = resolved(old, |_| Some(1))?;
     let running = first_slice(old, &current, &before);
     let target = TargetRevision::resolve(new, &running).revision;
+    let scaler = |leaf: &LeafKey| {
+        let mut leaves = before.iter().flat_map(|role| &role.leaves);
+        let found = leaves.find(|found| found.is_external && found.key == *leaf)?;
+        i32::try_from(found.replicas).ok()
+    };
     let after = resolved(new, |leaf| {
-        i32::try_from(scalers::initial_replicas(new, &running, &target, leaf)).ok()
+        i32::try_from(scalers::initial_replicas(
+            new, &running, &target, leaf, scaler,
+        ))
+        .ok()
     })?;
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
     let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();

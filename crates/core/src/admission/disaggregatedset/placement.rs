@@ -1,17 +1,26 @@
 //! Validates the placement policy of a DisaggregatedSet.
 
-use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType, Role};
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 
 use super::role::RoleView;
 use crate::admission::lws::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 use crate::model::ErrorList;
+use crate::resources::affinity::{has_own_affinity, places_subgroups};
 
 const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";
 
-pub(super) fn check(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
+pub(super) fn check(
+    spec: &DisaggregatedSetSpec,
+    old: Option<&DisaggregatedSetSpec>,
+    roles: &[RoleView<'_>],
+    errors: &mut ErrorList,
+) {
     let (type_, topology) = (spec.placement_type(), spec.placement_topology());
     if type_ == PlacementType::None {
+        if !topology.is_empty() {
+            errors.warn(format!("{TOPOLOGY_PATH} is ignored with type None"));
+        }
         return;
     }
     if topology.is_empty() {
@@ -27,6 +36,54 @@ pub(super) fn check(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors:
             );
             errors.forbidden(&view.path, detail);
         }
+        if can_leave_slice(view.role) {
+            report_subgroups(view, old, errors);
+        }
+        if view
+            .pod_templates()
+            .any(|(_, template)| has_own_affinity(template.as_value()))
+        {
+            errors.warn(format!(
+                "role {}: with spec.placementPolicy, only pods of the same slice can satisfy the \
+                 required podAffinity of a pod template",
+                view.role.name
+            ));
+        }
+    }
+}
+
+/// Returns whether nothing keeps the subgroups of a role in the domain of their slice. See
+/// [`leader_topology`](crate::resources::affinity::leader_topology).
+fn can_leave_slice(role: &Role) -> bool {
+    let Some(spec) = role.spec.as_ref().filter(|spec| spec.scheduling.is_some()) else {
+        return false;
+    };
+    let annotations = role
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.annotations.as_ref());
+    let spec = spec.clone().with_effective_placement(annotations);
+    places_subgroups(&spec) && spec.group_topology().is_none()
+}
+
+/// Denies subgroups that [can leave their slice](can_leave_slice), unless they already could.
+fn report_subgroups(
+    view: &RoleView<'_>,
+    old: Option<&DisaggregatedSetSpec>,
+    errors: &mut ErrorList,
+) {
+    let path = view.field_path("spec.scheduling");
+    let detail = "cannot be combined with both spec.placementPolicy and exclusive placement of \
+                  subgroups, which could leave the topology domain of their slice";
+    let is_stored = old.is_some_and(|old| {
+        let mut roles = old.roles.iter();
+        old.placement_type() != PlacementType::None
+            && roles.any(|role| role.name == view.role.name && can_leave_slice(role))
+    });
+    if is_stored {
+        errors.warn(format!("{path}: {detail}"));
+    } else {
+        errors.forbidden(path, detail);
     }
 }
 

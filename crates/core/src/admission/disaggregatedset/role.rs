@@ -96,7 +96,8 @@ impl<'a> RoleView<'a> {
                 .any(|(_, template)| template.annotation(key) == Some(value))
     }
 
-    fn pod_templates(&self) -> impl Iterator<Item = (&'static str, &'a PodTemplate)> {
+    /// Iterates over the pod templates with the names of their fields.
+    pub fn pod_templates(&self) -> impl Iterator<Item = (&'static str, &'a PodTemplate)> {
         let group = &self.spec.leader_worker_template;
         let mut templates = vec![("workerTemplate", &group.worker_template)];
         if let Some(leader) = &group.leader_template {

@@ -686,3 +686,105 @@ fn reports_invalid_timing_fields_at_the_level_that_sets_them() {
         assert_eq!(create(&object), Vec::from_iter(expected));
     }
 }
+
+/// Builds an `External` role whose container has this image.
+fn external(name: &str, image: &str) -> Value {
+    let pod = json!({"spec": {"containers": [{"name": "c", "image": image}]}});
+    let spec = json!({"replicas": 1, "leaderWorkerTemplate": {"workerTemplate": pod}});
+    role_with(name, json!({"scaling": {"mode": "External"}, "spec": spec}))
+}
+
+/// Asserts that a request is allowed with exactly one warning, which contains `text`.
+#[track_caller]
+fn assert_warns(new: &Value, old: Option<&Value>, text: &str) {
+    let errors = validate(new, old, &native());
+    assert!(errors.is_empty(), "{errors}");
+    let warnings = errors.warnings();
+    assert!(
+        warnings.len() == 1 && warnings[0].contains(text),
+        "{warnings:?}"
+    );
+}
+
+#[test]
+fn denies_a_rename_that_could_inherit_from_several_scalers() {
+    let old = with_roles(&[external("a", "1"), external("b", "2")]);
+    let renamed = |x, y| with_roles(&[external("x", x), external("y", y)]);
+    assert!(update(&old, &renamed("2", "1")).is_empty());
+    assert!(update(&old, &renamed("3", "2")).is_empty());
+    assert_eq!(
+        update(&old, &renamed("3", "4")),
+        [
+            "spec.roles[0].name: Forbidden",
+            "spec.roles[1].name: Forbidden"
+        ]
+    );
+    let with_static = with_roles(&[external("a", "1"), role_with("b", json!({}))]);
+    assert!(update(&with_static, &renamed("3", "4")).is_empty());
+
+    let sub_roles = |names: &[&str]| {
+        let sub_role = |name| json!({"name": name, "scaling": {"mode": "External"}});
+        role(json!({"subRoles": names.iter().map(sub_role).collect::<Vec<_>>()}))
+    };
+    let old = sub_roles(&["a", "b"]);
+    assert!(update(&old, &sub_roles(&["x", "b"])).is_empty());
+    assert_eq!(
+        update(&old, &sub_roles(&["x"])),
+        ["spec.roles[0].subRoles[0].name: Forbidden"]
+    );
+}
+
+#[test]
+fn warns_if_an_update_drops_an_autoscaled_count() {
+    let old = with_roles(&[external("a", "1"), external("b", "2")]);
+    let shifted = with_roles(&[external("b", "1"), external("c", "2")]);
+    assert_warns(&shifted, Some(&old), "takes over the containers of role a");
+    let fixed = with_roles(&[external("a", "1"), role_with("b", json!({}))]);
+    assert_warns(&fixed, Some(&old), "changes to 2 replicas");
+}
+
+#[test]
+fn warns_of_settings_without_effect() {
+    let placed = |type_| json!({"spec": {"placementPolicy": {"type": type_, "topology": "zone"}}});
+    let terms = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "a"}]});
+    let pod = json!({"spec": {"affinity": {"podAffinity": terms}}});
+    let attracted = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});
+    let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+    let annotated = json!({"metadata": {"annotations": {key: "rack"}}});
+    for (ds, role, text) in [
+        (placed("None"), json!({}), "ignored with type None"),
+        (
+            placed("ExclusiveSlice"),
+            attracted,
+            "pods of the same slice",
+        ),
+        (annotated, json!({}), "ignored on a DisaggregatedSet"),
+        (
+            json!({}),
+            json!({"metadata": {"name": "n"}}),
+            "metadata.name",
+        ),
+    ] {
+        assert_warns(&ds_with(ds, role), None, text);
+    }
+}
+
+#[test]
+fn denies_a_gang_whose_subgroups_could_leave_their_slice_unless_it_is_stored() {
+    let placed =
+        json!({"spec": {"placementPolicy": {"type": "ExclusiveSlice", "topology": "zone"}}});
+    let ds = |scheduling: Value, replicas: i32| {
+        let spec = json!({
+            "replicas": replicas,
+            "scheduling": scheduling,
+            "placementPolicy": {"subGroup": {"type": "ExclusiveTopology", "topology": "rack"}},
+            "leaderWorkerTemplate": {"size": 4, "subGroupPolicy": {"subGroupSize": 2}},
+        });
+        ds_with(placed.clone(), json!({"spec": spec}))
+    };
+    let (plain, gang) = (ds(Value::Null, 1), ds(json!({}), 1));
+    assert!(create(&plain).is_empty());
+    assert_eq!(create(&gang), ["spec.roles[0].spec.scheduling: Forbidden"]);
+    assert_eq!(update(&plain, &gang), create(&gang));
+    assert_warns(&ds(json!({}), 2), Some(&gang), "could leave");
+}

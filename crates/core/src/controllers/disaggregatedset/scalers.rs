@@ -3,7 +3,7 @@
 //! A scaler is identified by its owner and labels. Its name is ambiguous: `ds-a-b` could belong to
 //! role `a-b` or to sub-role `b` of role `a`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::disaggregatedset::{Role, ScalingMode};
@@ -11,6 +11,7 @@ use lws_api::disaggregatedset::{Role, ScalingMode};
 use super::children::{DsChild, DsChildren};
 use super::sub_roles::{self, SubRoleCounts, distribute};
 use super::targets::{LeafKey, external_leaves};
+use crate::model::rename::{RoleContent, previous_names};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
 
@@ -54,6 +55,15 @@ impl Scalers {
         self.usable.get(leaf).map(|scaler| scaler.replicas)
     }
 
+    /// Like [`Self::replicas`], but also for a leaf whose scaler is [obsolete](Self::obsolete).
+    pub fn last_replicas(&self, leaf: &LeafKey) -> Option<i32> {
+        let mut obsolete = self.obsolete.iter();
+        match obsolete.find(|scaler| leaf_key(scaler) == *leaf) {
+            Some(scaler) => Some(scaler.replicas),
+            None => self.replicas(leaf),
+        }
+    }
+
     /// Returns the scalers whose role or sub-role was removed or is now `Static`.
     pub fn obsolete(&self) -> &[Arc<RoleScaler>] {
         &self.obsolete
@@ -72,55 +82,85 @@ impl Scalers {
     }
 }
 
-/// Returns the initial replicas of a new scaler.
+/// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
+/// that a leaf had before the latest edit.
 ///
 /// A running role keeps its size, even if it is renamed. A new role starts at 1, because a
 /// HorizontalPodAutoscaler does not scale up from 0.
 ///
 /// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
-/// `External`. The scaler of `generate` starts at 6. If the same edit also adds another role, the
-/// rename is ambiguous, and the scaler starts at 1.
-pub fn initial_replicas(ds: &Ds, children: &DsChildren, revision: &str, leaf: &LeafKey) -> u32 {
+/// `External`. The scaler of `generate` starts at 6. Admission denies an edit in which it could
+/// replace several scalers, but two edits can be observed as one. It then gets the largest size.
+pub fn initial_replicas(
+    ds: &Ds,
+    children: &DsChildren,
+    revision: &str,
+    leaf: &LeafKey,
+    scaler: impl Fn(&LeafKey) -> Option<i32>,
+) -> u32 {
     // Older revisions may still have the names from before an earlier rename.
     let newest = newest(&children.list).map(DsChild::revision);
-    let running = children
+    let running: BTreeMap<_, _> = children
         .list
         .iter()
         .filter(|child| Some(child.revision()) == newest || child.role() == &*leaf.role)
-        .map(DsChild::role)
+        .map(|child| (child.role(), Some(RoleContent::new(&child.lws.spec))))
         .collect();
-    let desired = ds.spec.roles.iter().map(|role| &*role.name).collect();
-    let name = name_before_rename(&leaf.role, &running, &desired);
-    let role_children: Vec<&DsChild> = children
-        .list
-        .iter()
-        .filter(|child| child.role() == name)
-        .collect();
+    let previous = |name: &str| PreviousRole::new(name, children, &scaler);
+    let desired = RoleContent::of_roles(&ds.spec);
+    let had_scaler = |name: &str| !previous(name).scalers.is_empty();
     let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
-    if let (Some(role), Some(sub_role)) = (role, leaf.sub_role.as_deref()) {
-        return initial_sub_role_replicas(role, &role_children, revision, sub_role);
-    }
-    match current_size(&role_children, revision) {
-        // A role that was scaled to 0 stays there, unless it comes back under a new name.
-        Some(size) if name == &*leaf.role => size,
-        Some(size) => size.max(1),
-        None => 1,
-    }
+    let size = |name: &str| {
+        let previous = previous(name);
+        if let (Some(role), Some(sub_role)) = (role, leaf.sub_role.as_deref()) {
+            return initial_sub_role_replicas(role, &previous, revision, sub_role);
+        }
+        let scaled = previous.scalers.get(&None).copied();
+        match scaled.or_else(|| current_size(&previous.children, revision)) {
+            // A role that was scaled to 0 stays there, unless it comes back under a new name.
+            Some(size) if name == &*leaf.role => size,
+            Some(size) => size.max(1),
+            None => 1,
+        }
+    };
+    let names = previous_names(&leaf.role, &running, &desired, had_scaler);
+    names.into_iter().map(size).max().unwrap_or(1)
 }
 
-/// Returns the name that a role or sub-role had before a rename, or `name` if it was not renamed.
-/// The spec does not record renames, so one is recognized only if exactly one name was removed and
-/// `name` is the only added one.
-fn name_before_rename<'a>(
-    name: &'a str,
-    running: &BTreeSet<&'a str>,
-    desired: &BTreeSet<&'a str>,
-) -> &'a str {
-    let added = Vec::from_iter(desired.difference(running).copied());
-    let removed = Vec::from_iter(running.difference(desired).copied());
-    match (added.as_slice(), removed.as_slice()) {
-        ([added], [removed]) if *added == name => removed,
-        _ => name,
+/// A running role from which a new scaler takes its size.
+struct PreviousRole<'a> {
+    children: Vec<&'a DsChild>,
+    /// The replicas of its scalers, by sub-role. An autoscaler may have changed them since the
+    /// children were last scaled.
+    scalers: BTreeMap<Option<Arc<str>>, u32>,
+}
+
+impl<'a> PreviousRole<'a> {
+    fn new(name: &str, all: &'a DsChildren, scaler: impl Fn(&LeafKey) -> Option<i32>) -> Self {
+        let children: Vec<&DsChild> = all
+            .list
+            .iter()
+            .filter(|child| child.role() == name)
+            .collect();
+        let mut leaves = vec![LeafKey::new(name, None)];
+        for counts in children
+            .iter()
+            .filter_map(|child| sub_roles::recorded_replicas(child))
+        {
+            leaves.extend(
+                counts
+                    .iter()
+                    .map(|(sub_role, _)| LeafKey::new(name, Some(&**sub_role))),
+            );
+        }
+        let scalers = leaves
+            .into_iter()
+            .filter_map(|leaf| {
+                let replicas = u32::try_from(scaler(&leaf)?).ok()?;
+                Some((leaf.sub_role, replicas))
+            })
+            .collect();
+        Self { children, scalers }
     }
 }
 
@@ -156,10 +196,11 @@ fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
 /// HorizontalPodAutoscaler does not scale up from 0.
 fn initial_sub_role_replicas(
     role: &Role,
-    role_children: &[&DsChild],
+    previous: &PreviousRole<'_>,
     revision: &str,
     sub_role: &str,
 ) -> u32 {
+    let role_children = &previous.children;
     // The target's baselines are the full size, even in the middle of a rollout.
     let baselines: Vec<SubRoleCounts> = role_children
         .iter()
@@ -167,7 +208,7 @@ fn initial_sub_role_replicas(
         .filter_map(|child| sub_roles::recorded_baseline(child))
         .collect();
     if !baselines.is_empty() {
-        return recorded_size(role, &baselines, sub_role);
+        return recorded_size(role, previous, &baselines, sub_role);
     }
     // The target has no sub-roles yet, so the groups of the old revisions count.
     let running: Vec<SubRoleCounts> = role_children
@@ -175,7 +216,7 @@ fn initial_sub_role_replicas(
         .filter_map(|child| sub_roles::recorded_replicas(child))
         .collect();
     if !running.is_empty() {
-        return recorded_size(role, &running, sub_role);
+        return recorded_size(role, previous, &running, sub_role);
     }
     match current_size(role_children, revision) {
         Some(size) => initial_split(role, size, sub_role),
@@ -184,20 +225,34 @@ fn initial_sub_role_replicas(
 }
 
 /// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
-fn recorded_size(role: &Role, recorded: &[SubRoleCounts], sub_role: &str) -> u32 {
-    let desired: BTreeSet<&str> = role.sub_roles().iter().map(|entry| &*entry.name).collect();
+fn recorded_size(
+    role: &Role,
+    previous: &PreviousRole<'_>,
+    recorded: &[SubRoleCounts],
+    sub_role: &str,
+) -> u32 {
+    let desired: BTreeMap<&str, ()> = role
+        .sub_roles()
+        .iter()
+        .map(|entry| (&*entry.name, ()))
+        .collect();
     // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
     // added again, so it does not count as running.
     let running = recorded
         .iter()
         .flat_map(SubRoleCounts::iter)
         .map(|(name, count)| (&**name, count))
-        .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains(name)))
-        .map(|(name, _)| name)
+        .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains_key(name)))
+        .map(|(name, _)| (name, ()))
         .collect();
-    let name = name_before_rename(sub_role, &running, &desired);
-    let counts = recorded.iter().map(|counts| counts.get(name));
-    sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
+    let scaled = |name: &str| previous.scalers.get(&Some(Arc::from(name))).copied();
+    let size = |name: &str| {
+        let counts = recorded.iter().map(|counts| counts.get(name));
+        let counts = counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX));
+        scaled(name).unwrap_or_else(|| sum(counts))
+    };
+    let names = previous_names(sub_role, &running, &desired, |name| scaled(name).is_some());
+    names.into_iter().map(size).fold(1, u32::max)
 }
 
 /// Returns the initial replicas of an externally scaled sub-role when a role first gets sub-roles.
@@ -298,7 +353,7 @@ mod tests {
 
     fn initial(children: Vec<DsChild>, role: &str, sub_role: Option<&str>) -> u32 {
         let leaf = LeafKey::new(role, sub_role);
-        initial_replicas(&sample_ds(), &owned(children), "new", &leaf)
+        initial_replicas(&sample_ds(), &owned(children), "new", &leaf, |_| None)
     }
 
     #[test]
@@ -324,12 +379,36 @@ mod tests {
             (&["was-a", "b", "c"][..], "6", 6),
             (&["was-a", "b", "c"], "0", 1),
             (&["b", "c"], "6", 1),
-            (&["was-a", "was-b", "c"], "6", 1),
+            (&["was-a", "was-b", "c"], "6", 6),
         ] {
             let children = running.iter().map(|role| sized("old", role, size, 0));
             let actual = initial(children.collect(), "a", None);
             assert_eq!(actual, expected, "{running:?} of size {size}");
         }
+    }
+
+    #[test]
+    fn new_scaler_inherits_from_the_removed_scaler_among_several_renames() {
+        let ds = sample_ds();
+        let counts = annotated(
+            ds_annotation::SUBROLE_REPLICAS,
+            r#"{"was-s":8,"was-x":4,"y":1}"#,
+        );
+        let children = owned(vec![
+            sized("old", "was-a", "3", 3),
+            sized("old", "was-b", "9", 9),
+            child("pd", 0, "old", "c", counts),
+        ]);
+        // An autoscaler has raised both counts since the children were scaled.
+        let found = [scaler("pd", "was-a", "", 4), scaler("pd", "c", "was-x", 5)];
+        let scalers = Scalers::new(&ds, &found);
+        let initial = |role, sub_role| {
+            let leaf = LeafKey::new(role, sub_role);
+            initial_replicas(&ds, &children, "new", &leaf, |leaf| {
+                scalers.last_replicas(leaf)
+            })
+        };
+        assert_eq!((initial("a", None), initial("c", Some("x"))), (4, 5));
     }
 
     #[test]
@@ -349,7 +428,7 @@ mod tests {
             ("c", r#"{"s":2,"was-x":6,"y":0}"#, 6),
             ("c", r#"{"removed":0,"s":1,"was-x":6,"y":1}"#, 6),
             ("c", r#"{"s":1,"was-x":6,"x":0,"y":1}"#, 6),
-            ("c", r#"{"s":1,"was-x":6,"was-y":1}"#, 1),
+            ("c", r#"{"s":1,"was-x":6,"was-y":1}"#, 6),
             ("was-c", r#"{"s":1,"x":6,"y":1}"#, 6),
         ] {
             let mut patch = annotated(ds_annotation::SUBROLE_REPLICAS, counts);

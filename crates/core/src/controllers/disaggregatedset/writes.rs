@@ -158,7 +158,7 @@ impl DsWrites<'_> {
         for scaler in missing {
             match scaler {
                 MissingScaler::Create { leaf, name } => {
-                    self.push_creation(self.create_scaler(leaf, name))
+                    self.push_creation(self.create_scaler(scalers, leaf, name))
                 }
                 MissingScaler::AwaitsDeletion => {}
                 MissingScaler::NameTaken(name) => {
@@ -176,10 +176,15 @@ impl DsWrites<'_> {
         Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
     }
 
-    fn create_scaler(&self, leaf: &LeafKey, name: &str) -> Step {
+    fn create_scaler(&self, existing: &Scalers, leaf: &LeafKey, name: &str) -> Step {
         let (ds, snapshot) = (self.ds(), self.snapshot);
-        let replicas =
-            scalers::initial_replicas(ds, &snapshot.children, &snapshot.target.revision, leaf);
+        let replicas = scalers::initial_replicas(
+            ds,
+            &snapshot.children,
+            &snapshot.target.revision,
+            leaf,
+            |leaf| existing.last_replicas(leaf),
+        );
         let body =
             resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
         let foreign = events::foreign_scaler(ds, name);

@@ -1,0 +1,96 @@
+//! Checks that an update does not lose the replica count that an autoscaler has set.
+
+use std::collections::BTreeMap;
+
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode};
+
+use super::role::{RoleView, static_replicas};
+use crate::model::ErrorList;
+use crate::model::rename::{RoleContent, previous_names};
+
+pub(super) fn check(
+    spec: &DisaggregatedSetSpec,
+    old: &DisaggregatedSetSpec,
+    roles: &[RoleView<'_>],
+    errors: &mut ErrorList,
+) {
+    let (before, after) = (RoleContent::of_roles(old), RoleContent::of_roles(spec));
+    let old_role = |name: &str| old.roles.iter().find(|role| role.name == name);
+    let had_scaler = |name: &str| old_role(name).is_some_and(has_scaler);
+    for view in roles {
+        let name = view.role.name.as_str();
+        let previous = previous_names(name, &before, &after, had_scaler);
+        if let [previous] = previous.as_slice()
+            && let Some(previous) = old_role(previous)
+        {
+            check_sub_roles(view, previous, errors);
+            if has_scaler(previous) && !has_scaler(view.role) {
+                errors.warn(format!(
+                    "role {name}: is no longer scaled externally, and changes to {} replicas",
+                    view.replicas()
+                ));
+            }
+        }
+        if has_scaler(view.role) {
+            check_unambiguous(&view.path, &previous, had_scaler, errors);
+        }
+        // Names are swapped or shifted, so that a role gets a name that was in use.
+        for (other, content) in &before {
+            if had_scaler(other)
+                && after.get(name) == Some(content)
+                && after.get(other) != Some(content)
+                && before.get(name).is_some_and(|own| own != content)
+            {
+                errors.warn(format!(
+                    "role {name}: takes over the containers of role {other} but not its replica \
+                     count, which stays with the name"
+                ));
+            }
+        }
+    }
+}
+
+fn check_sub_roles(view: &RoleView<'_>, old: &Role, errors: &mut ErrorList) {
+    let (before, after) = (sub_role_names(old), sub_role_names(view.role));
+    let had_scaler = |name: &str| {
+        let mut sub_roles = old.sub_roles().iter();
+        sub_roles.any(|sub_role| sub_role.name == name && static_replicas(sub_role).is_none())
+    };
+    for (path, sub_role) in view.sub_roles() {
+        if static_replicas(sub_role).is_none() {
+            let previous = previous_names(&sub_role.name, &before, &after, had_scaler);
+            check_unambiguous(&path, &previous, had_scaler, errors);
+        }
+    }
+}
+
+/// Denies a new scaler that could take its count from any of several removed ones.
+fn check_unambiguous(
+    path: &str,
+    previous: &[&str],
+    had_scaler: impl Fn(&str) -> bool,
+    errors: &mut ErrorList,
+) {
+    if previous.len() > 1 && previous.iter().all(|name| had_scaler(name)) {
+        let detail = format!(
+            "is ambiguous: it could take over the replica count of {}; rename or remove them in \
+             separate updates",
+            previous.join(" or ")
+        );
+        errors.forbidden(format!("{path}.name"), detail);
+    }
+}
+
+fn sub_role_names(role: &Role) -> BTreeMap<&str, ()> {
+    let sub_roles = role.sub_roles().iter();
+    sub_roles.map(|sub_role| (&*sub_role.name, ())).collect()
+}
+
+/// Returns whether the role or one of its sub-roles is scaled externally.
+fn has_scaler(role: &Role) -> bool {
+    if !role.has_sub_roles() {
+        return role.scaling_mode() == ScalingMode::External;
+    }
+    let mut sub_roles = role.sub_roles().iter();
+    sub_roles.any(|sub_role| static_replicas(sub_role).is_none())
+}
