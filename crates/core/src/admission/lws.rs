@@ -16,6 +16,7 @@ mod scheduling;
 mod subgroups;
 mod templates;
 mod view;
+mod warnings;
 
 pub use defaults::default;
 pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
@@ -143,6 +144,7 @@ fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
     placement::check(lws, errors);
     templates::check(lws, errors);
     claims::check_required(lws, errors);
+    warnings::check(lws, errors);
 }
 
 /// The state of a DisaggregatedSet role that selects which rules apply to it.

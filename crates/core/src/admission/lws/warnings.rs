@@ -1,0 +1,206 @@
+//! Warns of settings that have no effect, or not the one that they suggest. Upstream accepts them
+//! all, so they are not denied.
+
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
+use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, RECREATE_AFTER_START};
+use lws_api::names::{TPU_RESOURCE, label};
+use lws_api::template::PodTemplate;
+
+use super::view::LwsView;
+use crate::admission::pod::requests_tpus;
+use crate::model::ErrorList;
+use crate::resources::affinity::{has_own_affinity, places_subgroups};
+
+pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let annotations = Some(&lws.metadata.annotations);
+    let spec = lws.spec.clone().with_effective_placement(annotations);
+    check_placement(&spec, errors);
+    check_subgroups(lws, errors);
+    check_recreate_after_start(lws, errors);
+}
+
+/// `spec` has the effective placement.
+fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
+    let leader = spec.leader_worker_template.leader_template();
+    let worker = &spec.leader_worker_template.worker_template;
+    let group = spec.group_topology();
+    // A leader that its workers follow gets no affinity term for its subgroup.
+    let has_other_terms = has_own_affinity(worker.as_value())
+        || (group.is_none() && has_own_affinity(leader.as_value()));
+    if places_subgroups(spec) && has_other_terms {
+        errors.warn(
+            "with exclusive placement of subgroups, only pods of the same subgroup can satisfy the \
+             required podAffinity of a pod template; use nodeAffinity instead"
+                .to_owned(),
+        );
+    }
+    let Some(key) = group else {
+        let is_annotated = |pod: &PodTemplate| {
+            pod.annotation(EXCLUSIVE_TOPOLOGY)
+                .is_some_and(|key| !key.is_empty())
+        };
+        if is_annotated(leader) || is_annotated(worker) {
+            errors.warn(format!(
+                "annotation {EXCLUSIVE_TOPOLOGY} of a pod template does not place workers with \
+                 their leader; use spec.placementPolicy"
+            ));
+        }
+        return;
+    };
+    let policy = spec.leader_worker_template.sub_group_policy.as_ref();
+    let subgroup_size = policy.and_then(|policy| policy.sub_group_size);
+    let has_several = subgroup_size.is_some_and(|size| size.saturating_mul(2) <= spec.size());
+    if spec.subgroup_topology() == Some(key) && has_several {
+        errors.warn(format!(
+            "a group and each of its subgroups cannot all have one domain of {key} to themselves"
+        ));
+    }
+    let [of_leader, of_worker] =
+        [leader, worker].map(|pod| pod.spec_field("nodeSelector")?.get(key));
+    if of_worker.is_some() && of_worker != of_leader {
+        errors.warn(format!(
+            "nodeSelector {key} of workerTemplate is ignored, because workers follow their leader; \
+             set it in leaderTemplate too"
+        ));
+    }
+}
+
+fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let Some(policy) = &lws.template().sub_group_policy else {
+        return;
+    };
+    let key = label::SUBGROUP_INDEX;
+    if lws
+        .pod_templates()
+        .iter()
+        .any(|pod| pod.label(key).is_some_and(|index| !index.is_empty()))
+    {
+        errors.warn(format!(
+            "label {key} of a pod template disables subGroupPolicy for its pods"
+        ));
+    }
+    let [leader, worker] = lws.pod_templates().map(|pod| {
+        let mut containers = pod.containers().chain(pod.init_containers());
+        containers.any(|container| requests_tpus(container.as_value()))
+    });
+    let size = policy.sub_group_size.unwrap_or_default();
+    if !worker || size < 2 || policy.policy_type() == SubGroupPolicyType::LeaderExcluded {
+        return;
+    }
+    // The hosts of a TPU slice are wired together, so their number must match the hardware.
+    let hosts = match (leader, lws.spec.size() % size == 0) {
+        (true, false) => size.saturating_add(1),
+        (false, true) => size - 1,
+        (true, true) | (false, false) => return,
+    };
+    errors.warn(format!(
+        "the first subgroup has {hosts} pods that request {TPU_RESOURCE}, although subGroupSize is \
+         {size}; the leader should request them only if subGroupSize divides size"
+    ));
+}
+
+fn check_recreate_after_start(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let Some(value) = lws.metadata.annotation(RECREATE_AFTER_START) else {
+        return;
+    };
+    if !lws.template().recreates_groups() {
+        errors.warn(format!(
+            "annotation {RECREATE_AFTER_START} is ignored with restartPolicy None"
+        ));
+    } else if value.eq_ignore_ascii_case("false") {
+        errors.warn(format!(
+            "annotation {RECREATE_AFTER_START} applies with any value; remove it to disable it"
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::admission::object::SubmittedMetadata;
+
+    /// Asserts the only warning, if any, for a set with these annotations and group template.
+    #[track_caller]
+    fn assert_warning(annotations: &Value, group: &Value, expected: Option<&str>) {
+        let metadata = SubmittedMetadata {
+            annotations: serde_json::from_value(annotations.clone()).unwrap(),
+            ..Default::default()
+        };
+        let raw_spec = json!({"leaderWorkerTemplate": group});
+        let lws = LwsView {
+            metadata: &metadata,
+            spec: serde_json::from_value(raw_spec.clone()).unwrap(),
+            raw_spec: &raw_spec,
+        };
+        let mut errors = ErrorList::default();
+        check(&lws, &mut errors);
+        match (errors.warnings(), expected) {
+            ([], None) => {}
+            ([warning], Some(text)) if warning.contains(text) => {}
+            (warnings, _) => panic!("{annotations} {group}: {warnings:?}"),
+        }
+    }
+
+    #[test]
+    fn warns_of_placement_that_cannot_hold() {
+        let terms = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{}]});
+        let attracted = json!({"spec": {"affinity": {"podAffinity": terms}}});
+        let selected = json!({"spec": {"nodeSelector": {"rack": "1"}}});
+        let groups = json!({EXCLUSIVE_TOPOLOGY: "rack"});
+        let subgroups = json!({SUBGROUP_EXCLUSIVE_TOPOLOGY: "host"});
+        let both = |key| json!({EXCLUSIVE_TOPOLOGY: "rack", SUBGROUP_EXCLUSIVE_TOPOLOGY: key});
+        let annotated = json!({"metadata": {"annotations": groups}});
+        let labeled = json!({"metadata": {"labels": {label::SUBGROUP_INDEX: "0"}}});
+        let none = json!({});
+        for (annotations, leader, worker, expected) in [
+            (&groups, &attracted, &attracted, None),
+            (&both("host"), &attracted, &none, None),
+            (&both("host"), &none, &attracted, Some("same subgroup")),
+            (&subgroups, &attracted, &none, Some("same subgroup")),
+            (&both("rack"), &none, &none, Some("cannot all have")),
+            (&none, &annotated, &none, Some("does not place workers")),
+            (&groups, &selected, &selected, None),
+            (&groups, &none, &selected, Some("nodeSelector rack")),
+            (&none, &none, &labeled, Some("disables subGroupPolicy")),
+        ] {
+            let group = json!({
+                "size": 4, "subGroupPolicy": {"subGroupSize": 2},
+                "leaderTemplate": leader, "workerTemplate": worker,
+            });
+            assert_warning(annotations, &group, expected);
+        }
+    }
+
+    #[test]
+    fn warns_of_a_tpu_slice_of_another_size_than_the_subgroups() {
+        let pod = |tpus: i32| json!({"spec": {"containers": [{"resources": {"limits": {TPU_RESOURCE: tpus}}}]}});
+        for (size, type_, leader, expected) in [
+            (3, "LeaderWorker", 4, Some("has 3 pods")),
+            (3, "LeaderWorker", 0, None),
+            (3, "LeaderExcluded", 4, None),
+            (4, "LeaderWorker", 4, None),
+            (4, "LeaderWorker", 0, Some("has 1 pods")),
+        ] {
+            let group = json!({
+                "size": size, "subGroupPolicy": {"subGroupSize": 2, "subGroupPolicyType": type_},
+                "leaderTemplate": pod(leader), "workerTemplate": pod(4),
+            });
+            assert_warning(&json!({}), &group, expected);
+        }
+    }
+
+    #[test]
+    fn warns_of_a_misleading_recreate_after_start_annotation() {
+        for (value, policy, expected) in [
+            ("true", "RecreateGroupOnPodRestart", None),
+            ("false", "RecreateGroupOnPodRestart", Some("any value")),
+            ("true", "None", Some("is ignored")),
+        ] {
+            let group = json!({"restartPolicy": policy, "workerTemplate": {}});
+            assert_warning(&json!({RECREATE_AFTER_START: value}), &group, expected);
+        }
+    }
+}
