@@ -157,8 +157,8 @@ async fn add_zones(ctx: &TestContext) -> Result<Value> {
     Ok(pod)
 }
 
-/// Waits until `bound` pods have a node and `pending` others are unschedulable. Returns the zones and
-/// the number of racks that are in use.
+/// Waits until `bound` pods have a node and `pending` others are unschedulable. Returns the zones
+/// and the number of racks that are in use.
 async fn wait_for_placement(
     ctx: &TestContext,
     bound: usize,

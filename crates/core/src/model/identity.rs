@@ -68,7 +68,7 @@ pub fn subgroup_members(size: i64, subgroup_size: i64, subgroup: i64) -> Option<
     Some((first, end.checked_sub(1)?))
 }
 
-/// Returns 1 if the workers alone fill the subgroups, so that the leader is an extra pod, or else 0.
+/// Returns 1 if the workers alone fill the subgroups and the leader is an extra pod, or else 0.
 fn extra_leaders(size: i64, subgroup_size: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;
