@@ -11,11 +11,13 @@ use std::time::Duration;
 use http::HeaderMap;
 use http::header::RETRY_AFTER;
 use http_body_util::BodyExt as _;
+use hyper::body::Bytes;
 use kube::Client;
 use kube::client::Body;
 use lws_core::model::decode;
 use lws_core::plan::executor::{Executor, Request};
 use lws_core::plan::outcome::{ErrorKind, Failure};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
@@ -24,6 +26,13 @@ use crate::limiter::Limiter;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The limit on the memory of a parsed response. Unlike the cache, the executor needs the
+/// `managedFields` of a workload, which double its size.
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
+/// The limit if only the identity of the object is read. A reconcile keeps hundreds of these.
+const MAX_METADATA_BYTES: usize = 64 << 10;
+/// The length of a body above which it can take megabytes when parsed.
+const LARGE_BODY_BYTES: usize = 32 << 10;
 
 /// A rate-limited client that writes only while this replica holds the Lease.
 pub struct ApiWriter {
@@ -31,6 +40,8 @@ pub struct ApiWriter {
     limiter: Limiter,
     /// Rejects writes once the Lease may have expired.
     fence: Fence,
+    /// Held while a large response is parsed and handled, so that only one is in memory.
+    large_response: Mutex<()>,
 }
 
 impl ApiWriter {
@@ -40,18 +51,24 @@ impl ApiWriter {
             client,
             limiter,
             fence,
+            large_response: Mutex::default(),
         }
     }
 
     /// Sends `request` and passes the response to `executor`, which tracks the reconcile's progress
     /// through its planned writes.
     pub async fn execute(&self, request: &Request, executor: &mut Executor) {
-        let response = self.send(request).await;
+        let body = self.send(request).await;
+        let _guard = match &body {
+            Ok(body) if body.len() > LARGE_BODY_BYTES => Some(self.large_response.lock()),
+            Ok(_) | Err(_) => None,
+        };
+        let response = body.and_then(|body| parse(request, &body));
         log(executor, request, &response);
         executor.handle_response(response);
     }
 
-    async fn send(&self, request: &Request) -> Result<Value, Failure> {
+    async fn send(&self, request: &Request) -> Result<Bytes, Failure> {
         self.limiter.acquire(&request.target().key.namespace).await;
         let now = Instant::now();
         let deadline = self.deadline(request, now)?;
@@ -89,7 +106,7 @@ impl ApiWriter {
         &self,
         request: &Request,
         encoded: http::Request<Vec<u8>>,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Bytes, Failure> {
         let response = self
             .client
             .send(encoded.map(Body::from))
@@ -98,11 +115,21 @@ impl ApiWriter {
         let (head, body) = response.into_parts();
         let bytes = body.collect().await.map_err(unknown_outcome)?.to_bytes();
         if head.status.is_success() {
-            return decode::parse(&String::from_utf8_lossy(&bytes)).map_err(unknown_outcome);
+            return Ok(bytes);
         }
         let delay = retry_after(&head.headers);
         Err(classify::failure(request, head.status, delay, &bytes))
     }
+}
+
+/// Parses the body of a successful response.
+fn parse(request: &Request, body: &[u8]) -> Result<Value, Failure> {
+    let max_bytes = if request.reads_metadata_only() || matches!(request, Request::Delete { .. }) {
+        MAX_METADATA_BYTES
+    } else {
+        MAX_RESPONSE_BYTES
+    };
+    decode::parse_within(&String::from_utf8_lossy(body), max_bytes).map_err(unknown_outcome)
 }
 
 /// Returns the verb for logs and error messages.

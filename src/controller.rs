@@ -4,6 +4,7 @@
 //! whereas on an async worker it would stall every other task.
 
 mod create_failures;
+mod memory;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,7 +14,9 @@ use std::time::Instant;
 use jiff::Timestamp;
 use lws_core::controllers::leaderworkerset::incomplete_owners;
 use lws_core::model::ObjectKey;
-use lws_core::runtime::{Controller, NextAction, Planned, Reconcile, ReconcileOutcome, Snapshot};
+use lws_core::runtime::{
+    Controller, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
+};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,6 +24,7 @@ use tracing::Span;
 use uuid::Uuid;
 
 pub use self::create_failures::CreateFailures;
+pub use self::memory::MemoryReservations;
 use crate::api_writer::ApiWriter;
 use crate::events::EventRecorder;
 use crate::metrics::Metrics;
@@ -75,6 +79,8 @@ pub struct Context {
     pub recorder: EventRecorder,
     /// The errors that keep pods and other child objects from being created.
     pub create_failures: CreateFailures,
+    /// The memory that the running reconciles of each namespace use.
+    pub memory: MemoryReservations,
     /// The metrics of the process.
     pub metrics: Arc<Metrics>,
 }
@@ -83,10 +89,21 @@ impl Context {
     /// Reconciles one key. Must be called on a blocking thread of a Tokio runtime.
     pub fn reconcile(&self, controller: Controller, key: &ObjectKey) -> ReconcileOutcome {
         let (progress, tokio) = (&self.metrics.progress, Handle::current());
-        let Some(observed) = self
-            .runtime
-            .read(|runtime| runtime.observe(controller, key))
-        else {
+        let observe = || {
+            self.runtime
+                .read(|runtime| runtime.observe(controller, key))
+        };
+        let mut observed = observe();
+        let bytes = observed.as_ref().map_or(0, Observed::unpacked_bytes);
+        let _reservation = if bytes > memory::UNRESERVED_BYTES {
+            let reservation = tokio.block_on(self.memory.reserve(&key.namespace, bytes));
+            // The cache may have changed during the wait.
+            observed = observe();
+            reservation
+        } else {
+            None
+        };
+        let Some(observed) = observed else {
             progress.record_deletion(controller, key, Timestamp::now());
             if controller == Controller::LeaderWorkerSet {
                 self.create_failures.forget(key);

@@ -293,6 +293,7 @@ impl Manager {
             writer,
             recorder,
             create_failures: controller::CreateFailures::new(clients.requests.clone(), runtime),
+            memory: controller::MemoryReservations::default(),
             metrics: metrics.clone(),
         };
         let controllers = spawn_on(

@@ -2,7 +2,8 @@
 //!
 //! To save memory, child objects are selected by label and trimmed to the fields that are used. The
 //! largest kinds are decoded into the partial types of [`wire`], which skip all other fields.
-//! [`Lenient`] drops values that cannot be decoded, so that one bad object does not fail a LIST.
+//! [`Lenient`](lws_core::model::decode::Lenient) drops values that cannot be decoded, so that one
+//! bad object does not fail a LIST.
 
 mod monitor;
 mod transport;
@@ -25,11 +26,9 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Object, Triggers};
-use lws_core::model::decode::Lenient;
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Ds, Kind, Lws, Meta, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec,
-    VolumeClaim, wire,
+    Ds, Kind, Lws, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec, wire,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -37,9 +36,10 @@ use tokio::task::JoinSet;
 
 use self::monitor::Monitor;
 use crate::events::EventRecorder;
-use crate::informer;
 use crate::informer::InformerEvent;
 use crate::runtime::{SharedRuntime, Watched};
+use crate::trimmed::Trimmed;
+use crate::{informer, pages};
 
 /// Selects LeaderWorkerSet revisions. The StatefulSet controller's own revisions also have the
 /// `name` label, so they are excluded by their `hash` label.
@@ -158,27 +158,27 @@ pub fn start(
     watches.add(
         Kind::LeaderWorkerSet,
         all(),
-        |decoded: Lenient<LeaderWorkerSet, Unsupported>| Lws {
+        |decoded: Trimmed<LeaderWorkerSet, Lws, Unsupported>| Lws {
             unsupported: decoded.unsupported,
-            ..decoded.object.into()
+            ..decoded.object
         },
         Cache::apply_leader_worker_sets,
     );
     watches.add(
         Kind::DisaggregatedSet,
         all(),
-        |decoded: Lenient<DisaggregatedSet, Unsupported>| Ds {
+        |decoded: Trimmed<DisaggregatedSet, Ds, Unsupported>| Ds {
             unsupported: decoded.unsupported,
-            ..decoded.object.into()
+            ..decoded.object
         },
         Cache::apply_disaggregated_sets,
     );
     watches.add(
         Kind::RoleScaler,
         all(),
-        |decoded: Lenient<DisaggregatedSetRoleScaler, Unsupported>| RoleScaler {
+        |decoded: Trimmed<DisaggregatedSetRoleScaler, RoleScaler, Unsupported>| RoleScaler {
             unsupported: decoded.unsupported,
-            ..decoded.object.into()
+            ..decoded.object
         },
         Cache::apply_scalers,
     );
@@ -228,7 +228,7 @@ pub fn start(
     watches.add(
         Kind::PersistentVolumeClaim,
         labeled(),
-        |claim: Metadata<core::PersistentVolumeClaim>| VolumeClaim::new(claim.meta()),
+        trim::<PartialObjectMeta<core::PersistentVolumeClaim>, _>,
         Cache::apply_claims,
     );
     watches.add(
@@ -240,17 +240,15 @@ pub fn start(
     watches.add(
         Watched::Namespace,
         all().fields("status.phase=Terminating"),
-        |namespace: Metadata<core::Namespace>| Meta::filtered(namespace.meta()),
+        trim::<PartialObjectMeta<core::Namespace>, _>,
         Cache::apply_namespaces,
     );
     watches.tasks
 }
 
-type Metadata<K> = Lenient<PartialObjectMeta<K>>;
-
-/// Converts an object to its cached form, which has only the fields that the controllers read.
-fn trim<K, T: From<K>>(decoded: Lenient<K>) -> T {
-    decoded.object.into()
+/// Returns the cached form of a `K`, which has only the fields that the controllers read.
+fn trim<K, T>(decoded: Trimmed<K, T>) -> T {
+    decoded.object
 }
 
 struct Watches<'a> {
@@ -266,12 +264,12 @@ impl Watches<'_> {
         &mut self,
         kind: impl Into<Watched>,
         config: watcher::Config,
-        convert: fn(Lenient<K, U>) -> T,
+        convert: fn(Trimmed<K, T, U>) -> T,
         apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) where
         K: Resource<DynamicType = ()> + 'static,
         U: 'static,
-        Lenient<K, U>: Clone + DeserializeOwned + Debug + Send + 'static,
+        Trimmed<K, T, U>: Clone + DeserializeOwned + Debug + Send + 'static,
         T: Object + Send + Sync + 'static,
     {
         let kind = kind.into();
@@ -280,7 +278,8 @@ impl Watches<'_> {
             self.client.clone(),
             self.recorder.clone(),
         ));
-        let api = Api::<Lenient<K, U>>::all(transport::wrap(self.client.clone(), monitor.clone()));
+        let client = transport::wrap(pages::limit_bytes(self.client.clone()), monitor.clone());
+        let api = Api::<Trimmed<K, T, U>>::all(client);
         let runtime = self.runtime.clone();
         self.tasks.spawn(async move {
             let open = || {

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::CreateFailure;
-use lws_core::model::decode::Lenient;
 use lws_core::model::{Kind, Lws, ObjectKey, Uid};
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
@@ -20,7 +20,9 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limiter::NamespaceLocks;
+use crate::pages;
 use crate::runtime::SharedRuntime;
+use crate::trimmed::Trimmed;
 
 /// Time that a child may be missing before events are listed. Also the requeue interval while one
 /// is missing, because the creation of a worker pod does not trigger a reconcile.
@@ -134,7 +136,8 @@ impl CreateFailures {
 
 /// Returns the latest `FailedCreate` message of each owner, or none if the request fails.
 async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
-    let api: Api<Lenient<Event>> = Api::namespaced(client, namespace);
+    let api: Api<Trimmed<Event, FailedCreate>> =
+        Api::namespaced(pages::limit_bytes(client), namespace);
     let params = ListParams::default()
         .fields("reason=FailedCreate")
         .limit(MAX_EVENTS);
@@ -144,17 +147,32 @@ async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
         Ok(Err(error)) => tracing::warn!(namespace, %error, "failed to list events"),
         Err(_) => tracing::warn!(namespace, "listing events timed out after {TIMEOUT:?}"),
     }
-    events.sort_by_key(|event| {
-        let created = event.metadata.creation_timestamp.as_ref();
-        event.last_timestamp.as_ref().or(created).map(|time| time.0)
-    });
-    // If a leader pod lacks its worker StatefulSet, the event is on the LeaderWorkerSet and names
-    // that pod as the related object.
+    events.sort_by_key(|event| event.time);
     events
         .into_iter()
-        .filter_map(|event| {
-            let owner = event.related.unwrap_or(event.involved_object).uid?;
-            Some((owner.as_str().into(), event.message?))
-        })
+        .filter_map(|event| Some((event.owner?, event.message?)))
         .collect()
+}
+
+/// The fields of a `FailedCreate` event that are used.
+#[derive(Clone, Debug)]
+struct FailedCreate {
+    time: Option<Timestamp>,
+    /// The object that lacks a child.
+    owner: Option<Uid>,
+    message: Option<String>,
+}
+
+impl From<Event> for FailedCreate {
+    fn from(event: Event) -> Self {
+        let time = event.last_timestamp.or(event.metadata.creation_timestamp);
+        // If a leader pod lacks its worker StatefulSet, the event is on the LeaderWorkerSet and
+        // names that pod as the related object.
+        let owner = event.related.unwrap_or(event.involved_object).uid;
+        Self {
+            time: time.map(|time| time.0),
+            owner: owner.as_deref().map(Uid::from),
+            message: event.message,
+        }
+    }
 }

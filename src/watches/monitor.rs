@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
+use kube::Client;
 use kube::runtime::events::{Event as KubeEvent, EventType, Recorder, Reporter};
 use kube::runtime::watcher;
-use kube::{Client, Resource, ResourceExt};
 use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
-use lws_core::model::decode::{DecodeErrors, Lenient};
-use lws_core::model::{Meta, Target};
+use lws_core::cache::Object;
+use lws_core::model::decode::DecodeErrors;
+use lws_core::model::{Meta, Target, Uid};
 use lws_core::plan::events::{Action, Event, Reference};
 use parking_lot::Mutex;
 
@@ -18,6 +19,7 @@ use super::Watched;
 use crate::events::EventRecorder;
 use crate::identity;
 use crate::metrics::WatchMetrics;
+use crate::trimmed::Trimmed;
 
 /// Number of consecutive error responses at which events start to be emitted.
 const REPORT_AFTER: u32 = 3;
@@ -35,7 +37,7 @@ pub(super) struct Monitor {
     manager_events: Recorder,
     error_responses: AtomicU32,
     /// The errors that were last reported, by object UID.
-    undecodable: Mutex<BTreeMap<String, DecodeErrors>>,
+    undecodable: Mutex<BTreeMap<Uid, DecodeErrors>>,
 }
 
 impl Monitor {
@@ -63,9 +65,9 @@ impl Monitor {
     }
 
     /// Records an item of the watcher stream.
-    pub(super) fn observe<K: Resource, U>(
+    pub(super) fn observe<K, T: Object, U>(
         &self,
-        item: &watcher::Result<watcher::Event<Lenient<K, U>>>,
+        item: &watcher::Result<watcher::Event<Trimmed<K, T, U>>>,
     ) {
         use watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
 
@@ -73,15 +75,15 @@ impl Monitor {
         match item {
             Ok(Init) => undecodable.clear(),
             Ok(InitDone) => {}
-            Ok(InitApply(object) | Apply(object)) if !object.errors.is_empty() => {
-                let reported =
-                    undecodable.insert(object.uid().unwrap_or_default(), object.errors.clone());
-                if reported.as_ref() != Some(&object.errors) {
-                    self.report_object(Meta::filtered(object.meta()), &object.errors);
+            Ok(InitApply(decoded) | Apply(decoded)) if !decoded.errors.is_empty() => {
+                let meta = decoded.object.meta();
+                let reported = undecodable.insert(meta.uid.clone(), decoded.errors.clone());
+                if reported.as_ref() != Some(&decoded.errors) {
+                    self.report_object(meta.clone(), &decoded.errors);
                 }
             }
-            Ok(InitApply(object) | Apply(object) | Delete(object)) => {
-                undecodable.remove(object.meta().uid.as_deref().unwrap_or_default());
+            Ok(InitApply(decoded) | Apply(decoded) | Delete(decoded)) => {
+                undecodable.remove(&decoded.object.meta().uid);
             }
             Err(error) => self.failed(error),
         }
@@ -228,7 +230,10 @@ mod tests {
             client.clone(),
             events.clone(),
         ));
-        let api = Api::<Lenient<Service>>::all(transport::wrap(client, monitor.clone()));
+        let api = Api::<Trimmed<Service, lws_core::model::Service>>::all(transport::wrap(
+            client,
+            monitor.clone(),
+        ));
         let mut stream = crate::informer::events(api, watcher::Config::default())
             .inspect(|item| monitor.observe(item))
             .boxed();

@@ -5,6 +5,7 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
+use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
 use lws_core::admission::{disaggregatedset, lws, pod, write_back};
 use lws_core::model::{Capabilities, ObjectKey, decode};
@@ -13,7 +14,6 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tracing::{debug, info};
 
-use crate::json_size::JsonSize;
 use crate::metrics::Metrics;
 
 /// Maximum estimated memory of one parsed object.

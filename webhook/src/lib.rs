@@ -12,7 +12,6 @@ mod capacity;
 pub mod certs;
 mod eviction;
 mod handlers;
-mod json_size;
 mod metrics;
 mod probe;
 mod routes;

@@ -3,10 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
+use lws_api::json_size::JsonSize;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-use crate::json_size::JsonSize;
 
 /// Maximum concurrent handlers for small requests, for large requests, and per namespace.
 const SMALL_WORKERS: usize = 6;

@@ -88,7 +88,7 @@ enum Suite {
     Vllm,
     /// Leader election while managers and the API server are killed or paused.
     Failover,
-    /// Rollouts of 100 and 200 groups.
+    /// Rollouts of 100 and 200 groups, and the manager's memory with a tenant's large objects.
     Scale,
     /// The suites e2e and operations on Kubernetes 1.37, and part of them on 1.35 and 1.36.
     KubernetesVersions,
@@ -227,6 +227,7 @@ impl Suite {
                 tests.args([
                     "--ignored",
                     "lws::large_rollout::",
+                    "operations::tenant_isolation::",
                     SCALE_TESTS_ON_SHARED_CLUSTER,
                 ]);
                 on_shared_cluster(report, newest, &mut tests)

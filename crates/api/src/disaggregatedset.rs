@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
+use crate::packed::Packed;
 use crate::progress::RolloutProgress;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
@@ -117,6 +118,20 @@ pub struct DisaggregatedSetSpec {
 }
 
 impl DisaggregatedSetSpec {
+    /// Estimates the memory of the templates and metadata of all roles as JSON trees, in bytes.
+    pub fn unpacked_bytes(&self) -> usize {
+        let mut bytes = 0;
+        for role in &self.roles {
+            if let Some(metadata) = &role.metadata {
+                bytes += metadata.unpacked_bytes();
+            }
+            if let Some(spec) = &role.spec {
+                bytes += spec.leader_worker_template.unpacked_bytes();
+            }
+        }
+        bytes
+    }
+
     /// Returns the number of slices, by default 1.
     pub fn slices(&self) -> i32 {
         self.slices.unwrap_or(1)
@@ -204,13 +219,21 @@ pub struct Role {
     pub scaling: Option<Scaling>,
     /// Labels and annotations of the LeaderWorkerSets of this role.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<EmbeddedMetadata>,
+    pub metadata: Option<Packed<EmbeddedMetadata>>,
     /// Spec of the LeaderWorkerSets of this role. The replicas field counts groups per slice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<LeaderWorkerSetSpec>,
 }
 
 impl Role {
+    /// Decodes `metadata`, which is empty if absent.
+    pub fn unpack_metadata(&self) -> EmbeddedMetadata {
+        self.metadata
+            .as_ref()
+            .map(Packed::unpack)
+            .unwrap_or_default()
+    }
+
     /// Returns the scaling mode, by default `Static`.
     pub fn scaling_mode(&self) -> ScalingMode {
         mode(self.scaling.as_ref())

@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::packed::Packed;
 use crate::schema::{empty_as_absent, remove_description};
 
 /// The maximum length of `status.recentFailures`.
@@ -78,13 +79,13 @@ pub struct FailureRule {
     )]
     pub action: Option<FailureAction>,
     /// Containers or init containers that the rule applies to. Defaults to all.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Packed::is_empty")]
     #[schemars(
         length(max = 32),
         inner(length(min = 1, max = 63)),
         extend("x-kubernetes-list-type" = "set")
     )]
-    pub container_names: Vec<String>,
+    pub container_names: Packed<Vec<String>>,
     /// Exit codes of a restarted container that the rule applies to. Defaults to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_exit_codes: Option<ExitCodes>,

@@ -344,6 +344,15 @@ pub struct LeaderWorkerTemplate {
 }
 
 impl LeaderWorkerTemplate {
+    /// Returns the estimated memory of all pod and claim templates as JSON trees, in bytes.
+    pub fn unpacked_bytes(&self) -> usize {
+        let pods = self.leader_template.iter().chain([&self.worker_template]);
+        let claims = self.claim_templates().iter();
+        pods.map(PodTemplate::unpacked_bytes)
+            .chain(claims.map(ClaimTemplate::unpacked_bytes))
+            .sum()
+    }
+
     /// Returns the pods per group including the leader, by default 1.
     pub fn size(&self) -> i32 {
         self.size.unwrap_or(1)

@@ -3,30 +3,33 @@
 //! Templates are untrusted input. The accessors treat a field of an unexpected type as absent.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+
+use crate::packed::Packed;
 
 /// `format` of the placeholder that CRD generation replaces with the PodTemplateSpec schema.
 pub const POD_TEMPLATE_FORMAT: &str = "lws-pod-template";
 /// `format` of the placeholder that CRD generation replaces with the PersistentVolumeClaim schema.
 pub const CLAIM_TEMPLATE_FORMAT: &str = "lws-claim-template";
 
-/// A PodTemplateSpec as shared raw JSON, cheap to clone.
+/// A PodTemplateSpec as [packed](Packed) JSON. Each accessor scans it, so call them outside loops.
 ///
 /// ```
 /// use lws_api::template::PodTemplate;
 /// use serde_json::json;
 ///
 /// let template = PodTemplate::new(json!({"spec": {"containers": 7, "futureField": true}}));
-/// assert_eq!(template.spec_field("futureField"), Some(&json!(true)));
-/// assert_eq!(template.containers().count(), 0);
+/// assert_eq!(template.spec_field("futureField"), Some(json!(true)));
+/// assert_eq!(template.containers().len(), 0);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct PodTemplate(Arc<Value>);
+pub struct PodTemplate(#[serde(deserialize_with = "Packed::transcode")] Packed);
 
 impl Default for PodTemplate {
     fn default() -> Self {
@@ -37,53 +40,48 @@ impl Default for PodTemplate {
 impl PodTemplate {
     /// Wraps a PodTemplateSpec without validating it.
     pub fn new(value: Value) -> Self {
-        Self(Arc::new(value))
+        Self(Packed::new(&value))
     }
 
-    /// Returns the raw JSON.
-    pub fn as_value(&self) -> &Value {
-        &self.0
+    /// Decodes the whole template.
+    pub fn to_value(&self) -> Value {
+        self.0.unpack()
     }
 
-    /// Returns the pod labels in key order.
-    pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
-        strings(self.0.pointer("/metadata/labels"))
+    /// Returns the estimated memory of [`Self::to_value`], in bytes.
+    pub fn unpacked_bytes(&self) -> usize {
+        self.0.unpacked_bytes()
     }
 
-    /// Returns the value of a pod label.
-    pub fn label(&self, key: &str) -> Option<&str> {
-        self.0.pointer("/metadata/labels")?.get(key)?.as_str()
+    /// Returns the pod labels.
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        strings(&self.0, "/metadata/labels")
     }
 
-    /// Returns the pod annotations in key order.
-    pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
-        strings(self.0.pointer("/metadata/annotations"))
-    }
-
-    /// Returns the value of a pod annotation.
-    pub fn annotation(&self, key: &str) -> Option<&str> {
-        self.0.pointer("/metadata/annotations")?.get(key)?.as_str()
+    /// Returns the pod annotations.
+    pub fn annotations(&self) -> BTreeMap<String, String> {
+        strings(&self.0, "/metadata/annotations")
     }
 
     /// Returns a top-level field of the pod spec.
-    pub fn spec_field(&self, name: &str) -> Option<&Value> {
-        self.0.get("spec")?.get(name)
+    pub fn spec_field(&self, name: &str) -> Option<Value> {
+        self.0.get(&format!("/spec/{name}"))
     }
 
     /// Returns the containers, excluding init containers.
-    pub fn containers(&self) -> impl Iterator<Item = ContainerRef<'_>> {
-        self.spec_list("containers").map(ContainerRef)
+    pub fn containers(&self) -> Vec<Value> {
+        self.spec_list("containers")
     }
 
     /// Returns the init containers.
-    pub fn init_containers(&self) -> impl Iterator<Item = ContainerRef<'_>> {
-        self.spec_list("initContainers").map(ContainerRef)
+    pub fn init_containers(&self) -> Vec<Value> {
+        self.spec_list("initContainers")
     }
 
     /// Returns `spec.priorityClassName` unless it is empty.
     pub fn priority_class_name(&self) -> Option<&str> {
-        self.spec_field("priorityClassName")?
-            .as_str()
+        self.0
+            .get::<&str>("/spec/priorityClassName")
             .filter(|name| !name.is_empty())
     }
 
@@ -96,20 +94,18 @@ impl PodTemplate {
     /// Returns whether `spec.readinessGates` has a gate for this condition type.
     pub fn has_readiness_gate(&self, condition_type: &str) -> bool {
         self.spec_list("readinessGates")
+            .iter()
             .filter_map(|gate| gate.get("conditionType"))
             .any(|found| found == condition_type)
     }
 
     /// Returns `spec.resourceClaims`.
-    pub fn resource_claims(&self) -> impl Iterator<Item = &Value> {
+    pub fn resource_claims(&self) -> Vec<Value> {
         self.spec_list("resourceClaims")
     }
 
-    fn spec_list(&self, name: &str) -> impl Iterator<Item = &Value> {
-        self.spec_field(name)
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
+    fn spec_list(&self, name: &str) -> Vec<Value> {
+        self.0.get(&format!("/spec/{name}")).unwrap_or_default()
     }
 }
 
@@ -147,10 +143,28 @@ impl<'a> ContainerRef<'a> {
     }
 }
 
-/// A PersistentVolumeClaim template as shared raw JSON, cheap to clone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A PersistentVolumeClaim template as [packed](Packed) JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
-pub struct ClaimTemplate(Arc<Value>);
+pub struct ClaimTemplate {
+    json: Packed,
+    /// Decoded once, because it is compared with every claim of the set.
+    #[serde(skip)]
+    name: Box<str>,
+}
+
+impl From<Packed> for ClaimTemplate {
+    fn from(json: Packed) -> Self {
+        let name = json.get("/metadata/name").unwrap_or_default();
+        Self { json, name }
+    }
+}
+
+impl<'de> Deserialize<'de> for ClaimTemplate {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Packed::transcode(deserializer).map(Self::from)
+    }
+}
 
 impl Default for ClaimTemplate {
     fn default() -> Self {
@@ -161,33 +175,37 @@ impl Default for ClaimTemplate {
 impl ClaimTemplate {
     /// Wraps a PersistentVolumeClaim without validating it.
     pub fn new(value: Value) -> Self {
-        Self(Arc::new(value))
+        Packed::new(&value).into()
     }
 
-    /// Returns the raw JSON.
-    pub fn as_value(&self) -> &Value {
-        &self.0
+    /// Decodes the whole template.
+    pub fn to_value(&self) -> Value {
+        self.json.unpack()
+    }
+
+    /// Returns the estimated memory of [`Self::to_value`], in bytes.
+    pub fn unpacked_bytes(&self) -> usize {
+        self.json.unpacked_bytes()
     }
 
     /// Returns `metadata.name`, or an empty string.
     pub fn name(&self) -> &str {
-        self.0
-            .pointer("/metadata/name")
-            .and_then(Value::as_str)
-            .unwrap_or_default()
+        &self.name
     }
 
-    /// Returns the labels in key order.
-    pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
-        strings(self.0.pointer("/metadata/labels"))
+    /// Returns the labels.
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        strings(&self.json, "/metadata/labels")
     }
 }
 
-fn strings(map: Option<&Value>) -> impl Iterator<Item = (&str, &str)> {
-    map.and_then(Value::as_object)
+/// Returns the entries of the map at `pointer` whose values are strings.
+fn strings(template: &Packed, pointer: &str) -> BTreeMap<String, String> {
+    let fields: BTreeMap<String, &RawValue> = template.get(pointer).unwrap_or_default();
+    fields
         .into_iter()
-        .flatten()
-        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+        .filter_map(|(key, value)| Some((key, serde_json::from_str(value.get()).ok()?)))
+        .collect()
 }
 
 impl JsonSchema for PodTemplate {
@@ -228,27 +246,16 @@ mod tests {
                 "priorityClassName": "",
             },
         }));
-        assert_eq!(template.labels().collect::<Vec<_>>(), [("a", "1")]);
-        assert_eq!(template.annotation("b"), Some("2"));
+        assert_eq!(json!(template.labels()), json!({"a": "1"}));
+        assert_eq!(json!(template.annotations()), json!({"b": "2"}));
+        let containers = template.containers();
+        assert_eq!(ContainerRef::new(&containers[0]).name(), "main");
         assert_eq!(
-            template
-                .containers()
-                .map(ContainerRef::name)
-                .collect::<Vec<_>>(),
-            ["main"]
-        );
-        assert_eq!(
-            template
-                .init_containers()
-                .map(ContainerRef::name)
-                .collect::<Vec<_>>(),
-            ["first"]
-        );
-        assert_eq!(
-            template.containers().next().unwrap().limit("cpu"),
+            ContainerRef::new(&containers[0]).limit("cpu"),
             Some(&json!("1"))
         );
-        assert_eq!(template.resource_claims().count(), 1);
+        assert_eq!(template.init_containers(), [json!({"name": "first"})]);
+        assert_eq!(template.resource_claims().len(), 1);
         assert!(template.has_scheduling_group());
         assert_eq!(template.priority_class_name(), None);
     }
@@ -263,9 +270,9 @@ mod tests {
         ] {
             let template = PodTemplate::new(value);
             assert_eq!(
-                template.labels().count()
-                    + template.annotations().count()
-                    + template.containers().count(),
+                template.labels().len()
+                    + template.annotations().len()
+                    + template.containers().len(),
                 0
             );
             assert!(!template.has_scheduling_group());

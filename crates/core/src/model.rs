@@ -2,6 +2,7 @@
 
 pub mod availability;
 mod capabilities;
+mod compact;
 pub mod decode;
 mod deployment;
 mod disaggregatedset;
@@ -34,9 +35,10 @@ pub mod wire;
 mod workload_fields;
 
 pub use capabilities::{Capabilities, SchedulerProvider, ServedKinds};
+pub use compact::{CompactList, CompactMap};
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
-pub use disruption_budget::Pdb;
+pub use disruption_budget::{Pdb, PdbSelector};
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{
     Disruption, GangClaim, PodGroup, PodGroupPolicy, PodGroupSettings, StoredTemplate, Workload,
@@ -47,7 +49,7 @@ pub use group::GroupView;
 pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};
 pub use lws::Lws;
-pub use meta::{CompactMap, ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
+pub use meta::{ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
 pub use node::{Node, NodeState};
 pub(crate) use pod::is_positive;
 pub use pod::{Phase, Pod, Restart};

@@ -27,12 +27,16 @@ use tokio::io::AsyncWriteExt;
 const MAX_RSS_MIB: u64 = 256;
 /// Far above the memory in use, because the allocator and thread stacks reserve address space.
 const MAX_ADDRESS_SPACE: u64 = 4 << 30;
+/// The most that 30 MB of objects may add to the peak resident memory of the manager.
+const MAX_GROWTH_MIB: u64 = 100;
 const MILLION: i64 = 1_000_000;
 
 const PODS: &str = "/api/v1/namespaces/tenant/pods";
 const SERVICES: &str = "/api/v1/namespaces/tenant/services";
 const QUOTAS: &str = "/api/v1/namespaces/tenant/resourcequotas";
 const STATEFUL_SETS: &str = "/apis/apps/v1/namespaces/tenant/statefulsets";
+const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/tenant/deployments";
+const REVISIONS: &str = "/apis/apps/v1/namespaces/tenant/controllerrevisions";
 const LWS: &str = "/apis/leaderworkerset.x-k8s.io/v1/namespaces/tenant/leaderworkersets";
 const DS: &str = "/apis/disaggregatedset.x-k8s.io/v1/namespaces/tenant/disaggregatedsets";
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/lws-system/leases";
@@ -62,6 +66,106 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Measures the whole process, including its reconciles. The manager's test `memory` covers the
+/// cache for every watched kind.
+#[tokio::test]
+#[ignore = "stores 70 MB; run `cargo xtask test --suite scale`"]
+async fn large_objects_cost_the_manager_a_bounded_amount_of_memory() -> Result<()> {
+    on_own_cluster("tenant-memory", async |ctx| {
+        let tenant = create_tenant(ctx).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
+        let peak = || {
+            let manager = Manager::find(ctx.env().target(), "lws-manager")?;
+            let usage = manager
+                .context("the manager has exited")?
+                .resource_usage()?;
+            anyhow::Ok(usage.peak_rss_mib as u64)
+        };
+        let idle = peak()?;
+        let mut worst = 0;
+        for (kind, path, objects) in [
+            ("deployments", DEPLOYMENTS, large_deployments()),
+            ("controllerrevisions", REVISIONS, large_revisions()),
+            ("leaderworkersets", LWS, large_sets()),
+        ] {
+            ctx.restart_manager()?;
+            let store = async {
+                let admin = RawClient(ctx.client());
+                // The role `edit` cannot create ControllerRevisions, but a tenant's operator can.
+                let client = if path == REVISIONS { &admin } else { &tenant };
+                for object in &objects {
+                    let request = Request::new(path).create(&Default::default(), object.clone())?;
+                    client.0.request_text(request).await?;
+                }
+                Ok(())
+            };
+            check_isolation(ctx, kind, store).await?;
+            recreate_and_roll_out(ctx, &format!("{kind}-stored")).await?;
+            let watching = peak()?.saturating_sub(idle);
+            ctx.restart_manager()?;
+            recreate_and_roll_out(ctx, &format!("{kind}-listed")).await?;
+            let starting = peak()?.saturating_sub(idle);
+            println!("{kind}: {watching} MiB while watching, {starting} MiB at startup");
+            worst = worst.max(watching).max(starting);
+            let delete =
+                Request::new(path).delete_collection(&Default::default(), &Default::default());
+            ctx.client().request_text(delete?).await?;
+        }
+        ensure!(worst <= MAX_GROWTH_MIB, "the manager grew by {worst} MiB");
+        Ok(())
+    })
+    .await
+}
+
+fn tolerations(count: usize) -> Value {
+    json!(vec![json!({"operator": "Exists"}); count])
+}
+
+/// Returns 30 MB of Deployments that pose as leader workloads. Some are too large to be decoded.
+fn large_deployments() -> Vec<Vec<u8>> {
+    let labels = json!({label::NAME: "a", label::ROLE: "leader"});
+    let sizes = std::iter::repeat_n(30_000, 20).chain(std::iter::repeat_n(18_000, 42));
+    let deployment = |(index, count)| {
+        let containers = json!([{"name": "c", "image": "i"}]);
+        let object = json!({
+            "metadata": {"name": format!("large-{index}"), "labels": labels},
+            "spec": {"replicas": 0, "paused": true, "selector": {"matchLabels": labels}, "template": {
+                "metadata": {"labels": labels},
+                "spec": {"containers": containers, "tolerations": tolerations(count)},
+            }},
+        });
+        object.to_string().into_bytes()
+    };
+    sizes.enumerate().map(deployment).collect()
+}
+
+/// Returns 30 MB of ControllerRevisions whose data would take 100 times its size as a tree.
+fn large_revisions() -> Vec<Vec<u8>> {
+    let item = r#"{"":{"":{"":{"":{"":{"":{"":{"":{"":0}}}}}}}}}"#;
+    let sizes = std::iter::repeat_n(25_000, 20).chain(std::iter::repeat_n(2_500, 55));
+    let revision = |(index, count)| {
+        let metadata = json!({"name": format!("large-{index}"), "labels": {label::NAME: "a"}});
+        let items = vec![item; count].join(",");
+        format!(r#"{{"metadata":{metadata},"revision":1,"data":{{"spec":[{items}]}}}}"#)
+            .into_bytes()
+    };
+    sizes.enumerate().map(revision).collect()
+}
+
+/// Returns sets of nearly the largest size that admission allows, as many as the quota does. The
+/// first one runs groups.
+fn large_sets() -> Vec<Vec<u8>> {
+    let set = |index| {
+        let replicas = if index == 0 { 6 } else { 0 };
+        let lws = LwsBuilder::new(&format!("large{index}"), replicas, 2);
+        let mut lws = lws.json();
+        let group = &mut lws["spec"]["leaderWorkerTemplate"];
+        group["workerTemplate"]["spec"]["tolerations"] = tolerations(7_400);
+        lws.to_string().into_bytes()
+    };
+    (0..12).map(set).collect()
 }
 
 /// A client for untyped objects. kube's types cannot represent all that the tenant stores.

@@ -60,6 +60,13 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         names::check_ds_name(&name, &mut errors);
     }
     let old_spec: Option<DisaggregatedSetSpec> = old.and_then(|old| decode_stored(old, "spec"));
+    let stored_bytes = old_spec.as_ref().map(DisaggregatedSetSpec::unpacked_bytes);
+    lws::check_template_size(
+        "spec.roles",
+        spec.unpacked_bytes(),
+        stored_bytes,
+        &mut errors,
+    );
     let old_role = |name: &str| {
         let mut roles = old_spec.as_ref()?.roles.iter().enumerate();
         let (index, role) = roles.find(|(_, role)| role.name == name)?;
@@ -163,7 +170,7 @@ fn check_role(
 /// Returns the labels, annotations and controller reference of the role's LeaderWorkerSets. Their
 /// names are generated later, so the name is empty.
 fn child_metadata(view: &RoleView<'_>) -> SubmittedMetadata {
-    let metadata = view.role.metadata.clone().unwrap_or_default();
+    let metadata = view.role.unpack_metadata();
     SubmittedMetadata {
         labels: metadata.labels.unwrap_or_default(),
         annotations: metadata.annotations.unwrap_or_default(),

@@ -121,6 +121,12 @@ fn check_spec(
     replicas::check_replicas(&new.spec, errors);
     replicas::check_size(&new.spec, errors);
     rollout::check(&new.spec, old.map(|old| &old.spec), errors);
+    check_template_size(
+        "spec.leaderWorkerTemplate",
+        new.template().unpacked_bytes(),
+        old.map(|old| old.template().unpacked_bytes()),
+        errors,
+    );
     claims::check(new, old, errors);
     disruption::check(&new.spec, true, errors);
     failure_policy::check(new, errors);
@@ -136,6 +142,24 @@ fn check_spec(
     }
     scheduling::check(new, old, capabilities, errors);
     metadata::warn_of_long_name(new, errors);
+}
+
+/// Denies templates whose [estimated memory](lws_api::json_size::JsonSize) is too large for a
+/// reconcile, which holds about 15 copies of them. Stored ones stay valid unless they grow.
+pub(super) fn check_template_size(
+    path: &str,
+    bytes: usize,
+    stored_bytes: Option<usize>,
+    errors: &mut ErrorList,
+) {
+    const MAX_MIB: usize = 6;
+    if bytes > MAX_MIB << 20 && stored_bytes.is_none_or(|stored| bytes > stored) {
+        let detail = format!(
+            "the templates are too large: parsing them would take more than {MAX_MIB} MiB; use \
+             fewer containers, environment variables or other list entries"
+        );
+        errors.forbidden(path, detail);
+    }
 }
 
 /// Checks the settings from which pods are built.

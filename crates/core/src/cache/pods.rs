@@ -16,6 +16,10 @@ use crate::model::{ControllerRef, ObjectKey, Pod, Uid, state};
 /// The time for which a standby manager keeps a tombstone. It must outlast a leader election.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
+/// The limit on the tombstones of a group. No quota counts deleted pods, so a tenant could otherwise
+/// accumulate them in a group whose reconcile keeps failing.
+pub(super) const MAX_TOMBSTONES: usize = 256;
+
 /// The record of a deleted worker pod.
 ///
 /// A StatefulSet can replace a worker before its group is reconciled. If `llm-0-1` is deleted and
@@ -207,11 +211,10 @@ impl Pods {
             sts_owner,
             ttl_start: None,
         };
-        self.groups
-            .entry(key)
-            .or_default()
-            .tombstones
-            .insert(pod.key().clone(), tombstone);
+        let tombstones = &mut self.groups.entry(key).or_default().tombstones;
+        if tombstones.len() < MAX_TOMBSTONES || tombstones.contains_key(pod.key()) {
+            tombstones.insert(pod.key().clone(), tombstone);
+        }
     }
 
     /// Fills in the leader of tombstones whose StatefulSet is observed only after the pod's

@@ -4,6 +4,7 @@
 //! decides what to change, `step` builds those writes, and `update_condition` reports the result.
 //! See `docs/design/evictions.md`.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -89,10 +90,11 @@ impl<'a> PdbWrite<'a> {
     /// Returns the write that gives `pdb` the `desired` spec. One with an edited selector is
     /// deleted, and a later reconcile recreates it.
     fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
-        if pdb.spec.selector != desired.selector {
+        let stored = pdb.spec.unpack();
+        if stored.selector != desired.selector {
             return Self::delete(pdb);
         }
-        if pdb.spec == desired {
+        if stored == desired {
             return None;
         }
         Some(Self::Update(pdb, desired))
@@ -130,20 +132,22 @@ impl Scope {
     /// Returns whether `pdb` selects a leader. Cached pods lack the user's labels, so those are
     /// taken from the template.
     fn overlaps(&self, pdb: &Pdb) -> bool {
+        let Some(selector) = pdb.selector() else {
+            return false;
+        };
         self.leaders_by_lws.iter().any(|(lws, leaders)| {
             let template = lws.spec.leader_worker_template.leader_template();
+            let labels = LazyCell::new(|| template.labels());
             let common = |key: &str| {
-                self.selector
-                    .get(key)
-                    .map(String::as_str)
-                    .or_else(|| template.label(key))
+                let value = self.selector.get(key).or_else(|| labels.get(key));
+                value.map(String::as_str)
             };
             // Without leaders, the answer is about the ones that will be created.
             if leaders.is_empty() {
-                return pdb.selects(common);
+                return selector.matches(common);
             }
             leaders.iter().any(|leader| {
-                pdb.selects(|key| leader.meta.labels.get(key).or_else(|| common(key)))
+                selector.matches(|key| leader.meta.labels.get(key).or_else(|| common(key)))
             })
         })
     }

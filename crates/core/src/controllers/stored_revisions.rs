@@ -5,9 +5,44 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig};
 use lws_api::names::annotation;
 use lws_api::placement::GroupPlacement;
-use serde::Deserialize as _;
+use lws_api::template::PodTemplate;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::model::{CompactMap, Lws, Revision, Uid, state};
+
+/// The `data` of a revision, with its large fields still undecoded.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StoredData<'a> {
+    #[serde(borrow)]
+    spec: StoredSpec<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct StoredSpec<'a> {
+    #[serde(borrow)]
+    leader_worker_template: Option<&'a RawValue>,
+    #[serde(borrow)]
+    network_config: Option<&'a RawValue>,
+    #[serde(borrow)]
+    placement_policy: Option<&'a RawValue>,
+}
+
+impl<'a> StoredData<'a> {
+    fn of(revision: &'a Revision) -> Self {
+        revision.data.get("").unwrap_or_default()
+    }
+}
+
+/// The pod templates of a stored `leaderWorkerTemplate`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredTemplates {
+    leader_template: Option<PodTemplate>,
+    worker_template: Option<PodTemplate>,
+}
 
 /// Returns the newest eligible revision with `key`.
 pub(super) fn by_key<'a>(
@@ -35,9 +70,9 @@ pub(super) fn eligible<'a>(
         .iter()
         .filter(move |revision| match &revision.meta.controller_ref {
             Some(owner) => owner.uid == *lws_uid,
-            None => revision
-                .data
-                .pointer("/spec/leaderWorkerTemplate")
+            None => StoredData::of(revision)
+                .spec
+                .leader_worker_template
                 .is_some(),
         })
 }
@@ -54,17 +89,13 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
         name: name(),
         source,
     };
-    let stored = |field: &str| {
-        revision
-            .data
-            .pointer(&format!("/spec/{field}"))
-            .filter(|value| !value.is_null())
+    let stored = StoredData::of(revision);
+    let Some(template) = stored.spec.leader_worker_template else {
+        return Err(RestoreError::NoTemplate { name: name() });
     };
-    let template =
-        stored("leaderWorkerTemplate").ok_or_else(|| RestoreError::NoTemplate { name: name() })?;
     // Deserialization ignores the stored `$patch` directive.
     let template = LeaderWorkerTemplate::deserialize(template).map_err(unreadable)?;
-    let network_config = match stored("networkConfig") {
+    let network_config = match stored.spec.network_config {
         Some(network) => Some(NetworkConfig::deserialize(network).map_err(unreadable)?),
         None => lws.spec.network_config.clone(),
     };
@@ -92,7 +123,8 @@ pub(super) fn placement_of(
     revision: &Revision,
     leader: Option<&CompactMap>,
 ) -> Option<GroupPlacement> {
-    let recorded = revision.data.pointer("/spec/placementPolicy");
+    let stored = StoredData::of(revision).spec;
+    let recorded = stored.placement_policy;
     if recorded.is_some() || state::records_placement(&revision.meta) {
         let policy = GroupPlacement::deserialize(recorded?).ok()?;
         return GroupPlacement::exclusive(policy.group_topology(), policy.subgroup_topology());
@@ -100,12 +132,12 @@ pub(super) fn placement_of(
     let Some(leader) = leader else {
         return lws.spec.placement_policy.clone();
     };
-    let group = revision.data.pointer("/spec/leaderWorkerTemplate")?;
-    let template = group.get("leaderTemplate").or(group.get("workerTemplate"));
-    let in_template = template.and_then(|template| template.pointer("/metadata/annotations"));
+    let group = StoredTemplates::deserialize(stored.leader_worker_template?).ok();
+    let template = group.and_then(|group| group.leader_template.or(group.worker_template));
+    let in_template = template.unwrap_or_default().annotations();
     // A value from the user's own pod template was not set through the LWS's placement.
     let level = |key: &str, live: Option<&str>| {
-        let in_template = in_template.and_then(|in_template| in_template.get(key)?.as_str());
+        let in_template = in_template.get(key).map(String::as_str);
         leader
             .get(key)
             .filter(|value| Some(*value) != in_template || Some(*value) == live)

@@ -3,9 +3,12 @@
 //! The API server stores values that the Rust types reject: timestamps after 9999-12-30, integers
 //! beyond 32 bits in custom resources, and JSON nested thousands of levels deep. Such a value is
 //! clamped or dropped and the rest is decoded, so the object is never mistaken for a deleted one.
+//! The same applies to the largest fields of an object that would need too much memory.
 //!
 //! [`kube::core::DeserializeGuard`] is not enough. It still fails on bad metadata, and on deep
 //! nesting anywhere in the object.
+
+mod oversized;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,6 +26,9 @@ use serde_path_to_error::Segment;
 
 use crate::model::unsupported::Unsupported;
 
+/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a stored object. It is above
+/// that of admission, so it leaves an admitted set and its children intact.
+const MAX_OBJECT_BYTES: usize = 16 << 20;
 /// The depth at which an object is truncated if serde_json rejects it. Real objects need about 20
 /// levels.
 const MAX_DEPTH: usize = 32;
@@ -81,10 +87,12 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Lenient<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let raw = Box::<RawValue>::deserialize(deserializer)?;
         let mut errors = DecodeErrors::default();
-        let object = match decode_exactly(raw.get()) {
+        let json = oversized::shrink(raw.get(), MAX_OBJECT_BYTES, &mut errors)
+            .map_err(D::Error::custom)?;
+        let object = match decode_exactly(&json) {
             Some(object) => object,
             None => {
-                let mut stored = parse_object(raw.get(), &mut errors).map_err(D::Error::custom)?;
+                let mut stored = parse_object(&json, &mut errors).map_err(D::Error::custom)?;
                 decode_pruning(&mut stored, &mut errors).map_err(D::Error::custom)?
             }
         };
@@ -103,7 +111,9 @@ where
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let raw = Box::<RawValue>::deserialize(deserializer)?;
         let mut errors = DecodeErrors::default();
-        let mut stored = parse_object(raw.get(), &mut errors).map_err(D::Error::custom)?;
+        let json = oversized::shrink(raw.get(), MAX_OBJECT_BYTES, &mut errors)
+            .map_err(D::Error::custom)?;
+        let mut stored = parse_object(&json, &mut errors).map_err(D::Error::custom)?;
         let object: K = decode_pruning(&mut stored, &mut errors).map_err(D::Error::custom)?;
         let unsupported = match errors.in_spec() {
             Some(error) => Unsupported::undecodable(error),
@@ -157,6 +167,16 @@ impl<K: Resource, U> Resource for Lenient<K, U> {
 /// If `json` is not well-formed.
 pub fn parse(json: &str) -> serde_json::Result<Value> {
     parse_object(json, &mut DecodeErrors::default())
+}
+
+/// Like [`parse`], but drops the largest fields of an object that would need more than about
+/// `max_bytes` of memory.
+///
+/// # Errors
+/// If `json` is not well-formed.
+pub fn parse_within(json: &str, max_bytes: usize) -> serde_json::Result<Value> {
+    let json = oversized::shrink(json, max_bytes, &mut DecodeErrors::default())?;
+    parse(&json)
 }
 
 fn parse_object(json: &str, errors: &mut DecodeErrors) -> serde_json::Result<Value> {

@@ -1,7 +1,6 @@
 //! The Deployments and ReplicaSets that run leaders with `groupIdentity: Hash`.
 
-use std::sync::Arc;
-
+use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::workload_fields::{leader_template, match_labels, template_annotations};
@@ -23,7 +22,7 @@ pub struct Deployment {
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
-    pub leader_template: Option<Arc<Value>>,
+    pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
     pub edited_fields: Box<[Box<str>]>,
     /// `spec.strategy` as stored, or null if absent.

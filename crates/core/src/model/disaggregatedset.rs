@@ -5,6 +5,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::ds_label;
 use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScalerStatus};
 
+use super::lws::drop_unnamed_claims;
 use super::{Meta, ObjectKey};
 use crate::model::unsupported::Unsupported;
 
@@ -40,7 +41,12 @@ impl Ds {
 }
 
 impl From<DisaggregatedSet> for Ds {
-    fn from(ds: DisaggregatedSet) -> Self {
+    fn from(mut ds: DisaggregatedSet) -> Self {
+        if ds.metadata.deletion_timestamp.is_some() {
+            for spec in ds.spec.roles.iter_mut().flat_map(|role| &mut role.spec) {
+                drop_unnamed_claims(spec);
+            }
+        }
         Self {
             meta: Meta::filtered_for_ds(&ds.metadata),
             spec: ds.spec,

@@ -2,12 +2,12 @@
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use lws_api::packed::Packed;
 
 use super::Meta;
 
 /// The maximum number of requirements and values in a cached selector. Kubernetes accepts hundreds
-/// of thousands, which would take over 10 MiB per budget and be compared with every leader of the
-/// namespace.
+/// of thousands, which would be compared with every leader of the namespace.
 const MAX_SELECTOR_TERMS: usize = 1000;
 
 /// A cached PodDisruptionBudget, without its status.
@@ -16,16 +16,25 @@ pub struct Pdb {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// The spec. An oversized selector is dropped, so it matches no pod.
-    pub spec: PodDisruptionBudgetSpec,
+    pub spec: Packed<PodDisruptionBudgetSpec>,
 }
 
 impl Pdb {
-    /// Returns whether the selector matches a pod. `label` looks up a label of that pod. As in
-    /// `policy/v1`, an empty selector matches all pods and an absent one matches none.
-    pub fn selects<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
-        let Some(selector) = &self.spec.selector else {
-            return false;
-        };
+    /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
+    pub fn selector(&self) -> Option<PdbSelector> {
+        self.spec.unpack().selector.map(PdbSelector)
+    }
+}
+
+/// The selector of a PodDisruptionBudget.
+#[derive(Clone, Debug)]
+pub struct PdbSelector(LabelSelector);
+
+impl PdbSelector {
+    /// Returns whether the selector matches a pod. `label` looks up a label of that pod. An empty
+    /// selector matches all pods.
+    pub fn matches<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let Self(selector) = self;
         let mut labels = selector.match_labels.iter().flatten();
         let mut expressions = selector.match_expressions.iter().flatten();
         labels.all(|(key, value)| label(key) == Some(value))
@@ -51,7 +60,7 @@ impl From<PodDisruptionBudget> for Pdb {
             .filter(|selector| count_terms(selector) <= MAX_SELECTOR_TERMS);
         Self {
             meta: Meta::filtered(&pdb.metadata),
-            spec,
+            spec: Packed::new(&spec),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::scheduling::v1beta1 as api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::packed::Packed;
 
 use super::{Meta, ObjectKey};
 
@@ -95,7 +96,7 @@ pub struct PodGroup {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// All owner references. A merge patch that adds one must repeat the others.
-    pub owners: Vec<OwnerReference>,
+    pub owners: Packed<Vec<OwnerReference>>,
     /// The Workload name and template name from `spec.workloadRef`.
     pub workload_ref: Option<(Box<str>, Box<str>)>,
     /// The settings in its spec, which were copied from the template.
@@ -211,7 +212,7 @@ impl From<api::PodGroup> for PodGroup {
         });
         Self {
             meta: Meta::filtered(&group.metadata),
-            owners: group.metadata.owner_references.unwrap_or_default(),
+            owners: Packed::new(&group.metadata.owner_references.unwrap_or_default()),
             workload_ref,
             settings: PodGroupSettings {
                 policy: PodGroupPolicy::from_api(&spec.scheduling_policy),

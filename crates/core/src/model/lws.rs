@@ -24,10 +24,20 @@ impl Lws {
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
+
+    /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
+    pub fn unpacked_bytes(&self) -> usize {
+        self.spec.leader_worker_template.unpacked_bytes()
+            + self.meta.labels.unpacked_bytes()
+            + self.meta.annotations.unpacked_bytes()
+    }
 }
 
 impl From<LeaderWorkerSet> for Lws {
-    fn from(lws: LeaderWorkerSet) -> Self {
+    fn from(mut lws: LeaderWorkerSet) -> Self {
+        if lws.metadata.deletion_timestamp.is_some() {
+            drop_unnamed_claims(&mut lws.spec);
+        }
         Self {
             meta: Meta::all(&lws.metadata),
             spec: lws
@@ -36,5 +46,14 @@ impl From<LeaderWorkerSet> for Lws {
             status: lws.status.unwrap_or_default(),
             unsupported: Unsupported::default(),
         }
+    }
+}
+
+/// Removes the claim templates that match no claim from the spec of a terminating set. Admission
+/// allows any update of such a set, and an empty template takes 20 times its size in memory.
+pub(super) fn drop_unnamed_claims(spec: &mut LeaderWorkerSetSpec) {
+    if let Some(claims) = &mut spec.leader_worker_template.volume_claim_templates {
+        let named = claims.iter().filter(|claim| !claim.name().is_empty());
+        *claims = named.cloned().collect();
     }
 }

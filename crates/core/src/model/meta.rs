@@ -1,15 +1,16 @@
 //! The metadata of cached objects.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use kube::core::PartialObjectMeta;
 use lws_api::names::{annotation, ds_label, label};
 
-use super::Kind;
+use super::{CompactList, CompactMap, Kind};
 
 /// The `metadata.uid` of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -98,77 +99,6 @@ impl ControllerRef {
     }
 }
 
-/// Labels or annotations, stored as a sorted slice with interned keys to save memory.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct CompactMap(Box<[(Key, Box<str>)]>);
-
-/// A map key. It takes 16 bytes, whereas a `Cow` takes 24.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Key {
-    Interned(&'static &'static str),
-    Owned(Box<str>),
-}
-
-impl Key {
-    fn new(key: &str) -> Self {
-        let known = INTERNED.iter().find(|known| **known == key);
-        known.map_or_else(|| Self::Owned(key.into()), Self::Interned)
-    }
-}
-
-impl AsRef<str> for Key {
-    fn as_ref(&self) -> &str {
-        match self {
-            Self::Interned(key) => key,
-            Self::Owned(key) => key,
-        }
-    }
-}
-
-impl CompactMap {
-    /// Copies all entries.
-    pub fn all(map: Option<&BTreeMap<String, String>>) -> Self {
-        Self::from_filtered(map, |_| true)
-    }
-
-    /// Copies the keys that the controllers read: those with a LeaderWorkerSet or DisaggregatedSet
-    /// prefix, and a few that Kubernetes and Volcano define.
-    pub fn filtered(map: Option<&BTreeMap<String, String>>) -> Self {
-        Self::from_filtered(map, is_cached_key)
-    }
-
-    fn from_filtered(
-        map: Option<&BTreeMap<String, String>>,
-        keep_key: impl Fn(&str) -> bool,
-    ) -> Self {
-        Self(
-            map.into_iter()
-                .flatten()
-                .filter(|(key, _)| keep_key(key))
-                .map(|(key, value)| (Key::new(key), value.as_str().into()))
-                .collect(),
-        )
-    }
-
-    /// Returns the value of `key`.
-    pub fn get(&self, key: &str) -> Option<&str> {
-        let at = self.0.binary_search_by(|(k, _)| k.as_ref().cmp(key)).ok()?;
-        self.0.get(at).map(|(_, value)| value.as_ref())
-    }
-
-    /// Returns the value of `key`, or an empty string.
-    pub fn get_or_empty(&self, key: &str) -> &str {
-        self.get(key).unwrap_or_default()
-    }
-
-    /// Iterates over the entries, ordered by key.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0
-            .iter()
-            .map(|(key, value)| (key.as_ref(), value.as_ref()))
-    }
-}
-
 /// The metadata fields that the cache keeps.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Meta {
@@ -189,7 +119,7 @@ pub struct Meta {
     /// The annotations that were kept, by the same rule as the labels.
     pub annotations: CompactMap,
     /// All finalizers, because a merge patch replaces the whole list.
-    pub finalizers: Box<[Box<str>]>,
+    pub finalizers: CompactList,
     /// The owner reference with `controller: true`, or `None` for an orphan.
     pub controller_ref: Option<ControllerRef>,
     /// Whether there is any owner reference, controller or not.
@@ -230,12 +160,7 @@ impl Meta {
             deletion_timestamp: meta.deletion_timestamp.as_ref().map(|time| time.0),
             labels: CompactMap::from_filtered(meta.labels.as_ref(), keep_key),
             annotations: CompactMap::from_filtered(meta.annotations.as_ref(), keep_key),
-            finalizers: meta
-                .finalizers
-                .iter()
-                .flatten()
-                .map(|f| f.as_str().into())
-                .collect(),
+            finalizers: meta.finalizers.iter().flatten().collect(),
             controller_ref: ControllerRef::find(meta.owner_references.as_ref()),
             has_owners: meta.owner_references.iter().flatten().next().is_some(),
         }
@@ -312,11 +237,17 @@ impl Meta {
 
     /// Returns whether the object has this finalizer.
     pub fn has_finalizer(&self, finalizer: &str) -> bool {
-        self.finalizers.iter().any(|f| f.as_ref() == finalizer)
+        self.finalizers.iter().any(|f| f == finalizer)
     }
 }
 
-fn is_cached_key(key: &str) -> bool {
+impl From<PartialObjectMeta<Namespace>> for Meta {
+    fn from(namespace: PartialObjectMeta<Namespace>) -> Self {
+        Self::filtered(&namespace.metadata)
+    }
+}
+
+pub(super) fn is_cached_key(key: &str) -> bool {
     key.starts_with("leaderworkerset.sigs.k8s.io/")
         || key.starts_with("disaggregatedset.x-k8s.io/")
         || key == annotation::CHANGE_CAUSE
@@ -327,7 +258,7 @@ fn is_cached_key(key: &str) -> bool {
 }
 
 /// Frequent keys and kinds, which are shared instead of allocated for every object.
-const INTERNED: &[&str] = &[
+pub(super) const INTERNED: &[&str] = &[
     label::NAME,
     label::WORKER_INDEX,
     label::GROUP_INDEX,
@@ -404,6 +335,8 @@ pub fn is_tool_key(key: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

@@ -206,7 +206,7 @@ impl Pod {
     pub fn is_held(&self) -> bool {
         let known = [EXHAUSTED_FINALIZER, "foregroundDeletion", "orphan"];
         let mut finalizers = self.meta.finalizers.iter();
-        self.has_stopped() && finalizers.any(|name| !known.contains(&&**name))
+        self.has_stopped() && finalizers.any(|name| !known.contains(&name))
     }
 
     /// Returns whether a container or init container of a pending or running pod has restarted.

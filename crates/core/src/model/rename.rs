@@ -61,26 +61,26 @@ fn difference<'a, 'm, T>(
 /// The size and the containers of a role, by which it is recognized under another name. A role and
 /// its LeaderWorkerSets have the same content.
 #[derive(Debug, PartialEq)]
-pub(crate) struct RoleContent<'a> {
+pub(crate) struct RoleContent {
     size: i32,
-    values: Vec<&'a Value>,
+    values: Vec<Value>,
 }
 
-impl<'a> RoleContent<'a> {
-    pub(crate) fn new(spec: &'a LeaderWorkerSetSpec) -> Self {
+impl RoleContent {
+    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
         let group = &spec.leader_worker_template;
         let templates = [group.leader_template(), &group.worker_template];
         let mut values = Vec::new();
         for container in templates.into_iter().flat_map(|pod| pod.containers()) {
-            let container = container.as_value();
             for field in ["image", "command", "args", "resources"] {
-                values.extend(container.get(field));
+                values.extend(container.get(field).cloned());
             }
             let env = container.get("env").and_then(Value::as_array);
             values.extend(
                 env.into_iter()
                     .flatten()
-                    .filter(|entry| !is_injected(entry)),
+                    .filter(|entry| !is_injected(entry))
+                    .cloned(),
             );
         }
         let size = spec.size();
@@ -88,7 +88,7 @@ impl<'a> RoleContent<'a> {
     }
 
     /// Returns the content of each role by its name.
-    pub(crate) fn of_roles(ds: &'a DisaggregatedSetSpec) -> BTreeMap<&'a str, Option<Self>> {
+    pub(crate) fn of_roles(ds: &DisaggregatedSetSpec) -> BTreeMap<&str, Option<Self>> {
         ds.roles
             .iter()
             .map(|role| (role.name.as_str(), role.spec.as_ref().map(Self::new)))

@@ -1,10 +1,8 @@
 //! ControllerRevisions.
 
-use std::sync::Arc;
-
 use k8s_openapi::api::apps::v1 as apps;
 use lws_api::names::{annotation, label};
-use serde_json::Value;
+use lws_api::packed::Packed;
 
 use super::Meta;
 
@@ -16,7 +14,7 @@ pub struct Revision {
     /// `revision`: higher is newer.
     pub number: i64,
     /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
-    pub data: Arc<Value>,
+    pub data: Packed,
 }
 
 impl Revision {
@@ -29,7 +27,7 @@ impl Revision {
     /// Returns whether the leader template of this revision lists the `group-ready` readiness gate
     /// for a `disruptionPolicy`. Only earlier builds created such revisions.
     pub fn has_template_gate(&self) -> bool {
-        self.data.get("leaderReadinessGate").is_some()
+        self.data.get::<bool>("/leaderReadinessGate").is_some()
     }
 
     /// Returns the user's description of the change that led to this revision.
@@ -43,7 +41,7 @@ impl From<apps::ControllerRevision> for Revision {
         Self {
             meta: Meta::filtered(&revision.metadata),
             number: revision.revision.unwrap_or_default(),
-            data: Arc::new(revision.data.0),
+            data: Packed::new(&revision.data.0),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1 as core;
 
-use super::Meta;
+use super::{CompactMap, Meta};
 
 /// The cached fields of a Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Service {
     /// `spec.clusterIP` is `None`.
     pub is_headless: bool,
     /// The labels of the pods that get DNS names (`spec.selector`), empty if absent.
-    pub selector: BTreeMap<String, String>,
+    pub selector: CompactMap,
     /// Whether unready pods get DNS names too (`spec.publishNotReadyAddresses`).
     pub publishes_not_ready: bool,
 }
@@ -22,7 +22,13 @@ pub struct Service {
 impl Service {
     /// Returns whether this is a headless Service with `selector` and no controller.
     pub fn is_reusable_for(&self, selector: &BTreeMap<String, String>) -> bool {
-        self.meta.controller_ref.is_none() && self.is_headless && self.selector == *selector
+        self.meta.controller_ref.is_none() && self.is_headless && self.has_selector(selector)
+    }
+
+    /// Returns whether `spec.selector` has exactly these labels.
+    pub fn has_selector(&self, selector: &BTreeMap<String, String>) -> bool {
+        let expected = selector.iter().map(|(key, value)| (&**key, &**value));
+        self.selector.iter().eq(expected)
     }
 }
 
@@ -32,7 +38,7 @@ impl From<core::Service> for Service {
         Self {
             meta: Meta::filtered(&service.metadata),
             is_headless: spec.cluster_ip.as_deref() == Some("None"),
-            selector: spec.selector.unwrap_or_default(),
+            selector: CompactMap::all(spec.selector.as_ref()),
             publishes_not_ready: spec.publish_not_ready_addresses.unwrap_or(false),
         }
     }

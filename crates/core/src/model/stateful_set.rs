@@ -1,8 +1,7 @@
 //! Leader and worker StatefulSets.
 
-use std::sync::Arc;
-
 use lws_api::names::label;
+use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::workload_fields::{leader_template, match_labels, template_annotations};
@@ -25,8 +24,8 @@ pub struct StatefulSet {
     pub on_delete: bool,
     /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
     pub selector: Option<CompactMap>,
-    /// `spec.volumeClaimTemplates`. Not cached for workers.
-    pub claim_templates: Box<[Value]>,
+    /// `spec.volumeClaimTemplates`. `None` if there are none, and for workers.
+    pub claim_templates: Option<Packed<Vec<Value>>>,
     /// Whether it has claim templates and either `deletes_claims` is set or the StatefulSet
     /// controller has not observed the latest spec, so that an earlier policy may still apply.
     pub may_delete_claims: bool,
@@ -37,7 +36,7 @@ pub struct StatefulSet {
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
     /// The pod template, if its pods are leaders.
-    pub leader_template: Option<Arc<Value>>,
+    pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
     pub edited_fields: Box<[Box<str>]>,
     /// The state that the StatefulSet controller last reported, which can lag behind the pods.
@@ -63,6 +62,14 @@ impl StatefulSet {
     /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
+    }
+
+    /// Decodes [`Self::claim_templates`].
+    pub fn unpack_claim_templates(&self) -> Vec<Value> {
+        self.claim_templates
+            .as_ref()
+            .map(Packed::unpack)
+            .unwrap_or_default()
     }
 
     /// Returns whether all replicas are available and no rolling update is in progress.
@@ -119,10 +126,10 @@ impl From<wire::WireStatefulSet> for StatefulSet {
         Self {
             may_delete_claims: !claims.is_empty() && (deletes || has_unobserved_edit),
             deletes_claims: !claims.is_empty() && deletes,
-            claim_templates: if runs_leaders {
-                claims.into()
+            claim_templates: if runs_leaders && !claims.is_empty() {
+                Some(Packed::new(&claims))
             } else {
-                Box::default()
+                None
             },
             tool_keys: sts.metadata.tool_keys,
             edited_fields: if runs_leaders {

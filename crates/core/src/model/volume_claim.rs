@@ -1,7 +1,10 @@
 //! PersistentVolumeClaims. Only their metadata is cached.
 
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use kube::core::PartialObjectMeta;
 use lws_api::names::label;
+use lws_api::packed::Packed;
 
 use super::Meta;
 use crate::model::identity::parse_ordinal;
@@ -12,19 +15,17 @@ pub struct VolumeClaim {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// Owners other than the controller. A merge patch has to repeat them.
-    pub other_owners: Vec<OwnerReference>,
+    pub other_owners: Packed<Vec<OwnerReference>>,
 }
 
 impl VolumeClaim {
     /// Extracts the cached fields.
     pub fn new(meta: &ObjectMeta) -> Self {
         let owners = meta.owner_references.iter().flatten();
+        let others = owners.filter(|owner| owner.controller != Some(true));
         Self {
             meta: Meta::filtered(meta),
-            other_owners: owners
-                .filter(|owner| owner.controller != Some(true))
-                .cloned()
-                .collect(),
+            other_owners: Packed::new(&others.cloned().collect()),
         }
     }
 
@@ -42,5 +43,11 @@ impl VolumeClaim {
             .strip_suffix(self.meta.label(label::NAME))?
             .strip_suffix('-')?;
         Some((template, group))
+    }
+}
+
+impl From<PartialObjectMeta<PersistentVolumeClaim>> for VolumeClaim {
+    fn from(claim: PartialObjectMeta<PersistentVolumeClaim>) -> Self {
+        Self::new(&claim.metadata)
     }
 }

@@ -10,6 +10,7 @@ use std::marker::PhantomData;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use lws_api::packed::Packed;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -140,13 +141,13 @@ pub struct ReplicaSetSpec {
     pub(super) replicas: Option<i32>,
 }
 
-/// An unparsed pod template. Only those of leader pods are parsed completely.
+/// An unparsed pod template. Only those of leader pods are cached.
 #[derive(Clone, Debug, Deserialize)]
 pub struct RawTemplate(Box<RawValue>);
 
 impl RawTemplate {
-    pub(super) fn parse(&self) -> Option<Value> {
-        super::decode::parse(self.0.get()).ok()
+    pub(super) fn pack(&self) -> Option<Packed> {
+        Packed::transcode(&mut serde_json::Deserializer::from_str(self.0.get())).ok()
     }
 
     /// Parses only the annotations that the controllers read.

@@ -1,21 +1,19 @@
 //! Extracts the template and selector fields that StatefulSets and Deployments have in common.
 
-use std::sync::Arc;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{label, role};
-use serde_json::Value;
+use lws_api::packed::Packed;
 
 use super::wire::RawTemplate;
 use super::{CompactMap, Meta};
 
-/// Parses the pod template if its pods are leaders. Worker templates are not cached, because there
+/// Packs the pod template if its pods are leaders. Worker templates are not cached, because there
 /// is one per group and no controller reads them.
-pub(super) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Arc<Value>> {
+pub(super) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Packed> {
     if meta.label(label::ROLE) != role::LEADER {
         return None;
     }
-    template?.parse().map(Arc::new)
+    template?.pack()
 }
 
 pub(super) fn template_annotations(template: Option<&RawTemplate>) -> CompactMap {

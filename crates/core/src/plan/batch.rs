@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use lws_api::json_size::JsonSize;
 use serde_json::Value;
 
 /// The number of objects or groups after which a reconcile defers further changes of one type.
@@ -13,10 +14,10 @@ pub(crate) const BATCH_SIZE: usize = 100;
 /// The delay before the next batch, unless a watch event triggers it earlier.
 pub(crate) const NEXT_BATCH_DELAY: Duration = Duration::from_secs(1);
 
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_BYTES: usize = 3 << 20;
 const MAX_MESSAGES: usize = 10;
 
-/// The number and JSON size of the objects that a plan creates.
+/// The number and [estimated memory](JsonSize) of the objects that a plan creates.
 #[derive(Debug, Default)]
 pub(crate) struct CreateBatch {
     objects: usize,
@@ -27,7 +28,7 @@ impl CreateBatch {
     /// Counts an object that is to be created.
     pub(crate) fn record(&mut self, body: &Value) {
         self.objects += 1;
-        self.bytes += body.to_string().len();
+        self.bytes += JsonSize::estimate(body.to_string().as_bytes()).total;
     }
 
     /// Returns whether further objects must wait for the next reconcile.

@@ -117,7 +117,7 @@ pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) 
     let index = service.selector.get(label::GROUP_INDEX)?;
     let selector = BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),
-        (label::GROUP_INDEX.to_owned(), index.clone()),
+        (label::GROUP_INDEX.to_owned(), index.to_owned()),
     ]);
     if service.meta.label(label::NAME) == &*lws.name
         && *service.meta.key.name == group_name(lws, index)

@@ -72,20 +72,21 @@ fn required_terms<'a>(template: &'a mut Value, kind: &str) -> Option<&'a mut Vec
 /// placed exclusively. The scheduler counts a pod only if it matches *all* required affinity terms
 /// of the incoming one, so the slice's term does not restrict the first pod of a subgroup. With
 /// `spec.scheduling`, the leader may wait for its workers, so they cannot wait for it.
-pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<&str> {
+pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<String> {
     if let Some(key) = spec.group_topology() {
-        return Some(key);
+        return Some(key.to_owned());
     }
     if !places_subgroups(spec) || spec.scheduling.is_some() {
         return None;
     }
-    slice_topology(spec.leader_worker_template.leader_template().as_value())
+    let leader = spec.leader_worker_template.leader_template().to_value();
+    slice_topology(&leader).map(str::to_owned)
 }
 
 /// Returns whether the workers get affinity terms for their subgroup.
 pub fn places_subgroups(spec: &LeaderWorkerSetSpec) -> bool {
-    let worker = &spec.leader_worker_template.worker_template;
-    let annotated = worker.annotation(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
+    let on_workers = spec.leader_worker_template.worker_template.annotations();
+    let annotated = on_workers.get(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
     spec.subgroup_topology().is_some() || annotated.is_some_and(|key| !key.is_empty())
 }
 
@@ -282,7 +283,11 @@ mod tests {
                 "leaderWorkerTemplate": {"workerTemplate": template},
             });
             let spec = serde_json::from_value(spec).unwrap();
-            assert_eq!(leader_topology(&spec), expected, "{kind:?} {policy}");
+            assert_eq!(
+                leader_topology(&spec).as_deref(),
+                expected,
+                "{kind:?} {policy}"
+            );
         }
     }
 

@@ -97,7 +97,7 @@ impl ChildLws<'_> {
     }
 
     fn metadata(&self) -> ObjectMeta {
-        let role = self.role.metadata.clone().unwrap_or_default();
+        let role = self.role.unpack_metadata();
         let mut labels = role.labels.unwrap_or_default();
         labels.extend(self.labels(labels.contains_key(APP_LABEL)));
         let mut annotations = role.annotations.unwrap_or_default();
@@ -152,15 +152,15 @@ impl ChildLws<'_> {
             .iter_mut()
             .chain([&mut group.worker_template])
         {
-            if template.as_value().is_object() {
-                *template = self.pod_template(template);
+            let value = template.to_value();
+            if value.is_object() {
+                *template = self.pod_template(value);
             }
         }
         Some(spec)
     }
 
-    fn pod_template(&self, template: &PodTemplate) -> PodTemplate {
-        let mut template = template.as_value().clone();
+    fn pod_template(&self, mut template: Value) -> PodTemplate {
         let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
         json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
         Placement::new(&self.ds.key().name, &self.ds.spec, self.slice).add_to(&mut template);

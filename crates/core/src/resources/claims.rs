@@ -13,7 +13,7 @@ pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, names
     if !claims.is_empty() {
         let claims = claims
             .iter()
-            .map(|claim| claim_template(claim.as_value(), namespace));
+            .map(|claim| claim_template(&claim.to_value(), namespace));
         set_spec_field(sts, "volumeClaimTemplates", claims.collect());
         set_spec_field(sts, "persistentVolumeClaimRetentionPolicy", retain_always());
     }
@@ -32,10 +32,10 @@ pub(crate) fn retain_always() -> Value {
 
 /// Returns a form of claim templates that is equal for equivalent values, such as `1Gi` and
 /// `1024Mi`, and ignores API server defaults and labels.
-pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> Value {
+pub(crate) fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
     let defaulted = templates.into_iter().map(|template| {
         let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
-        json_patch::merge(&mut claim, &claim_template(template, ""));
+        json_patch::merge(&mut claim, &claim_template(&template, ""));
         claim
     });
     normalize(&json!({"volumeClaimTemplates": defaulted.collect::<Vec<_>>()}))

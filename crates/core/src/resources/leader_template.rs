@@ -81,9 +81,8 @@ pub(super) fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
     let group_ready = to_json(PodReadinessGate {
         condition_type: GROUP_READY.to_owned(),
     });
-    let existing = template
-        .spec_field("readinessGates")
-        .and_then(Value::as_array);
+    let existing = template.spec_field("readinessGates");
+    let existing = existing.as_ref().and_then(Value::as_array);
     let mut gates: Vec<_> = existing.into_iter().flatten().map(without_nulls).collect();
     gates.retain(|gate| *gate != group_ready);
     gates.push(group_ready);

@@ -73,7 +73,7 @@ impl TemplatePatch {
     /// Returns the patched template. Nulls are removed, because server-side apply would otherwise
     /// take ownership of those fields.
     pub fn apply(&self, template: &PodTemplate) -> Value {
-        let mut template = without_nulls(template.as_value());
+        let mut template = without_nulls(&template.to_value());
         json_patch::merge(&mut template, &non_default_fields(self).into());
         template
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::template::{ContainerRef, PodTemplate};
+use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -37,30 +37,30 @@ impl Requests {
     /// RuntimeClass, are not in the template and do not count.
     fn for_pod(template: &PodTemplate) -> Self {
         let mut total = Self::for_containers(template);
-        let pod_level = |pointer| Self::parse(template.as_value().pointer(pointer));
+        let pod_level = template.spec_field("resources").unwrap_or_default();
         // A pod-level limit is the default only for what no container requests, and for huge pages,
         // which cannot be overcommitted.
-        for (resource, limit) in pod_level("/spec/resources/limits").0 {
+        for (resource, limit) in Self::parse(pod_level.get("limits")).0 {
             if resource.starts_with("hugepages-") || !total.0.contains_key(&resource) {
                 total.0.insert(resource, limit);
             }
         }
-        total.0.extend(pod_level("/spec/resources/requests").0);
-        total.add(&Self::parse(template.spec_field("overhead")));
+        total.0.extend(Self::parse(pod_level.get("requests")).0);
+        total.add(&Self::parse(template.spec_field("overhead").as_ref()));
         total
     }
 
     /// Returns the most that the containers of a pod request at any one time.
     fn for_containers(template: &PodTemplate) -> Self {
         let mut total = Self::default();
-        for container in template.containers() {
+        for container in &template.containers() {
             total.add(&Self::for_container(container));
         }
         // Init containers run one at a time, alongside the sidecars that were started before them.
         let (mut sidecars, mut init_peak) = (Self::default(), Self::default());
-        for container in template.init_containers() {
+        for container in &template.init_containers() {
             let mut running = Self::for_container(container);
-            if container.as_value().get("restartPolicy") == Some(&Value::from("Always")) {
+            if container.get("restartPolicy") == Some(&Value::from("Always")) {
                 total.add(&running);
                 sidecars.add(&running);
             } else {
@@ -78,8 +78,8 @@ impl Requests {
     }
 
     /// The API server defaults each missing request to its limit in pods, but not in templates.
-    fn for_container(container: ContainerRef<'_>) -> Self {
-        let list = |pointer| Self::parse(container.as_value().pointer(pointer));
+    fn for_container(container: &Value) -> Self {
+        let list = |pointer| Self::parse(container.pointer(pointer));
         let mut requests = list("/resources/limits");
         requests.0.extend(list("/resources/requests").0);
         requests

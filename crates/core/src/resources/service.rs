@@ -53,13 +53,14 @@ pub fn repair(service: &Service, selector: &BTreeMap<String, String>) -> Option<
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
     struct ServiceSpecPatch<'a> {
-        selector: BTreeMap<&'a String, Option<&'a String>>,
+        selector: BTreeMap<&'a str, Option<&'a String>>,
         publish_not_ready_addresses: bool,
     }
-    if service.selector == *selector && service.publishes_not_ready {
+    if service.has_selector(selector) && service.publishes_not_ready {
         return None;
     }
-    let keys = service.selector.keys().chain(selector.keys());
+    let stored = service.selector.iter().map(|(key, _)| key);
+    let keys = stored.chain(selector.keys().map(String::as_str));
     let spec = ServiceSpecPatch {
         selector: keys.map(|key| (key, selector.get(key))).collect(),
         publish_not_ready_addresses: true,

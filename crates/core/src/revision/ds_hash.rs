@@ -44,7 +44,7 @@ fn document(roles: &[Role]) -> Value {
 
 fn role(role: &Role) -> Value {
     let spec = role.spec.as_ref().map(canonical_spec);
-    let metadata = role.metadata.clone().unwrap_or_default();
+    let metadata = role.unpack_metadata();
     let mut object = json!({
         "name": role.name,
         "spec": spec,

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_api::packed::Packed;
 
 use super::workqueue::ReconcileResult;
 use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite, TemplateHashes};
@@ -31,6 +32,40 @@ pub enum Snapshot {
 pub struct Observed(pub(super) Snapshot);
 
 impl Observed {
+    /// Estimates the memory of the largest set or template that the reconcile may unpack, in bytes.
+    /// The reconcile needs a small multiple of it.
+    pub fn unpacked_bytes(&self) -> usize {
+        let mut sizes = Vec::new();
+        match &self.0 {
+            Snapshot::LeaderWorkerSet(snapshot) => {
+                sizes.push(snapshot.lws.unpacked_bytes());
+                sizes.extend(snapshot.revisions.iter().map(|it| it.data.unpacked_bytes()));
+                if let Some(sts) = &snapshot.leader_sts {
+                    sizes.extend(sts.leader_template.iter().map(Packed::unpacked_bytes));
+                    sizes.extend(sts.claim_templates.iter().map(Packed::unpacked_bytes));
+                }
+                if let Some(deployment) = &snapshot.deployment {
+                    sizes.extend(
+                        deployment
+                            .leader_template
+                            .iter()
+                            .map(Packed::unpacked_bytes),
+                    );
+                }
+            }
+            Snapshot::Group(snapshot) => {
+                sizes.extend(snapshot.lws.iter().map(|lws| lws.unpacked_bytes()));
+                sizes.extend(snapshot.revision.iter().map(|it| it.data.unpacked_bytes()));
+            }
+            Snapshot::DisaggregatedSet(snapshot) => {
+                sizes.push(snapshot.ds.spec.unpacked_bytes());
+                let children = snapshot.children.list.iter();
+                sizes.extend(children.map(|child| child.lws.unpacked_bytes()));
+            }
+        }
+        sizes.into_iter().max().unwrap_or_default()
+    }
+
     /// Completes the snapshot.
     pub fn into_snapshot(mut self) -> Snapshot {
         if let Snapshot::DisaggregatedSet(snapshot) = &mut self.0 {

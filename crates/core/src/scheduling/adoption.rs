@@ -78,6 +78,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
         && !meta.is_terminating()
         && group
             .owners
+            .unpack()
             .iter()
             .all(|owner| owner.kind == Kind::Workload.name())
         && meta.label(label::NAME) == &*lws.key().name
@@ -86,7 +87,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     if !is_adoptable {
         return None;
     }
-    let mut owners = group.owners.clone();
+    let mut owners = group.owners.unpack();
     owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
     Some(adopt(Kind::PodGroup, meta, owners))
 }

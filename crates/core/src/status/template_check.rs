@@ -289,7 +289,7 @@ fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
         label::GROUP_KEY: group_key(&lws.key().namespace, leader),
     });
     let template = lws.spec.leader_worker_template.leader_template();
-    let containers = template.as_value().pointer("/spec/containers");
+    let containers = template.spec_field("containers");
     let pod = json!({
         "metadata": {"name": leader, "labels": labels},
         "spec": {"hostname": leader, "subdomain": &*lws.key().name, "containers": containers},

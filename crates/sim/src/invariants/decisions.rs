@@ -15,7 +15,6 @@ use super::objects::controller_uid;
 use super::{Invariant, Violation, ds};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::number;
-use crate::apiserver::str_at;
 use crate::replica::Decision;
 
 /// Checks a plan. For a DisaggregatedSet, also records its replica counts in `ds_history`.
@@ -79,10 +78,10 @@ fn check_pending_group_kept(
         }
         _ => false,
     };
-    let policy = snapshot
-        .revision
-        .as_ref()
-        .and_then(|r| str_at(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
+    let policy = snapshot.revision.as_ref().and_then(|r| {
+        r.data
+            .get::<&str>("/spec/leaderWorkerTemplate/restartPolicy")
+    });
     let is_decided = leader.is_recreate_pending()
         || !leader.meta.annotation(annotation::GROUP_FAILURE).is_empty()
         || leader

@@ -41,7 +41,7 @@ pub(super) fn check(
         }
         if view
             .pod_templates()
-            .any(|(_, template)| has_own_affinity(template.as_value()))
+            .any(|(_, template)| has_own_affinity(&template.to_value()))
         {
             errors.warn(format!(
                 "role {}: with spec.placementPolicy, only pods of the same slice can satisfy the \
@@ -58,11 +58,8 @@ fn can_leave_slice(role: &Role) -> bool {
     let Some(spec) = role.spec.as_ref().filter(|spec| spec.scheduling.is_some()) else {
         return false;
     };
-    let annotations = role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.annotations.as_ref());
-    let spec = spec.clone().with_effective_placement(annotations);
+    let annotations = role.unpack_metadata().annotations;
+    let spec = spec.clone().with_effective_placement(annotations.as_ref());
     places_subgroups(&spec) && spec.group_topology().is_none()
 }
 

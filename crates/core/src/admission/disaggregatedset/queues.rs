@@ -52,9 +52,9 @@ fn warn_of_ignored_kueue_labels(ds: &Value, errors: &mut ErrorList) {
 fn reaches_kueue(role: &Role, label: &str) -> bool {
     let is_managed = role.spec.as_ref().is_some_and(|spec| {
         let template = &spec.leader_worker_template.worker_template;
-        template.annotation(KUEUE_PARENT).is_some()
+        template.annotations().contains_key(KUEUE_PARENT)
     });
-    let labels = role.metadata.as_ref().and_then(|own| own.labels.as_ref());
+    let labels = role.unpack_metadata().labels;
     is_managed || labels.is_some_and(|labels| labels.contains_key(label))
 }
 
@@ -64,7 +64,7 @@ fn check_volcano(ds: &Value, errors: &mut ErrorList) {
         let Some(spec) = &role.spec else {
             continue;
         };
-        let own = role.metadata.unwrap_or_default().annotations;
+        let own = role.unpack_metadata().annotations;
         let group = AnnotatedGroup {
             prefix: &format!("spec.roles[{index}]."),
             own: &own.unwrap_or_default(),

@@ -61,7 +61,7 @@ impl<'a> RoleView<'a> {
     /// `old`.
     pub fn is_only_scaled(&self, old: &Self) -> bool {
         let [new, old] = [self, old].map(|view| {
-            let metadata = view.role.metadata.clone().unwrap_or_default();
+            let metadata = view.role.unpack_metadata();
             let mut role = json!({"metadata": metadata, "spec": view.raw_spec});
             json_patch::merge(&mut role, &json!({"spec": {"replicas": null}}));
             normalize(&role)
@@ -72,14 +72,13 @@ impl<'a> RoleView<'a> {
     /// Returns the paths at which the role or its pod templates set a label.
     pub fn label_paths(&self, key: &str) -> Vec<String> {
         let path = format!("metadata.labels[{key}]");
-        let metadata = self.role.metadata.as_ref();
-        let on_role = metadata.and_then(|metadata| metadata.labels.as_ref()?.get(key));
+        let on_role = self.role.unpack_metadata().labels.unwrap_or_default();
         let mut paths = Vec::new();
-        if on_role.is_some() {
+        if on_role.contains_key(key) {
             paths.push(self.field_path(&path));
         }
         for (field, template) in self.pod_templates() {
-            if template.label(key).is_some() {
+            if template.labels().contains_key(key) {
                 paths.push(self.field_path(&format!("{TEMPLATE_PATH}.{field}.{path}")));
             }
         }
@@ -88,12 +87,12 @@ impl<'a> RoleView<'a> {
 
     /// Returns whether the role or one of its pod templates has an annotation with this value.
     pub fn has_annotation(&self, key: &str, value: &str) -> bool {
-        let metadata = self.role.metadata.as_ref();
-        let on_role = metadata.and_then(|metadata| metadata.annotations.as_ref()?.get(key));
-        on_role.is_some_and(|actual| actual == value)
-            || self
-                .pod_templates()
-                .any(|(_, template)| template.annotation(key) == Some(value))
+        let on_role = self.role.unpack_metadata().annotations;
+        let on_pods = self.pod_templates().map(|(_, pod)| pod.annotations());
+        on_role
+            .into_iter()
+            .chain(on_pods)
+            .any(|annotations| annotations.get(key).is_some_and(|actual| actual == value))
     }
 
     /// Iterates over the pod templates with the names of their fields.

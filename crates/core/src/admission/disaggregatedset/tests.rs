@@ -687,6 +687,15 @@ fn reports_invalid_timing_fields_at_the_level_that_sets_them() {
     }
 }
 
+#[test]
+fn size_limit_of_templates_applies_to_all_roles_together() {
+    let pod = json!({"spec": {"tolerations": vec![json!({"key": "a"}); 4000]}});
+    let large = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});
+    let roles = ["a", "b"].map(|name| role_with(name, large.clone()));
+    assert!(create(&with_roles(&roles[..1])).is_empty());
+    assert_eq!(create(&with_roles(&roles)), ["spec.roles: Forbidden"]);
+}
+
 /// Builds an `External` role whose container has this image.
 fn external(name: &str, image: &str) -> Value {
     let pod = json!({"spec": {"containers": [{"name": "c", "image": image}]}});

@@ -40,6 +40,7 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
         ));
     }
     if let Some(metadata) = &view.role.metadata {
+        let metadata = metadata.unpack();
         let is_set = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
         let finalizers = metadata.finalizers.as_deref().unwrap_or_default();
         for (field, is_set) in [

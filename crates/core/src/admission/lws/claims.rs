@@ -7,7 +7,6 @@ use super::view::LwsView;
 use crate::admission::object::raw;
 use crate::model::ErrorList;
 use crate::resources::claims::normalized;
-use crate::resources::string_map;
 
 const TEMPLATES_PATH: &str = "spec.leaderWorkerTemplate.volumeClaimTemplates";
 const POLICY_PATH: &str = "spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";
@@ -24,10 +23,8 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
         return warn_of_unused_fields(new, errors);
     };
     let [current, previous] = [new, old].map(|lws| {
-        let labels: Vec<_> = claims(lws)
-            .map(|(_, claim)| string_map(claim.labels()))
-            .collect();
-        let templates = normalized(claims(lws).map(|(_, claim)| claim.as_value()));
+        let labels: Vec<_> = claims(lws).map(|(_, claim)| claim.labels()).collect();
+        let templates = normalized(claims(lws).map(|(_, claim)| claim.to_value()));
         (labels, templates)
     });
     // A stored template from which no claim can be created may be corrected.
@@ -49,7 +46,7 @@ pub(super) fn check_required(lws: &LwsView<'_>, errors: &mut ErrorList) {
         }
         for (path, claim) in claims(lws) {
             let path = format!("{path}.metadata.labels");
-            check_labels(&path, &string_map(claim.labels()), errors);
+            check_labels(&path, &claim.labels(), errors);
         }
     }
 }
@@ -57,7 +54,8 @@ pub(super) fn check_required(lws: &LwsView<'_>, errors: &mut ErrorList) {
 fn missing_fields(lws: &LwsView<'_>) -> Vec<String> {
     let mut missing = Vec::new();
     for (path, claim) in claims(lws) {
-        let lacks = |pointer| raw(claim.as_value(), pointer).is_null();
+        let value = claim.to_value();
+        let lacks = |pointer| raw(&value, pointer).is_null();
         for (field, is_missing) in [
             ("metadata.name", claim.name().is_empty()),
             ("spec.accessModes", lacks("/spec/accessModes/0")),
@@ -77,13 +75,14 @@ fn missing_fields(lws: &LwsView<'_>) -> Vec<String> {
 /// Warns instead of denying, because exported manifests often contain these fields.
 fn warn_of_unused_fields(lws: &LwsView<'_>, errors: &mut ErrorList) {
     for (path, claim) in claims(lws) {
-        let namespace = raw(claim.as_value(), "/metadata/namespace").as_str();
+        let claim = claim.to_value();
+        let namespace = raw(&claim, "/metadata/namespace").as_str();
         if namespace.is_some_and(|name| !name.is_empty() && name != lws.metadata.namespace) {
             errors.warn(format!(
                 "{path}.metadata.namespace has no effect: claims are created next to their pods"
             ));
         }
-        let status = raw(claim.as_value(), "/status").as_object();
+        let status = raw(&claim, "/status").as_object();
         if status.is_some_and(|status| !status.is_empty()) {
             errors.warn(format!("{path}.status has no effect: Kubernetes sets it"));
         }

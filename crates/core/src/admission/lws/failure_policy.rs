@@ -48,16 +48,20 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
              once its node returns or is removed"
         ));
     }
-    let containers: BTreeSet<_> = lws
+    let containers: Vec<_> = lws
         .pod_templates()
         .into_iter()
-        .flat_map(|template| template.containers().chain(template.init_containers()))
-        .map(ContainerRef::name)
+        .flat_map(|template| [template.containers(), template.init_containers()])
+        .flatten()
+        .collect();
+    let names: BTreeSet<_> = containers
+        .iter()
+        .map(|container| ContainerRef::new(container).name())
         .collect();
     for (index, rule) in policy.rules.iter().enumerate() {
         let path = format!("{PATH}.rules[{index}]");
         check_requirements(&path, rule, errors);
-        check_names(&path, rule, &containers, errors);
+        check_names(&path, rule, &names, errors);
     }
 }
 
@@ -87,7 +91,7 @@ fn check_names(
     containers: &BTreeSet<&str>,
     errors: &mut ErrorList,
 ) {
-    for (index, name) in rule.container_names.iter().enumerate() {
+    for (index, name) in rule.container_names.unpack().iter().enumerate() {
         let path = format!("{path}.containerNames[{index}]");
         if !is_dns1123_label(name) {
             errors.invalid(path, name, "must be a valid container name");

@@ -92,10 +92,9 @@ pub(in crate::admission) fn check_topology_key(path: &str, key: &str, errors: &m
 }
 
 /// Returns a pod template annotation that requests Kueue's topology-aware scheduling, if any.
-fn kueue_topology<'a>(lws: &'a LwsView<'_>) -> Option<&'a str> {
+fn kueue_topology(lws: &LwsView<'_>) -> Option<String> {
     lws.pod_templates()
         .into_iter()
-        .flat_map(|template| template.annotations())
-        .map(|(key, _)| key)
+        .flat_map(|template| template.annotations().into_keys())
         .find(|key| key.starts_with("kueue.x-k8s.io/podset-") && key.contains("-topology"))
 }

@@ -33,14 +33,16 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
 fn check_leader(lws: &LwsView<'_>, path: &str, template: &PodTemplate, errors: &mut ErrorList) {
     // With `groupIdentity: Hash`, all leaders would share one DNS name and one worker StatefulSet
     // name.
-    let hostname = template.spec_field("hostname").and_then(Value::as_str);
+    let hostname = template.spec_field("hostname");
+    let hostname = hostname.as_ref().and_then(Value::as_str);
     if lws.is_hash() && hostname.is_some_and(|name| !name.is_empty()) {
         let detail = format!("Hash is not supported together with {path}.spec.hostname");
         errors.invalid(IDENTITY_PATH, lws.spec.group_identity, detail);
     }
     // A leader with this annotation is treated as a worker and gets no workers.
     if template
-        .annotation(LEADER_NAME)
+        .annotations()
+        .get(LEADER_NAME)
         .is_some_and(|name| !name.is_empty())
     {
         errors.forbidden(format!("{path}.{}", annotation_path(LEADER_NAME)), RESERVED);
@@ -55,7 +57,8 @@ fn check_annotations(
     errors: &mut ErrorList,
 ) {
     let path = |key| format!("{path}.{}", annotation_path(key));
-    let value = |key| template.annotation(key).unwrap_or_default();
+    let annotations = template.annotations();
+    let value = |key: &str| annotations.get(key).map_or("", String::as_str);
     for key in [EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY] {
         check_topology_key(&path(key), value(key), errors);
     }
@@ -65,7 +68,7 @@ fn check_annotations(
     if !value(WORKLOAD_AWARE_SCHEDULING).is_empty() && lws.spec.scheduling.is_none() {
         errors.forbidden(path(WORKLOAD_AWARE_SCHEDULING), RESERVED);
     }
-    if let Some(size) = template.annotation(SUBGROUP_SIZE)
+    if let Some(size) = annotations.get(SUBGROUP_SIZE)
         && size.parse::<NonZeroU32>().is_err()
     {
         errors.invalid(path(SUBGROUP_SIZE), size, "must be a positive integer");

@@ -25,8 +25,8 @@ fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
     let worker = &spec.leader_worker_template.worker_template;
     let group = spec.group_topology();
     // A leader that its workers follow gets no affinity term for its subgroup.
-    let has_other_terms = has_own_affinity(worker.as_value())
-        || (group.is_none() && has_own_affinity(leader.as_value()));
+    let has_other_terms = has_own_affinity(&worker.to_value())
+        || (group.is_none() && has_own_affinity(&leader.to_value()));
     if places_subgroups(spec) && has_other_terms {
         errors.warn(
             "with exclusive placement of subgroups, only pods of the same subgroup can satisfy the \
@@ -36,7 +36,8 @@ fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
     }
     let Some(key) = group else {
         let is_annotated = |pod: &PodTemplate| {
-            pod.annotation(EXCLUSIVE_TOPOLOGY)
+            pod.annotations()
+                .get(EXCLUSIVE_TOPOLOGY)
                 .is_some_and(|key| !key.is_empty())
         };
         if is_annotated(leader) || is_annotated(worker) {
@@ -56,7 +57,7 @@ fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
         ));
     }
     let [of_leader, of_worker] =
-        [leader, worker].map(|pod| pod.spec_field("nodeSelector")?.get(key));
+        [leader, worker].map(|pod| pod.spec_field("nodeSelector")?.get(key).cloned());
     if of_worker.is_some() && of_worker != of_leader {
         errors.warn(format!(
             "nodeSelector {key} of workerTemplate is ignored, because workers follow their leader; \
@@ -73,15 +74,15 @@ fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if lws
         .pod_templates()
         .iter()
-        .any(|pod| pod.label(key).is_some_and(|index| !index.is_empty()))
+        .any(|pod| pod.labels().get(key).is_some_and(|index| !index.is_empty()))
     {
         errors.warn(format!(
             "label {key} of a pod template disables subGroupPolicy for its pods"
         ));
     }
     let [leader, worker] = lws.pod_templates().map(|pod| {
-        let mut containers = pod.containers().chain(pod.init_containers());
-        containers.any(|container| requests_tpus(container.as_value()))
+        let mut containers = pod.containers().into_iter().chain(pod.init_containers());
+        containers.any(|container| requests_tpus(&container))
     });
     let size = policy.sub_group_size.unwrap_or_default();
     if !worker || size < 2 || policy.policy_type() == SubGroupPolicyType::LeaderExcluded {

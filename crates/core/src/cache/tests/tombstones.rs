@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::cache::TOMBSTONE_TTL;
+use crate::cache::pods::MAX_TOMBSTONES;
 use crate::testing::{applied, deleted, relisted};
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
@@ -222,4 +223,16 @@ fn tombstones_expire_after_their_ttl() {
     cache.expire_tombstones(start + TOMBSTONE_TTL + Duration::from_millis(1));
     assert_eq!(tombstones(&cache), []);
     assert!(cache.group(&key("x-0")).is_some());
+}
+
+#[test]
+fn tombstones_of_a_group_are_limited() {
+    let mut cache = Cache::default();
+    cache.put(leader(0).size(1000));
+    for ordinal in 1..1000 {
+        let worker = testing::worker("x", 0, ordinal).size(1000);
+        cache.put(worker.clone());
+        cache.delete(worker);
+    }
+    assert_eq!(tombstones(&cache).len(), MAX_TOMBSTONES);
 }

@@ -106,7 +106,7 @@ impl RetainedClaimWrite<'_> {
             ),
             Self::RemoveOwner(claim) => patch(
                 claim,
-                MetadataPatch::OwnerReferences(claim.other_owners.clone()),
+                MetadataPatch::OwnerReferences(claim.other_owners.unpack()),
             ),
             Self::KeepWhenScaled(claim) => patch(
                 claim,

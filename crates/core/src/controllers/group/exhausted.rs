@@ -260,7 +260,6 @@ fn without_exhausted_finalizer(pod: &Pod) -> Vec<&str> {
     pod.meta
         .finalizers
         .iter()
-        .map(AsRef::as_ref)
         .filter(|finalizer| *finalizer != EXHAUSTED_FINALIZER)
         .collect()
 }

@@ -33,7 +33,7 @@ pub(super) fn action(
 /// Returns whether every criterion that the rule sets is met. A deletion has neither a container
 /// nor an exit code, so only a rule without those criteria can match it.
 fn matches(rule: &FailureRule, pod: &Pod, restart: Option<&Restart>) -> bool {
-    let names = &rule.container_names;
+    let names = rule.container_names.unpack();
     if !names.is_empty()
         && !restart.is_some_and(|restart| names.iter().any(|name| **name == *restart.container))
     {

@@ -11,7 +11,7 @@ use super::events;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use super::overruled::{self, Controls};
 use super::revisions::{RevisionObject, RevisionReason};
-use super::stored_template::{TemplateWrite, hash, template_of};
+use super::stored_template::{TemplateWrite, hash, stored_hash, template_of};
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::disruption::PdbWrite;
 use crate::model::{Kind, Service, Target};
@@ -55,7 +55,7 @@ impl WorkloadWrite {
         let templates = TemplateHashes {
             desired: self.desired_template,
             // If a write that kept the template returns another one, that has yet to be checked.
-            stored: self.kept_template.unwrap_or_else(|| hash(stored.template)),
+            stored: self.kept_template.unwrap_or_else(|| stored_hash(stored)),
         };
         (applied, templates)
     }
@@ -127,7 +127,7 @@ pub(super) fn assess_workload<'a>(
             .and_then(|workload| workload.template)
         && let Some(template) = desired.pointer_mut("/spec/template")
     {
-        *template = crate::revision::without_nulls(stored);
+        *template = crate::revision::without_nulls(&stored.unpack());
     }
     template.annotate(context, &mut desired);
     let desired_hash = hash(Some(&desired));
@@ -152,7 +152,7 @@ pub(super) fn assess_workload<'a>(
         desired_hash,
         desired_template: hash(template_of(&desired)),
         kept_template: match (&change, template) {
-            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => Some(hash(workload.template)),
+            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => Some(stored_hash(*workload)),
             _ => None,
         },
         controls: Controls::of(&desired),

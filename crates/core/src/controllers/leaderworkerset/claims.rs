@@ -128,7 +128,7 @@ fn assess(
 }
 
 /// Returns the labels of a claim's template, unless the claim has already received them.
-fn pending_labels<'a>(lws: &'a Lws, claim: &VolumeClaim) -> BTreeMap<&'a str, &'a str> {
+fn pending_labels(lws: &Lws, claim: &VolumeClaim) -> BTreeMap<String, String> {
     if state::is_template_labeled(&claim.meta) {
         return BTreeMap::new();
     }
@@ -139,7 +139,7 @@ fn pending_labels<'a>(lws: &'a Lws, claim: &VolumeClaim) -> BTreeMap<&'a str, &'
         .iter()
         .filter(|template| Some(template.name()) == origin)
         .flat_map(ClaimTemplate::labels)
-        .filter(|(key, _)| !SELECTOR_LABELS.contains(key))
+        .filter(|(key, _)| !SELECTOR_LABELS.contains(&key.as_str()))
         .collect()
 }
 
@@ -150,7 +150,7 @@ fn delete(claim: &VolumeClaim) -> Step {
 
 fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate: bool) -> Step {
     let (owner_kind, policy_owner) = retention.policy_owner(lws);
-    let mut owners = claim.other_owners.clone();
+    let mut owners = claim.other_owners.unpack();
     if retention.policy.when_deleted {
         owners.push(controller_reference(owner_kind, policy_owner));
     }
@@ -166,7 +166,7 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     labels.extend(
         ds_label::INJECTED
             .into_iter()
-            .filter_map(|key| Some((key, lws.meta.labels.get(key)?))),
+            .filter_map(|key| Some((key.to_owned(), lws.meta.labels.get(key)?.to_owned()))),
     );
     let body = json!({"metadata": {
         "ownerReferences": owners,
@@ -214,22 +214,18 @@ pub(super) fn keep_templates(
     desired: &mut Value,
 ) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates();
-    let is_current = normalized(templates.iter().map(ClaimTemplate::as_value))
-        == normalized(&stored.claim_templates);
+    let stored_templates = stored.unpack_claim_templates();
     // The comparison ignores labels, which earlier builds copied to the StatefulSet.
-    let has_labels = stored
-        .claim_templates
+    let has_labels = stored_templates
         .iter()
         .any(|template| template.pointer("/metadata/labels").is_some());
+    let is_current =
+        normalized(templates.iter().map(ClaimTemplate::to_value)) == normalized(stored_templates);
     if !is_current || has_labels {
         // In a merge patch, null removes the field.
-        let templates = match &stored.claim_templates[..] {
-            [] => None,
-            templates => Some(templates),
-        };
         json_patch::merge(
             desired,
-            &json!({"spec": {"volumeClaimTemplates": templates}}),
+            &json!({"spec": {"volumeClaimTemplates": stored.claim_templates}}),
         );
     }
     if is_current {
@@ -259,7 +255,10 @@ pub(super) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
             .volume_claim_templates
             .is_some()
     {
-        let stored = sts.claim_templates.iter().cloned().map(ClaimTemplate::new);
+        let stored = sts
+            .unpack_claim_templates()
+            .into_iter()
+            .map(ClaimTemplate::new);
         lws.spec.leader_worker_template.volume_claim_templates = Some(stored.collect());
     }
     lws

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use lws_api::names::{GROUP_READY, annotation};
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid, state};
@@ -50,7 +51,7 @@ pub struct Overruled {
 pub(crate) struct LeaderWorkload<'a> {
     pub meta: &'a Meta,
     pub template_annotations: &'a CompactMap,
-    pub template: Option<&'a Value>,
+    pub template: Option<&'a Packed>,
     /// See [`StatefulSet::edited_fields`].
     pub edited_fields: &'a [Box<str>],
     selector: Option<&'a CompactMap>,
@@ -64,7 +65,7 @@ impl<'a> From<&'a StatefulSet> for LeaderWorkload<'a> {
         Self {
             meta: &sts.meta,
             template_annotations: &sts.template_annotations,
-            template: sts.leader_template.as_deref(),
+            template: sts.leader_template.as_ref(),
             edited_fields: &sts.edited_fields,
             selector: sts.selector.as_ref(),
             metadata_hash: sts.metadata_hash,
@@ -78,7 +79,7 @@ impl<'a> From<&'a Deployment> for LeaderWorkload<'a> {
         Self {
             meta: &deployment.meta,
             template_annotations: &deployment.template_annotations,
-            template: deployment.leader_template.as_deref(),
+            template: deployment.leader_template.as_ref(),
             edited_fields: &deployment.edited_fields,
             selector: deployment.selector.as_ref(),
             metadata_hash: deployment.metadata_hash,
@@ -91,9 +92,9 @@ impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn matches_template(&self, template: &Value) -> bool {
-        let normalize = |template| normalize(&json!({"leaderTemplate": template}));
+        let normalize = |template: &Value| normalize(&json!({"leaderTemplate": template}));
         self.template
-            .is_none_or(|stored| includes(&normalize(stored), &normalize(template)))
+            .is_none_or(|stored| includes(&normalize(&stored.unpack()), &normalize(template)))
     }
 
     /// Returns `spec.replicas` of the LWS as of the last apply.
@@ -118,7 +119,7 @@ impl LeaderWorkload<'_> {
     /// Returns whether the pod template lists the `group-ready` readiness gate.
     pub fn has_template_gate(&self) -> bool {
         self.template
-            .and_then(|template| template.pointer("/spec/readinessGates")?.as_array())
+            .and_then(|template| template.get::<Vec<Value>>("/spec/readinessGates"))
             .is_some_and(|gates| gates.contains(&json!({"conditionType": GROUP_READY})))
     }
 

@@ -134,7 +134,7 @@ impl DesiredData {
     }
 
     fn semantic_eq(&self, lws: &Lws, stored: &Revision) -> bool {
-        *stored.data == self.0
+        stored.data.unpack() == self.0
             || restore(lws, stored)
                 .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
     }
@@ -193,7 +193,7 @@ impl DesiredData {
         let identical = revisions.iter().find(|revision| {
             (revision.meta.is_controlled_by(&lws.meta.uid) || is_adoptable(lws, revision))
                 && revision.key() == key
-                && *revision.data == self.0
+                && revision.data.unpack() == self.0
         });
         let object = match identical {
             Some(revision) => RevisionObject::Existing(revision.clone()),

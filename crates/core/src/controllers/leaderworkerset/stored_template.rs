@@ -10,6 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use super::context::LwsContext;
@@ -51,6 +52,7 @@ impl TemplateWrite {
         if context.lws.unsupported.blocks_rollout() {
             return Self::Keep;
         }
+        let stored = &stored.unpack();
         // Whatever differs after the controller's own write is the work of a webhook. Writing again
         // would never end.
         let hashes = TemplateHashes {
@@ -103,7 +105,7 @@ impl TemplateWrite {
     /// Gives the fields of the template in `desired` their stored values, if they are to stay.
     pub fn keep_stored_values(self, workload: LeaderWorkload<'_>, desired: &mut Value) {
         if matches!(self, Self::Keep | Self::Complete)
-            && let Some(stored) = workload.template
+            && let Some(stored) = &workload.template.map(Packed::unpack)
             && let Some(template) = desired.pointer_mut("/spec/template")
             && has_same_revision(stored, template)
         {
@@ -122,6 +124,11 @@ pub(super) fn hash(value: Option<&Value>) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
+}
+
+/// Returns the [`hash`] of the stored pod template.
+pub(super) fn stored_hash(workload: LeaderWorkload<'_>) -> u64 {
+    hash(workload.template.map(Packed::unpack).as_ref())
 }
 
 /// Returns whether admission denied the last write, possibly because it kept the template.

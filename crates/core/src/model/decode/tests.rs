@@ -114,3 +114,39 @@ fn strings_under_private_serde_json_keys_are_not_parsed() {
 fn metadata_watches_still_request_only_metadata() {
     assert!(Lenient::<PartialObjectMeta<Node>>::metadata_api());
 }
+
+#[test]
+fn oversized_object_loses_only_its_largest_field() {
+    let tolerations = vec![json!({"key": "a"}); 30_000];
+    let object = json!({
+        "kind": "Deployment",
+        "metadata": {"name": "large", "labels": {"a": "b"}},
+        "spec": {"replicas": 3, "leaderWorkerTemplate": {"workerTemplate": tolerations}},
+        "status": {},
+    });
+    let lws: Lenient<LeaderWorkerSet, Unsupported> = decode(&object);
+    assert_eq!(
+        lws.errors.to_string(),
+        "spec.leaderWorkerTemplate: too large"
+    );
+    assert!(lws.unsupported.is_undecodable());
+
+    let mut expected = object.clone();
+    expected["spec"] = json!({"replicas": 3});
+    assert_eq!(
+        parse_within(&object.to_string(), 1 << 20).unwrap(),
+        expected
+    );
+}
+
+#[test]
+fn large_managed_fields_are_no_error_and_still_show_a_pending_upgrade() {
+    let fields: Value = (0..30_000)
+        .map(|index| (format!("f:{index}"), json!({".": {}})))
+        .collect();
+    let entry = json!({"manager": "lws", "operation": "Update", "fieldsV1": fields});
+    let sts: Lenient<wire::WireStatefulSet> =
+        decode(&json!({"metadata": {"managedFields": [entry]}}));
+    assert!(sts.errors.is_empty(), "{}", sts.errors);
+    assert!(sts.object.metadata.needs_managed_fields_upgrade);
+}

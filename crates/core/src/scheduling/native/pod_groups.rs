@@ -85,11 +85,11 @@ fn changed_metadata(desired: &DesiredPodGroup<'_>, stored: &PodGroup) -> ObjectM
     if !labels.is_empty() {
         metadata.labels = Some(labels);
     }
+    let mut owners = stored.owners.unpack();
     if let Some(workload) = desired.workload.map(workload_reference)
-        && stored.owners.iter().all(|owner| owner.uid != workload.uid)
+        && owners.iter().all(|owner| owner.uid != workload.uid)
     {
         // A merge patch replaces the whole list.
-        let mut owners = stored.owners.clone();
         owners.push(workload);
         metadata.owner_references = Some(owners);
     }

@@ -18,7 +18,7 @@ const DEFAULT_TOPOLOGY_MODE: &str = "hard";
 /// Volcano copies these from a pod only to a PodGroup that it creates itself, so those of the pod
 /// templates take effect only through this type.
 #[derive(Debug)]
-pub(crate) struct VolcanoAnnotations<'a>(BTreeMap<&'a str, (AnnotationSource, &'a str)>);
+pub(crate) struct VolcanoAnnotations(BTreeMap<String, (AnnotationSource, String)>);
 
 /// A place for Volcano annotations, in order of decreasing precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,11 +47,11 @@ pub(crate) enum TopologyError<'a> {
     MissingTier(AnnotationSource),
 }
 
-impl<'a> VolcanoAnnotations<'a> {
+impl VolcanoAnnotations {
     /// Takes each key from the first [`AnnotationSource`] that has it.
-    pub fn merge(
+    pub fn merge<'a>(
         lws: impl Iterator<Item = (&'a str, &'a str)>,
-        group: &'a LeaderWorkerTemplate,
+        group: &LeaderWorkerTemplate,
         ds: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> Self {
         let leader = group.leader_template.iter();
@@ -70,19 +70,19 @@ impl<'a> VolcanoAnnotations<'a> {
     }
 
     /// Returns the name of the queue, or `None` to let Volcano choose the default one.
-    pub fn queue(&self) -> Option<(AnnotationSource, &'a str)> {
-        self.0.get(VOLCANO_QUEUE_NAME).copied()
+    pub fn queue(&self) -> Option<(AnnotationSource, &str)> {
+        self.get(VOLCANO_QUEUE_NAME)
     }
 
     /// Returns the network topology, or `None` if none is requested.
-    pub fn network_topology(&self) -> Result<Option<NetworkTopology<'a>>, TopologyError<'a>> {
-        let mode = self.0.get(VOLCANO_TOPOLOGY_MODE).copied();
+    pub fn network_topology(&self) -> Result<Option<NetworkTopology<'_>>, TopologyError<'_>> {
+        let mode = self.get(VOLCANO_TOPOLOGY_MODE);
         if let Some((source, mode)) = mode
             && !TOPOLOGY_MODES.contains(&mode)
         {
             return Err(TopologyError::UnknownMode(source, mode));
         }
-        let Some(&(source, tier)) = self.0.get(VOLCANO_HIGHEST_TIER) else {
+        let Some((source, tier)) = self.get(VOLCANO_HIGHEST_TIER) else {
             return match mode {
                 Some((source, _)) => Err(TopologyError::MissingTier(source)),
                 None => Ok(None),
@@ -98,23 +98,31 @@ impl<'a> VolcanoAnnotations<'a> {
     }
 
     /// Iterates over the annotations that are copied to the PodGroup.
-    pub fn inherited(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+    pub fn inherited(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0
             .iter()
             .filter(|(key, _)| key.starts_with(VOLCANO_PREFIX))
-            .map(|(&key, &(_, value))| (key, value))
+            .map(|(key, (_, value))| (key.as_str(), value.as_str()))
     }
 
-    fn add_missing(
+    fn get(&self, key: &str) -> Option<(AnnotationSource, &str)> {
+        let (source, value) = self.0.get(key)?;
+        Some((*source, value))
+    }
+
+    fn add_missing<S: AsRef<str>>(
         &mut self,
         source: AnnotationSource,
-        annotations: impl Iterator<Item = (&'a str, &'a str)>,
+        annotations: impl IntoIterator<Item = (S, S)>,
     ) {
         for (key, value) in annotations {
+            let (key, value) = (key.as_ref(), value.as_ref());
             // Charts often render an unset queue as an empty string.
             let is_queue = key == VOLCANO_QUEUE_NAME && !value.is_empty();
             if is_queue || key.starts_with(VOLCANO_PREFIX) {
-                self.0.entry(key).or_insert((source, value));
+                self.0
+                    .entry(key.to_owned())
+                    .or_insert((source, value.to_owned()));
             }
         }
     }

@@ -80,9 +80,10 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
         (label::GROUP_INDEX, input.group),
         (label::REVISION, input.revision),
     ];
+    let [on_leader, on_worker] =
+        [group.leader_template(), &group.worker_template].map(|pod| pod.labels());
     for key in POD_LABELS {
-        let on_leader = group.leader_template().label(key);
-        if let Some(value) = on_leader.or(group.worker_template.label(key)) {
+        if let Some(value) = on_leader.get(key).or(on_worker.get(key)) {
             labels.push((key, value));
         }
     }

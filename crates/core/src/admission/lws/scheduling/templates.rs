@@ -31,6 +31,7 @@ pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut 
         };
         let pod_claims: HashSet<_> = template
             .resource_claims()
+            .iter()
             .flat_map(SharedResourceClaim::deserialize)
             .collect();
         for (path, claim) in config.claims() {

@@ -101,3 +101,16 @@ fn templates_with_invalid_annotations_or_hostname_are_denied_unless_stored() {
         }
     }
 }
+
+#[test]
+fn oversized_templates_are_denied_unless_they_are_stored_and_do_not_grow() {
+    let with = |count: usize, replicas: i32| {
+        let pod = json!({"spec": {"tolerations": vec![json!({"key": "a"}); count]}});
+        spec(json!({"replicas": replicas, "leaderWorkerTemplate": {"workerTemplate": pod}}))
+    };
+    let denied = ["spec.leaderWorkerTemplate: Forbidden"];
+    assert!(create(&with(7000, 1)).is_empty());
+    assert_eq!(create(&with(8000, 1)), denied);
+    assert!(update(&with(8000, 1), &with(8000, 2)).is_empty());
+    assert_eq!(update(&with(8000, 1), &with(8001, 1)), denied);
+}

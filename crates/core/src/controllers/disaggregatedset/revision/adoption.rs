@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::disaggregatedset::{EmbeddedMetadata, Role};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label};
+use lws_api::packed::Packed;
 use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::DsChild;
@@ -29,10 +30,8 @@ const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 /// may have removed the annotation, which needs a rollout, so the result is `None`. Another image
 /// always gives `None`.
 pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -> Option<usize> {
-    let annotations = role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.annotations.as_ref());
+    let metadata = &role.unpack_metadata();
+    let annotations = metadata.annotations.as_ref();
     let spec = &role.spec.clone()?.with_effective_placement(annotations);
     let app = default_app(&ds.key().name, child.slice, child.role());
     // Upstream overwrites the user's `app` label, so its children do not show that value.
@@ -49,7 +48,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     let (mut desired, mut current) = (strip(spec), strip(&child.lws.spec));
     // This controller has created or adopted the child, so no difference is tolerated.
     if child.content_hash().is_some() {
-        if normalize(&desired) == normalize(&current) && has_same_metadata(role, child, &app) {
+        if normalize(&desired) == normalize(&current) && has_same_metadata(metadata, child, &app) {
             return Some(0);
         }
         return None;
@@ -58,7 +57,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     if is_legacy(ds) && !is_edited {
         // Upstream did not roll out changes to other fields, so the child may be behind in them.
         (desired, current) = (template_only(desired), template_only(current));
-    } else if !has_metadata(role, child, drops_app) {
+    } else if !has_metadata(metadata, child, drops_app) {
         return None;
     }
     // The pods may have more labels and annotations than the role, but must otherwise be equal.
@@ -74,7 +73,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
         .difference(&role_metadata)
         .map(|(_, key, _)| key.as_str())
         .collect();
-    let on_child = extra_metadata(role, child);
+    let on_child = extra_metadata(metadata, child);
     let changes_pods = on_pods.iter().any(|key| !is_added_by_kueue(key))
         || on_child
             .iter()
@@ -129,7 +128,7 @@ pub(super) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
         metadata: if metadata == EmbeddedMetadata::default() {
             None
         } else {
-            Some(metadata)
+            Some(Packed::new(&metadata))
         },
         spec: Some(spec),
         ..Role::default()
@@ -151,7 +150,7 @@ fn is_added_by_kueue(key: &str) -> bool {
 }
 
 /// Lists the label and annotation keys of a child that come from neither its role nor a controller.
-fn extra_metadata<'a>(role: &Role, child: &'a DsChild) -> Vec<&'a str> {
+fn extra_metadata<'a>(role: &EmbeddedMetadata, child: &'a DsChild) -> Vec<&'a str> {
     let role_metadata: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
     meta.labels
@@ -224,7 +223,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 }
 
 /// Checks that the role and the child have equal labels and annotations, except managed ones.
-fn has_same_metadata(role: &Role, child: &DsChild, app: &str) -> bool {
+fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
         !is_managed(key, value, app)
             // Placement is compared in the spec, whether it comes from a field or an annotation.
@@ -243,7 +242,7 @@ fn has_same_metadata(role: &Role, child: &DsChild, app: &str) -> bool {
 }
 
 /// Checks that the child has all of the role's labels and annotations, except managed ones.
-fn has_metadata(role: &Role, child: &DsChild, drops_app: bool) -> bool {
+fn has_metadata(role: &EmbeddedMetadata, child: &DsChild, drops_app: bool) -> bool {
     let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
         desired.into_iter().all(|(key, value)| {
             key.starts_with(MANAGED_PREFIX)
@@ -254,13 +253,12 @@ fn has_metadata(role: &Role, child: &DsChild, drops_app: bool) -> bool {
     has(labels(role), &child.lws.meta.labels) && has(annotations(role), &child.lws.meta.annotations)
 }
 
-fn labels(role: &Role) -> Vec<(&str, &str)> {
-    entries(role.metadata.as_ref().and_then(|meta| meta.labels.as_ref()))
+fn labels(role: &EmbeddedMetadata) -> Vec<(&str, &str)> {
+    entries(role.labels.as_ref())
 }
 
-fn annotations(role: &Role) -> Vec<(&str, &str)> {
-    let metadata = role.metadata.as_ref();
-    entries(metadata.and_then(|meta| meta.annotations.as_ref()))
+fn annotations(role: &EmbeddedMetadata) -> Vec<(&str, &str)> {
+    entries(role.annotations.as_ref())
 }
 
 fn entries(map: Option<&BTreeMap<String, String>>) -> Vec<(&str, &str)> {

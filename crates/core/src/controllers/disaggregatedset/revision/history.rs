@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
-use serde_json::Value;
+use lws_api::packed::Packed;
 
 use super::adoption::original_role;
 use super::target::TargetRevision;
@@ -40,7 +40,7 @@ pub struct DsHistoryEntry {
     /// their own revision label.
     pub(crate) hash: String,
     /// The `data` field of the ControllerRevision.
-    pub(crate) data: Arc<Value>,
+    pub(crate) data: Packed,
 }
 
 impl DsHistoryEntry {
@@ -67,7 +67,7 @@ impl DsHistoryEntry {
             is_in_use: true,
             object: None,
             hash: ds_hash::hash(roles),
-            data: Arc::new(ds_revision::data(roles)),
+            data: Packed::new(&ds_revision::data(roles)),
         }
     }
 

@@ -110,7 +110,7 @@ fn recorded_equivalent<'a>(
         ];
         if object.meta.is_controlled_by(&ds.meta.uid)
             && running.iter().any(|(revision, _)| names.contains(revision))
-            && let Ok(roles) = ds_revision::roles(&object.data)
+            && let Ok(roles) = ds_revision::roles(&object.data.unpack())
             && ds_hash::are_equivalent(&roles, &ds.spec.roles)
         {
             equivalent.extend(names);

@@ -27,7 +27,7 @@ impl DsHistoryEntry {
     /// Fails if the stored roles cannot be decoded.
     pub fn templates(&self) -> Result<Value, UndoError> {
         let roles = self.roles()?.into_iter().map(|role| {
-            let metadata = role.metadata.unwrap_or_default();
+            let metadata = role.unpack_metadata();
             let spec = role.spec.as_ref().map(canonical_spec);
             (role.name, json!({"metadata": metadata, "spec": spec}))
         });
@@ -35,7 +35,7 @@ impl DsHistoryEntry {
     }
 
     fn roles(&self) -> Result<Vec<Role>, UndoError> {
-        ds_revision::roles(&self.data).map_err(|source| UndoError {
+        ds_revision::roles(&self.data.unpack()).map_err(|source| UndoError {
             number: self.number,
             source,
         })

@@ -177,7 +177,7 @@ pub(crate) fn stored_revision(ds: &Ds, entry: &DsHistoryEntry) -> Arc<Revision> 
         hash: &entry.hash,
         number: entry.number,
         change_cause: None,
-        data: &entry.data,
+        data: &entry.data.unpack(),
     };
     Arc::new(decode(revision.build(ds)))
 }

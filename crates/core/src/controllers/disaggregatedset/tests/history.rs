@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_annotation};
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use super::deletions::unknown;
@@ -244,7 +245,7 @@ fn undo_restores_a_removed_role_at_its_last_size() {
 #[test]
 fn undo_rejects_invalid_data() {
     let mut observed = recorded(version(2), vec![], &[version(1)]);
-    Arc::make_mut(&mut observed.revisions[0]).data = Arc::new(Value::Null);
+    Arc::make_mut(&mut observed.revisions[0]).data = Packed::new(&Value::Null);
     let error = undo_patch(&observed.ds, &observed.children, &entries(&observed)[0]).unwrap_err();
     assert_eq!(error.to_string(), "revision 1 does not contain valid roles");
 }

@@ -25,7 +25,7 @@ impl<'a> DsOrphans<'a> {
             .filter_map(DsChild::from_lws)
             .filter(|child| {
                 let pods = &child.lws.spec.leader_worker_template.worker_template;
-                pods.label(ds_label::NAME) == Some(&**name)
+                pods.labels().get(ds_label::NAME).map(String::as_str) == Some(&**name)
                     && **child.name()
                         == child_lws::name(name, child.slice, child.revision(), child.role())
             })

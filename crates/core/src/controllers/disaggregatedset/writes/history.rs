@@ -132,7 +132,7 @@ impl<'a> DsWrites<'a> {
             hash: &entry.hash,
             number: entry.number,
             change_cause,
-            data: &entry.data,
+            data: &entry.data.unpack(),
         };
         let foreign = format!("ControllerRevision {name} already exists and has another owner");
         let body = revision.build(ds);

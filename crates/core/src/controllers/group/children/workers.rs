@@ -88,7 +88,7 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
 /// Fails until the leader is bound to a node with that label. An empty value counts as missing,
 /// because it identifies no domain.
 fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, Obstacle> {
-    let Some(key) = leader_topology(&group.spec) else {
+    let Some(key) = &leader_topology(&group.spec) else {
         return Ok(None);
     };
     if group.leader.node.is_empty() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use lws_api::names::{GROUP_READY, label};
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -128,7 +129,9 @@ fn disruption_policy_changes_neither_the_revision_nor_the_leader_template() {
 fn readiness_gate_of_a_stored_template_stays_until_the_next_revision() {
     let gates = json!([{"conditionType": GROUP_READY}]);
     let mut marked = revision(&with_policy(), "gated", 1);
-    Arc::make_mut(&mut Arc::make_mut(&mut marked).data)["leaderReadinessGate"] = json!(true);
+    let mut data = marked.data.unpack();
+    data["leaderReadinessGate"] = json!(true);
+    Arc::make_mut(&mut marked).data = Packed::new(&data);
     let workload = |lws: &Lws, key: &str, keeps_template_gate: bool| {
         let leaders = LeaderTemplate {
             keeps_template_gate,

@@ -11,10 +11,11 @@ use super::fixture::{
     running, two_ready_groups,
 };
 use super::rollouts::applied;
+use super::rollouts::set_entry;
 use crate::controllers::leaderworkerset::{LwsSnapshot, Overruled, plan, plan_status};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::ErrorKind;
-use crate::testing::{NOW, default_lws, failure, set_entry};
+use crate::testing::{NOW, default_lws, failure};
 
 const IMAGE: &str = "/spec/template/spec/containers/0/image";
 
@@ -22,7 +23,9 @@ const IMAGE: &str = "/spec/template/spec/containers/0/image";
 fn with_template(change: impl FnOnce(&mut Value)) -> LwsSnapshot {
     let mut snapshot = two_ready_groups(default_lws());
     change_leader_sts(&mut snapshot, |sts| {
-        change(Arc::make_mut(sts.leader_template.as_mut().unwrap()));
+        let mut template = sts.leader_template.as_ref().unwrap().unpack();
+        change(&mut template);
+        sts.leader_template = Some(lws_api::packed::Packed::new(&template));
     });
     snapshot
 }

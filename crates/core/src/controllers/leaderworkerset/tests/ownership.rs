@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label};
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use super::fixture::{Replicas, leader_sts, reconcile, running};
@@ -136,7 +137,9 @@ fn claim_labels_stay_only_in_a_leader_stateful_set_that_has_them() {
         let mut snapshot = running(lws_with_labeled_claim(), Replicas(2).partition(0), "NN");
         let stored = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
         let patch = json!({"metadata": {"labels": labels}});
-        json_patch::merge(&mut stored.claim_templates[0], &patch);
+        let mut templates = stored.unpack_claim_templates();
+        json_patch::merge(&mut templates[0], &patch);
+        stored.claim_templates = Some(Packed::new(&templates));
         let result = reconcile(&snapshot);
         let written = &result.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
         assert_eq!(written["metadata"]["labels"], labels);

@@ -190,7 +190,7 @@ fn invalid_replicas_annotation_is_not_treated_as_scaling() {
     }
 }
 
-fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
+pub(super) fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
     let mut entries = string_map(map.iter());
     entries.insert(key.to_owned(), value.to_owned());
     *map = CompactMap::all(Some(&entries));

@@ -108,7 +108,7 @@ fn replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs
     let stopped = |pod: Arc<Pod>, finalizer: &str| {
         let mut pod = Pod::clone(&pod);
         pod.awaits_only_finalizers = true;
-        pod.meta.finalizers = [finalizer.into()].into();
+        pod.meta.finalizers = [finalizer].into_iter().collect();
         Arc::new(pod)
     };
     let (other, foreground) = ("example.com/job", "foregroundDeletion");

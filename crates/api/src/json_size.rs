@@ -1,6 +1,6 @@
 //! Estimates the memory of parsed JSON without parsing it.
 //!
-//! A limit on the body is not enough: the 8 bytes of `{"a":1},` take about 700 as a
+//! A limit on the text is not enough: the 8 bytes of `{"a":1},` take about 700 as a
 //! [`serde_json::Value`].
 
 /// One B-tree node, which every non-empty object allocates.
@@ -14,17 +14,36 @@ const COPIES: usize = 3;
 /// Nesting depth of `request.object` and `request.oldObject` in an AdmissionReview.
 const OBJECT_DEPTH: usize = 3;
 
-/// The estimated memory of a parsed AdmissionReview, in bytes.
+/// The estimated memory of a parsed JSON document, in bytes.
 #[derive(Debug, Default)]
-pub(crate) struct JsonSize {
-    pub(crate) total: usize,
-    /// The largest field of the request, which is normally the new or the old object.
-    pub(crate) largest_object: usize,
+pub struct JsonSize {
+    /// The whole document.
+    pub total: usize,
+    /// In an AdmissionReview, the largest field of the request: normally the new or old object.
+    pub largest_object: usize,
 }
 
 impl JsonSize {
+    /// Returns whether the estimate for well-formed `json` is above `max_bytes`. Short texts are
+    /// not scanned.
+    pub fn exceeds(json: &[u8], max_bytes: usize) -> bool {
+        // Each object that is not empty takes at least the five bytes of `{"":}`.
+        let most_per_byte = OBJECT_BYTES / 5 + COPIES;
+        json.len() > max_bytes / most_per_byte && Self::estimate(json).total > max_bytes
+    }
+
+    /// Estimates the field `name` of an object, whose value is the text `json`.
+    pub fn of_field(name: &str, json: &str) -> usize {
+        Self::of_string_field(name, "") + Self::estimate(json.as_bytes()).total
+    }
+
+    /// Estimates the field `name` of an object, whose value is a string.
+    pub fn of_string_field(name: &str, value: &str) -> usize {
+        ELEMENT_BYTES + COPIES * (name.len() + value.len())
+    }
+
     /// Scans `json`, which need not be valid, in linear time and constant memory.
-    pub(crate) fn estimate(json: &[u8]) -> Self {
+    pub fn estimate(json: &[u8]) -> Self {
         let mut size = Self::default();
         let (mut depth, mut object_start) = (0_usize, 0);
         let mut in_string = false;

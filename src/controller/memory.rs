@@ -1,0 +1,67 @@
+//! Limits the memory of the reconciles that run in one namespace.
+//!
+//! A reconcile holds several unpacked copies of its templates until its last request is answered.
+//! Without a limit, one large set would multiply that by the number of workers.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The size up to which a reconcile needs no reservation. Typical templates are below it.
+pub(super) const UNRESERVED_BYTES: usize = 128 << 10;
+/// The sum of the reservations in one namespace. A larger reconcile takes all of it.
+const NAMESPACE_BYTES: usize = 4 << 20;
+
+/// The reservations of each namespace, in the unpacked bytes of the templates being reconciled.
+#[derive(Debug, Default)]
+pub struct MemoryReservations(Mutex<BTreeMap<Arc<str>, Weak<Semaphore>>>);
+
+impl MemoryReservations {
+    /// Waits until `bytes` are free in `namespace`, and holds them until the result is dropped.
+    pub(super) async fn reserve(
+        &self,
+        namespace: &Arc<str>,
+        bytes: usize,
+    ) -> Option<OwnedSemaphorePermit> {
+        let permits = bytes.min(NAMESPACE_BYTES).try_into().ok()?;
+        // Fails only for a closed semaphore, and none is ever closed.
+        let reserved = self.semaphore(namespace).acquire_many_owned(permits);
+        reserved.await.ok()
+    }
+
+    fn semaphore(&self, namespace: &Arc<str>) -> Arc<Semaphore> {
+        let mut semaphores = self.0.lock();
+        semaphores.retain(|_, semaphore| semaphore.strong_count() > 0);
+        let entry = semaphores.entry(namespace.clone()).or_default();
+        let semaphore = entry
+            .upgrade()
+            .unwrap_or_else(|| Arc::new(Semaphore::new(NAMESPACE_BYTES)));
+        *entry = Arc::downgrade(&semaphore);
+        semaphore
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn large_reconcile_delays_only_its_own_namespace() {
+        let memory = MemoryReservations::default();
+        let reserve =
+            |namespace: &str, bytes| memory.reserve(&namespace.into(), bytes).now_or_never();
+        let halves = ["a", "a"].map(|namespace| reserve(namespace, NAMESPACE_BYTES / 2));
+        assert!(halves.iter().all(Option::is_some));
+        drop(halves);
+
+        let large = reserve("a", 3 * NAMESPACE_BYTES).unwrap();
+        assert!(reserve("a", 1).is_none());
+        assert!(reserve("b", NAMESPACE_BYTES).is_some());
+        drop(large);
+        assert!(reserve("a", 1).is_some());
+    }
+}

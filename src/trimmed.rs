@@ -1,0 +1,75 @@
+//! Reduces each object of a response to its cached form before the next one is decoded.
+
+use std::borrow::Cow;
+use std::marker::PhantomData;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::Resource;
+use lws_core::model::decode::{DecodeErrors, Lenient};
+use serde::{Deserialize, Deserializer};
+
+/// A [`Lenient<K, U>`] whose object is converted to `T`. Use it as `Api<Trimmed<K, T>>`.
+///
+/// A `K` can be a hundred times larger than its JSON, so a page of a list must not hold many.
+#[derive(Clone, Debug)]
+pub(crate) struct Trimmed<K, T, U = ()> {
+    pub object: T,
+    pub errors: DecodeErrors,
+    pub unsupported: U,
+    /// Only the resourceVersion, from which a watch resumes.
+    metadata: ObjectMeta,
+    kind: PhantomData<fn() -> K>,
+}
+
+impl<'de, K, T, U> Deserialize<'de> for Trimmed<K, T, U>
+where
+    K: Resource + Into<T>,
+    Lenient<K, U>: Deserialize<'de>,
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let decoded = Lenient::<K, U>::deserialize(deserializer)?;
+        Ok(Self {
+            metadata: ObjectMeta {
+                resource_version: decoded.object.meta().resource_version.clone(),
+                ..ObjectMeta::default()
+            },
+            object: decoded.object.into(),
+            errors: decoded.errors,
+            unsupported: decoded.unsupported,
+            kind: PhantomData,
+        })
+    }
+}
+
+impl<K: Resource, T, U> Resource for Trimmed<K, T, U> {
+    type DynamicType = K::DynamicType;
+    type Scope = K::Scope;
+
+    fn kind(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::kind(dynamic)
+    }
+
+    fn group(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::group(dynamic)
+    }
+
+    fn version(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::version(dynamic)
+    }
+
+    fn plural(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::plural(dynamic)
+    }
+
+    fn metadata_api() -> bool {
+        K::metadata_api()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
