@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | A leader StatefulSet | Undone, unless intended | The partition is raised |
 //! | A leader Deployment | Undone, unless intended | Allowed: the Deployment counts whole groups |
-//! | A worker StatefulSet | Undone | Denied |
+//! | A worker StatefulSet | Undone, unless intended | Denied |
 //! | A LeaderWorkerSet or DisaggregatedSet | Undone | Allowed: it starts a rollout |
 //!
 //! The controller changes a template without intending to if another mutating webhook rewrites its
@@ -16,13 +16,15 @@
 
 use json_patch::jsonptr::Pointer;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{
     FIELD_MANAGER, PATCH_FIELD_MANAGER, annotation, ds_annotation, ds_label, label,
 };
 use serde_json::{Value, json};
 
-use super::object::{is_terminating, raw};
+use super::object::{decode_stored, is_terminating, raw};
 use crate::model::Kind;
+use crate::resources::revision::revision_data;
 use crate::revision::normalize;
 
 const TEMPLATE: &str = "/spec/template";
@@ -31,6 +33,7 @@ const LWS_TEMPLATES: [&str; 2] = [
     "/spec/leaderWorkerTemplate/workerTemplate",
 ];
 const DS_ROLES: &str = "/spec/roles";
+const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
 const ROLLING_UPDATE: &str = "/spec/updateStrategy/rollingUpdate";
 
 /// An update of a StatefulSet, a Deployment or a set.
@@ -52,7 +55,7 @@ impl ObjectUpdate<'_> {
             return None;
         }
         if self.is_by_controller() {
-            if self.has_new_revision() || self.restores_template() {
+            if self.has_new_revision() || self.restores_template() || self.retires_workers() {
                 return None;
             }
             return Some(Patch(vec![self.undo(TEMPLATE)]));
@@ -73,16 +76,16 @@ impl ObjectUpdate<'_> {
     /// # Errors
     /// Returns the denial message if the new template would replace pods outside the budget.
     pub fn validate_workload(self) -> Result<(), String> {
-        if !self.changes(TEMPLATE) || is_terminating(self.new) {
+        if !self.changes(TEMPLATE) || is_terminating(self.new) || self.retires_workers() {
             return Ok(());
         }
         // A partition cannot delay the restart of workers, because a group is unready while its
         // StatefulSet has an update pending.
         if let Some(leader) = controller_name(self.new, Kind::Pod) {
             return Err(format!(
-                "changing the pod template of a worker StatefulSet would bypass the rollout \
-                 budget; edit or restart the LeaderWorkerSet to replace all groups, or delete pod \
-                 {leader} to replace this one"
+                "the request or a mutating webhook changes the pod template of a worker \
+                 StatefulSet, which would bypass the rollout budget; edit or restart the \
+                 LeaderWorkerSet to replace all groups, or delete pod {leader} to replace this one"
             ));
         }
         if controller_name(self.new, Kind::LeaderWorkerSet).is_none() {
@@ -130,11 +133,7 @@ impl ObjectUpdate<'_> {
         {
             return Ok(());
         }
-        let normalized = |lws, template| normalize(&json!({"workerTemplate": raw(lws, template)}));
-        let starts_rollout = LWS_TEMPLATES
-            .into_iter()
-            .any(|template| normalized(self.new, template) != normalized(self.old, template));
-        if !starts_rollout {
+        if revision_of(self.new) == revision_of(self.old) {
             return Ok(());
         }
         self.check_own_budget(raw(self.old, "/spec/replicas").as_u64())
@@ -160,8 +159,8 @@ impl ObjectUpdate<'_> {
             return Ok(());
         };
         Err(format!(
-            "changing this pod template would bypass {budget} of DisaggregatedSet {set}; edit that \
-             set, or run `kubectl lws rollout restart dset/{set}`"
+            "this change replaces groups, and would bypass {budget} of DisaggregatedSet {set}; \
+             edit that set, or run `kubectl lws rollout restart dset/{set}`"
         ))
     }
 
@@ -170,7 +169,7 @@ impl ObjectUpdate<'_> {
     fn releases_leaders(self) -> bool {
         let number = |value: &Value| value.as_i64().unwrap_or_default();
         let partition = raw(raw(self.new, ROLLING_UPDATE), "/partition");
-        raw(self.new, "/spec/updateStrategy/type") == "RollingUpdate"
+        raw(self.new, UPDATE_STRATEGY) == "RollingUpdate"
             && number(partition) < number(raw(self.old, "/spec/replicas"))
     }
 
@@ -186,6 +185,14 @@ impl ObjectUpdate<'_> {
     fn restores_template(self) -> bool {
         let key = annotation::TEMPLATE_RESTORED;
         annotation_of(self.new, key) != annotation_of(self.old, key)
+    }
+
+    /// Returns whether the controller prepares a worker StatefulSet for the deletion of its group,
+    /// by shortening the grace period. Under `OnDelete`, a new template replaces no pod.
+    fn retires_workers(self) -> bool {
+        self.is_by_controller()
+            && controller_name(self.new, Kind::Pod).is_some()
+            && raw(self.new, UPDATE_STRATEGY) == "OnDelete"
     }
 
     fn changes(self, pointer: &str) -> bool {
@@ -207,6 +214,12 @@ fn set(pointer: &'static str, value: Value) -> PatchOperation {
         path: Pointer::from_static(pointer).to_buf(),
         value,
     })
+}
+
+/// Returns the normalized fields of a LeaderWorkerSet whose change starts a rollout.
+fn revision_of(lws: &Value) -> Value {
+    let spec: LeaderWorkerSetSpec = decode_stored(lws, "spec").unwrap_or_default();
+    normalize(&revision_data(&spec))
 }
 
 /// Returns the name of the object's controller, if it is of this kind.

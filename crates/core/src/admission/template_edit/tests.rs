@@ -129,6 +129,21 @@ fn controller_changes_a_template_only_if_it_intends_to() {
     }
 }
 
+#[test]
+fn only_the_controller_may_edit_workers_under_on_delete() {
+    let on_delete = strategy(json!({"type": "OnDelete", "rollingUpdate": null}));
+    for (owner, field_manager, image) in [
+        ("Pod", PATCH_FIELD_MANAGER, Some("v2")),
+        ("Pod", OTHER, None),
+        ("LeaderWorkerSet", PATCH_FIELD_MANAGER, Some("v1")),
+    ] {
+        let old = stateful_set(owner);
+        let stored = admit(merged(edited(&old), &on_delete), &old, field_manager).ok();
+        let found = stored.map(|stored| raw(&stored, TEMPLATE).clone());
+        assert_eq!(found, image.map(template), "{owner} {field_manager}");
+    }
+}
+
 fn lws(templates: Value) -> Value {
     let object = json!({"spec": {"replicas": 3, "leaderWorkerTemplate": templates}});
     merged(object, &owned_by("DisaggregatedSet"))
@@ -178,7 +193,11 @@ fn child_is_not_restarted_if_its_limits_miss_a_budget_of_its_set() {
         });
         let with = |template| merged(lws(json!({"workerTemplate": template})), &child);
         let (old, new) = (with(template("v1")), with(template("v2")));
-        let mut verdicts = vec![update(&new, &old, OTHER).validate_lws()];
+        let size = json!({"spec": {"leaderWorkerTemplate": {"size": 4}}});
+        let mut verdicts = vec![
+            update(&new, &old, OTHER).validate_lws(),
+            update(&merged(old.clone(), &size), &old, OTHER).validate_lws(),
+        ];
         for workload in [stateful_set, deployment] {
             let old = merged(workload("LeaderWorkerSet"), &child);
             verdicts.push(admit(edited(&old), &old, OTHER).map(drop));
