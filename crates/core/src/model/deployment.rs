@@ -24,7 +24,7 @@ pub struct Deployment {
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
-    pub edited_fields: Box<[Box<str>]>,
+    pub edited_fields: Box<[Packed]>,
     /// `spec.strategy` as stored, or null if absent.
     pub strategy: Value,
     /// The counts that the Deployment controller last reported, which can lag behind the pods.

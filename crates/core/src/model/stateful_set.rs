@@ -38,7 +38,7 @@ pub struct StatefulSet {
     /// The pod template, if its pods are leaders.
     pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
-    pub edited_fields: Box<[Box<str>]>,
+    pub edited_fields: Box<[Packed]>,
     /// The state that the StatefulSet controller last reported, which can lag behind the pods.
     pub status: StatefulSetStatus,
 }

@@ -42,9 +42,11 @@ impl Observed {
                 sizes.extend(snapshot.revisions.iter().map(|it| it.data.unpacked_bytes()));
                 if let Some(sts) = &snapshot.leader_sts {
                     sizes.extend(sts.leader_template.iter().map(Packed::unpacked_bytes));
+                    sizes.extend(sts.edited_fields.iter().map(Packed::unpacked_bytes));
                     sizes.extend(sts.claim_templates.iter().map(Packed::unpacked_bytes));
                 }
                 if let Some(deployment) = &snapshot.deployment {
+                    sizes.extend(deployment.edited_fields.iter().map(Packed::unpacked_bytes));
                     sizes.extend(
                         deployment
                             .leader_template

@@ -50,12 +50,13 @@ impl WorkloadWrite {
             uid: stored.meta.uid.clone(),
             generation: stored.meta.generation,
             metadata_hash: stored.metadata_hash,
+            template_hash: hash(template_of(response)),
             overruled: self.controls.overruled_in(response, now),
         };
         let templates = TemplateHashes {
             desired: self.desired_template,
             // If a write that kept the template returns another one, that has yet to be checked.
-            stored: self.kept_template.unwrap_or_else(|| stored_hash(stored)),
+            stored: self.kept_template.unwrap_or(applied.template_hash),
         };
         (applied, templates)
     }
@@ -152,7 +153,9 @@ pub(super) fn assess_workload<'a>(
         desired_hash,
         desired_template: hash(template_of(&desired)),
         kept_template: match (&change, template) {
-            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => Some(stored_hash(*workload)),
+            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => {
+                Some(stored_hash(context, *workload))
+            }
             _ => None,
         },
         controls: Controls::of(&desired),

@@ -21,6 +21,8 @@ pub struct Applied {
     pub generation: i64,
     /// The hash of the metadata in the response, whose edits do not raise the generation.
     pub metadata_hash: u64,
+    /// The hash of the pod template in the response, as in [`TemplateHashes::stored`].
+    pub template_hash: u64,
     /// The part of the apply that did not take effect, if any.
     pub overruled: Option<Overruled>,
 }
@@ -53,7 +55,7 @@ pub(crate) struct LeaderWorkload<'a> {
     pub template_annotations: &'a CompactMap,
     pub template: Option<&'a Packed>,
     /// See [`StatefulSet::edited_fields`].
-    pub edited_fields: &'a [Box<str>],
+    pub edited_fields: &'a [Packed],
     selector: Option<&'a CompactMap>,
     pub metadata_hash: u64,
     /// The `managedFields` entry of the create has yet to be converted from `Update` to `Apply`.
@@ -128,10 +130,14 @@ impl LeaderWorkload<'_> {
         !self.needs_managed_fields_upgrade
             && applied.is_some_and(|last| {
                 last.desired_hash == desired_hash
-                    && last.uid == self.meta.uid
-                    && last.generation == self.meta.generation
+                    && self.has_spec_of(last)
                     && last.metadata_hash == self.metadata_hash
             })
+    }
+
+    /// Returns whether the stored spec is still the one that `applied` returned.
+    pub fn has_spec_of(&self, applied: &Applied) -> bool {
+        applied.uid == self.meta.uid && applied.generation == self.meta.generation
     }
 }
 

@@ -46,22 +46,22 @@ impl TemplateWrite {
         if workload.meta.label(label::REVISION) != context.revision.key {
             return Self::Replace;
         }
-        let (Some(stored), Some(desired)) = (workload.template, template_of(desired)) else {
+        let (Some(packed), Some(desired)) = (workload.template, template_of(desired)) else {
             return Self::Keep;
         };
         if context.lws.unsupported.blocks_rollout() {
             return Self::Keep;
         }
-        let stored = &stored.unpack();
         // Whatever differs after the controller's own write is the work of a webhook. Writing again
         // would never end.
         let hashes = TemplateHashes {
             desired: hash(Some(desired)),
-            stored: hash(Some(stored)),
+            stored: stored_hash(context, workload),
         };
         let is_settled = context.snapshot.settled_templates == Some(hashes)
             && !overruled::is_retry_due(context, now);
         if !is_settled {
+            let stored = &packed.unpack();
             if context.revision.template_changed
                 || !has_same_revision(stored, desired)
                 || is_overridden(workload, stored, desired)
@@ -126,22 +126,28 @@ pub(super) fn hash(value: Option<&Value>) -> u64 {
     hasher.finish()
 }
 
-/// Returns the [`hash`] of the stored pod template.
-pub(super) fn stored_hash(workload: LeaderWorkload<'_>) -> u64 {
-    hash(workload.template.map(Packed::unpack).as_ref())
+/// Returns the [`hash`] of the stored pod template, without unpacking it in steady state.
+pub(super) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> u64 {
+    match &context.snapshot.applied {
+        Some(applied) if workload.has_spec_of(applied) => applied.template_hash,
+        _ => hash(workload.template.map(Packed::unpack).as_ref()),
+    }
 }
 
 /// Returns whether admission denied the last write, possibly because it kept the template.
 ///
 /// A policy that is newer than the template may insist on its mutation. It gets its way once per
 /// generation of the spec, because a webhook that changes every write would otherwise cause a loop.
+/// A denial for an earlier generation does not count: the user may have removed its cause.
 fn is_keeping_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
     let Some(reported) = &context.snapshot.reported_write else {
         return false;
     };
-    reported.write.id.purpose == Purpose::LeaderWorkload
+    let generation = context.lws.meta.generation;
+    reported.generation == generation
+        && reported.write.id.purpose == Purpose::LeaderWorkload
         && reported.write.denial.is_some()
-        && state::restored_generation(workload.meta) != Some(context.lws.meta.generation)
+        && state::restored_generation(workload.meta) != Some(generation)
 }
 
 fn has_same_revision(stored: &Value, desired: &Value) -> bool {
@@ -156,8 +162,7 @@ fn is_overridden(workload: LeaderWorkload<'_>, stored: &Value, desired: &Value) 
     workload
         .edited_fields
         .iter()
-        .filter_map(|fields| serde_json::from_str::<Value>(fields).ok())
-        .any(|fields| differs_within("", &fields, stored, desired))
+        .any(|fields| differs_within("", &fields.unpack(), stored, desired))
 }
 
 /// Returns whether the field `name` differs in one of `fields`, a set in the `FieldsV1` format.
@@ -179,7 +184,9 @@ fn differs_within(name: &str, fields: &Value, stored: &Value, desired: &Value) -
         });
     }
     let Some(key) = merge_key(name) else {
-        return !includes(stored, desired);
+        // Applying the desired list would not remove an added item, such as a port.
+        let mut remaining = items(stored);
+        return !items(desired).all(|item| remaining.any(|found| includes(found, item)));
     };
     let (stored, desired) = (by_key(stored, key), by_key(desired, key));
     fields.iter().any(|(field, owned)| {
@@ -216,9 +223,9 @@ fn lacks_field(name: &str, stored: &Value, desired: &Value) -> bool {
             let found = stored.get(name);
             found.is_none_or(|found| lacks_field(name, found, field))
         }),
-        (Value::Array(items), Some(key)) => {
+        (Value::Array(list), Some(key)) => {
             let stored = by_key(stored, key);
-            items.iter().any(|item| {
+            list.iter().any(|item| {
                 let found = stored.get(key_of(item, key));
                 found.is_none_or(|found| lacks_field("", found, item))
             })
@@ -242,9 +249,9 @@ fn adopt_values(name: &str, stored: &Value, desired: &mut Value) {
                 }
             }
         }
-        (Value::Array(items), Some(key)) => {
+        (Value::Array(list), Some(key)) => {
             let stored = by_key(stored, key);
-            for item in items {
+            for item in list {
                 if let Some(found) = stored.get(key_of(item, key)).copied() {
                     adopt_values("", found, item);
                 }
@@ -270,8 +277,11 @@ fn merge_key(list: &str) -> Option<&'static str> {
 }
 
 fn by_key<'a>(list: &'a Value, key: &str) -> BTreeMap<&'a str, &'a Value> {
-    let items = list.as_array().into_iter().flatten();
-    items.map(|item| (key_of(item, key), item)).collect()
+    items(list).map(|item| (key_of(item, key), item)).collect()
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 fn key_of<'a>(item: &'a Value, key: &str) -> &'a str {

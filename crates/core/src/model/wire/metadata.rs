@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use lws_api::names::FIELD_MANAGER;
+use lws_api::packed::Packed;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -29,7 +30,7 @@ pub struct Metadata {
     /// The [tool keys](is_tool_key) among the labels and annotations.
     pub(crate) tool_keys: Box<[Box<str>]>,
     /// The fields of `spec.template` that other clients own, as `FieldsV1` JSON for each client.
-    pub(crate) edited_fields: Box<[Box<str>]>,
+    pub(crate) edited_fields: Box<[Packed]>,
 }
 
 #[derive(Deserialize)]
@@ -74,12 +75,12 @@ struct ManagedSpecFields {
 
 impl FieldManager {
     /// Returns the fields of the pod template that this entry gives to another client.
-    fn edited_fields(&self) -> Option<Box<str>> {
+    fn edited_fields(&self) -> Option<Packed> {
         if self.manager.as_deref() == Some(FIELD_MANAGER) {
             return None;
         }
         let fields = self.fields.as_ref()?.spec.as_ref()?.template.as_ref()?;
-        Some(fields.get().into())
+        Packed::transcode(&mut serde_json::Deserializer::from_str(fields.get())).ok()
     }
 
     /// Returns whether this entry comes from the controller's create request.
@@ -193,6 +194,19 @@ mod tests {
             json!({"manager": "lws", "operation": "Update", "subresource": "status"})
         ));
         assert!(!with(json!({"manager": "kubectl", "operation": "Update"})));
+    }
+
+    #[test]
+    fn keeps_only_the_template_fields_that_other_clients_own() {
+        let template = json!({"f:spec": {"f:hostname": {}}});
+        let entry =
+            |manager: &str, spec: Value| json!({"manager": manager, "fieldsV1": {"f:spec": spec}});
+        let metadata = read(json!({"managedFields": [
+            entry(FIELD_MANAGER, json!({"f:template": {"f:metadata": {}}})),
+            entry("kubectl-scale", json!({"f:replicas": {}})),
+            entry("Reloader", json!({"f:template": template})),
+        ]}));
+        assert_eq!(*metadata.edited_fields, [Packed::new(&template)]);
     }
 
     #[test]

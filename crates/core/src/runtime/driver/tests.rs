@@ -149,6 +149,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
             uid: "sts".into(),
             generation: 1,
             metadata_hash: 2,
+            template_hash: 3,
             overruled: None,
         });
     });

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::{annotation, label};
+use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Reconciled, Replicas, change_leader_sts, converged, reconcile, reconcile_at, reconcile_with,
     running, two_ready_groups,
 };
-use super::rollouts::applied;
-use super::rollouts::set_entry;
+use super::rollouts::{applied, set_entry};
 use crate::controllers::leaderworkerset::{LwsSnapshot, Overruled, plan, plan_status};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::ErrorKind;
-use crate::testing::{NOW, default_lws, failure};
+use crate::testing::{NOW, default_lws, demo_with, failure};
 
 const IMAGE: &str = "/spec/template/spec/containers/0/image";
 
@@ -25,7 +25,7 @@ fn with_template(change: impl FnOnce(&mut Value)) -> LwsSnapshot {
     change_leader_sts(&mut snapshot, |sts| {
         let mut template = sts.leader_template.as_ref().unwrap().unpack();
         change(&mut template);
-        sts.leader_template = Some(lws_api::packed::Packed::new(&template));
+        sts.leader_template = Some(Packed::new(&template));
     });
     snapshot
 }
@@ -46,7 +46,7 @@ fn edited(mut snapshot: LwsSnapshot, fields: Value) -> LwsSnapshot {
     let item = format!("k:{}", json!({"name": name}));
     let fields = json!({"f:spec": {"f:containers": {item: fields}}});
     change_leader_sts(&mut snapshot, |sts| {
-        sts.edited_fields = Box::new([fields.to_string().into()]);
+        sts.edited_fields = Box::new([Packed::new(&fields)]);
     });
     snapshot
 }
@@ -81,6 +81,27 @@ fn only_values_that_another_client_has_overridden_are_reverted() {
         let result = reconcile(&edited(pinned(), fields));
         assert_eq!(restores(&result), reverts);
         assert_eq!(written_image(&result) != "pinned", reverts);
+    }
+}
+
+#[test]
+fn port_that_another_client_has_added_is_not_an_override() {
+    let (http, debug) = (json!({"containerPort": 80}), json!({"containerPort": 81}));
+    let container = json!({"name": "c", "image": "v1", "ports": [http]});
+    let template = json!({"spec": {"containers": [container]}});
+    let group = json!({"leaderTemplate": template, "workerTemplate": template});
+    let lws = demo_with(json!({"spec": {"replicas": 2, "leaderWorkerTemplate": group}}));
+    let port = json!({"f:ports": {r#"k:{"containerPort":81,"protocol":"TCP"}"#: {".": {}}}});
+    let fields = json!({"f:spec": {"f:containers": {r#"k:{"name":"c"}"#: port}}});
+    for (ports, reverts) in [(json!([debug, http]), false), (json!([debug]), true)] {
+        let mut snapshot = two_ready_groups(lws.clone());
+        change_leader_sts(&mut snapshot, |sts| {
+            let mut stored = sts.leader_template.as_ref().unwrap().unpack();
+            stored["spec"]["containers"][0]["ports"] = ports.clone();
+            sts.leader_template = Some(Packed::new(&stored));
+            sts.edited_fields = Box::new([Packed::new(&fields)]);
+        });
+        assert_eq!(restores(&reconcile(&snapshot)), reverts, "{ports}");
     }
 }
 
@@ -159,6 +180,10 @@ fn denied_write_is_retried_with_the_template_once_per_generation() {
         let retry = reconcile(&snapshot);
         assert_eq!(restores(&retry), is_retried);
         assert_eq!(written_image(&retry), "pinned");
+
+        let mut corrected = snapshot.clone();
+        Arc::make_mut(&mut corrected.lws).meta.generation += 1;
+        assert!(!restores(&reconcile(&corrected)));
 
         let done = format!("{}/1", snapshot.lws.meta.generation);
         change_leader_sts(&mut snapshot, |sts| {
