@@ -10,7 +10,7 @@ use anyhow::Result;
 use lws_api::names::label;
 use lws_e2e::{
     DsBuilder, ForeignWebhook, Kind, LwsBuilder, NamespaceState, Object, TestContext,
-    on_shared_cluster,
+    on_shared_cluster, unrelated_workload, wait_for,
 };
 use serde_json::{Value, json};
 
@@ -76,43 +76,98 @@ fn pin_images(stamps: bool) -> impl Fn(&mut Value) + Clone + Send + Sync + 'stat
     }
 }
 
-async fn check_rollout_and_scaling(prefix: &str, reinvocation: &str, stamps: bool) -> Result<()> {
+/// Checks that a new image is rolled out within the budget and pinned, and that scaling then restarts
+/// nothing.
+async fn check_rollout_and_scaling(ctx: &TestContext) -> Result<()> {
+    create_sets(ctx).await?;
+    let since = ctx.history_position();
+    for set in SETS {
+        ctx.update_image(set, "nginx:1.28").await?;
+    }
+    let is_updated = |pod: &Object| pod.image().to_string().contains("nginx:1.28@sha256:");
+    wait_for_pods(ctx, 6, is_updated).await?;
+    assert_two_groups_served(&ctx.state(), since);
+
+    let before = pod_uids(&ctx.state());
+    for set in SETS {
+        ctx.scale(set, 4).await?;
+    }
+    wait_for_pods(ctx, 8, is_updated).await?;
+    ctx.wait_for_steady_state().await?;
+    assert_pods_remain(&ctx.state(), &before);
+    Ok(())
+}
+
+async fn check_beside_webhook(prefix: &str, reinvocation: &str, stamps: bool) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let _webhook = ForeignWebhook::start(ctx, prefix, reinvocation, pin_images(stamps)).await?;
-        create_sets(ctx).await?;
-        let since = ctx.history_position();
-        for set in SETS {
-            ctx.update_image(set, "nginx:1.28").await?;
-        }
-        let is_updated = |pod: &Object| pod.image().to_string().contains("nginx:1.28@sha256:");
-        wait_for_pods(ctx, 6, is_updated).await?;
-        assert_two_groups_served(&ctx.state(), since);
-
-        let before = pod_uids(&ctx.state());
-        for set in SETS {
-            ctx.scale(set, 4).await?;
-        }
-        wait_for_pods(ctx, 8, is_updated).await?;
-        ctx.wait_for_steady_state().await?;
-        assert_pods_remain(&ctx.state(), &before);
-        Ok(())
+        check_rollout_and_scaling(ctx).await
     })
     .await
 }
 
 #[tokio::test]
 async fn only_rollouts_restart_pods_if_a_webhook_runs_before_ours() -> Result<()> {
-    check_rollout_and_scaling("a", "Never", true).await
+    check_beside_webhook("a", "Never", true).await
 }
 
 #[tokio::test]
 async fn only_rollouts_restart_pods_if_a_webhook_runs_after_ours() -> Result<()> {
-    check_rollout_and_scaling("z", "Never", true).await
+    check_beside_webhook("z", "Never", true).await
 }
 
 #[tokio::test]
 async fn only_rollouts_restart_pods_if_a_webhook_is_reinvoked_after_ours() -> Result<()> {
-    check_rollout_and_scaling("z", "IfNeeded", false).await
+    check_beside_webhook("z", "IfNeeded", false).await
+}
+
+/// Installs a MutatingAdmissionPolicy that pins images, even pinned ones, to a digest that moves
+/// with the replicas of the workload.
+async fn pin_images_by_policy(ctx: &TestContext) -> Result<()> {
+    let name = ctx.namespace();
+    let object = |kind: &str, spec: Value| {
+        let version = "admissionregistration.k8s.io/v1";
+        json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
+    };
+    let tag = "object.spec.template.spec.containers[0].image.split('@')[0]";
+    let image = format!("{tag} + '@sha256:{:063}' + string(object.spec.replicas)", 0);
+    let path = "/spec/template/spec/containers/0/image";
+    let patch = format!("[JSONPatch{{op: 'replace', path: '{path}', value: {image}}}]");
+    let policy = json!({
+        "failurePolicy": "Fail",
+        "reinvocationPolicy": "IfNeeded",
+        "matchConstraints": {"resourceRules": [{
+            "apiGroups": ["apps"], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"],
+            "resources": ["statefulsets", "deployments"],
+        }]},
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
+    });
+    let namespace = json!({"matchLabels": {"kubernetes.io/metadata.name": name}});
+    let binding = json!({"policyName": name, "matchResources": {"namespaceSelector": namespace}});
+    ctx.env().target().apply(&[
+        object("MutatingAdmissionPolicy", policy),
+        object("MutatingAdmissionPolicyBinding", binding),
+    ])?;
+    wait_for("the API server has loaded the policy", async || {
+        let probe = unrelated_workload("Deployment", "probe");
+        // The API server refuses matching requests until it has the schemas for the policy.
+        let admitted = ctx.dry_run_create(probe).await;
+        Ok(admitted.is_ok_and(|probe| probe.at(path).to_string().contains('@')))
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite newest-kubernetes: needs MutatingAdmissionPolicy"]
+async fn only_rollouts_restart_pods_beside_a_mutating_admission_policy() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        pin_images_by_policy(ctx).await?;
+        check_rollout_and_scaling(ctx).await?;
+        let kinds = "mutatingadmissionpolicybinding,mutatingadmissionpolicy";
+        ctx.kubectl(&["delete", kinds, ctx.namespace()]).await?;
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]
