@@ -19509,6 +19509,7 @@ webhooks:
       path: /mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
   name: mleaderworkerset.kb.io
+  reinvocationPolicy: IfNeeded
   rules:
   - apiGroups:
     - leaderworkerset.x-k8s.io
@@ -19530,6 +19531,7 @@ webhooks:
       path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Ignore
   name: mdisaggregatedset.kb.io
+  reinvocationPolicy: IfNeeded
   rules:
   - apiGroups:
     - disaggregatedset.x-k8s.io
@@ -19574,13 +19576,14 @@ webhooks:
       path: /mutate-apps-v1-statefulset
   failurePolicy: Ignore
   matchConditions:
-  - expression: object.spec.template != oldObject.spec.template
-    name: template-changed
+  - expression: '!has(object.metadata.deletionTimestamp)'
+    name: not-terminating
   name: mstatefulset.kb.io
   objectSelector:
     matchExpressions:
     - key: leaderworkerset.sigs.k8s.io/name
       operator: Exists
+  reinvocationPolicy: IfNeeded
   rules:
   - apiGroups:
     - apps
@@ -19590,6 +19593,7 @@ webhooks:
     - UPDATE
     resources:
     - statefulsets
+    - deployments
     scope: '*'
   sideEffects: None
 ---
@@ -19641,6 +19645,42 @@ webhooks:
     - UPDATE
     resources:
     - disaggregatedsets
+    scope: '*'
+  sideEffects: None
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  matchConditions:
+  - expression: object.spec.template != oldObject.spec.template
+    name: template-changed
+  - expression: '!has(object.metadata.deletionTimestamp)'
+    name: not-terminating
+  - expression: object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
+      in ['LeaderWorkerSet', 'Pod'])
+    name: runs-groups
+  - expression: request.options.?fieldManager.orValue('') != 'lws' || object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
+      == oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
+    name: not-a-rollout
+  name: vworkload.kb.io
+  objectSelector:
+    matchExpressions:
+    - key: leaderworkerset.sigs.k8s.io/name
+      operator: Exists
+  rules:
+  - apiGroups:
+    - apps
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - statefulsets
+    - deployments
     scope: '*'
   sideEffects: None
 - admissionReviewVersions:
