@@ -24,6 +24,24 @@ pub fn scenarios() -> Vec<Scenario> {
             let case = Case::ds_with_real_children(manifest.clone()).then([Settle]);
             alternate(case, WriteBack(ds_user::key()), apply_spec(manifest), rng)
         }),
+        Scenario::random("lws_rollout_replaces_each_group_once", [4, 40], |rng| {
+            let pause = Wait(1 + rng.u64(..4));
+            Case::running(LwsSpec::new(2, 2))
+                .then([Edit(with_zero_value("v2")), pause, WriteBack(demo())])
+                .check(deletions_per_group([1, 1]))
+        }),
+        Scenario::random("ds_rollout_keeps_its_target", [4, 40], |rng| {
+            let spec = DsSpec::uniform(&[2, 1], (1, 0));
+            let update = apply_spec(with_first_role(&spec, with_zero_value("v2")));
+            let pause = Wait(2 + rng.u64(..4));
+            Case::ds_with_real_children(spec.manifest())
+                .then([Settle, update, pause, WriteBack(ds_user::key())])
+                .check(|world: &World| {
+                    let created = commits(world, Kind::LeaderWorkerSet)
+                        .filter(|commit| commit.before.is_none());
+                    equal("children of two roles in two revisions", created.count(), 4)
+                })
+        }),
     ]
 }
 
@@ -39,6 +57,12 @@ fn alternate(mut case: Case, write_back: UserAction, apply: UserAction, rng: &mu
         case = case.then([write.clone(), pause]);
     }
     case.with(|setup| setup.pdbs = true).check(no_pod_deleted)
+}
+
+/// Returns spec fields with a template that has this image and a value that Go omits.
+fn with_zero_value(image: &str) -> Value {
+    let pod = json!({"hostNetwork": false, "containers": [{"name": "main", "image": image}]});
+    json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": pod}}})
 }
 
 /// Returns spec fields with random extensions, and a template that Go would write differently.

@@ -8,6 +8,7 @@ use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as 
 use serde_json::Value;
 
 use super::history::{self, History};
+use crate::actors::go_client::encode;
 use crate::actors::kubelet::{BROKEN, is_condition_true};
 use crate::actors::{annotation, controller, ds_user, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
@@ -240,12 +241,14 @@ impl Converged<'_> {
     fn only_matching_groups_are_reported_as_updated(&self) -> Result<(), Violation> {
         let statuses = elements(&self.ds["status"]["roleStatuses"]);
         for (role, status) in self.roles().zip(statuses) {
-            let desired = &role["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
+            // Kubernetes stores Go types, in which `1000m` and `1`, for example, are the same.
+            let stored_spec = |pod: &Value| encode("PodSpec", &pod["spec"]);
+            let desired = stored_spec(&role["spec"]["leaderWorkerTemplate"]["workerTemplate"]);
             let matching: i64 = self
                 .children()
                 .flat_map(|child| self.leaders(child.key))
                 .filter(|pod| role["name"] == label(pod, labels::ROLE))
-                .map(|pod| i64::from(contains(&pod["spec"], desired)))
+                .map(|pod| i64::from(contains(&stored_spec(pod), &desired)))
                 .sum();
             if number(status, "/updatedReplicas") > matching {
                 let message =
