@@ -74,7 +74,22 @@ impl TemplatePatch {
     /// take ownership of those fields.
     pub fn apply(&self, template: &PodTemplate) -> Value {
         let mut template = without_nulls(&template.to_value());
+        drop_empty_protocols(&mut template);
         json_patch::merge(&mut template, &non_default_fields(self).into());
         template
+    }
+}
+
+/// Removes `protocol: ""` from the container ports. The API server stores it as `TCP`, but
+/// server-side apply identifies a port by the protocol as sent, and would add the port again.
+fn drop_empty_protocols(template: &mut Value) {
+    for list in ["/spec/containers", "/spec/initContainers"] {
+        let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
+        for container in containers.into_iter().flatten() {
+            let ports = container.get_mut("ports").and_then(Value::as_array_mut);
+            for port in ports.into_iter().flatten().filter_map(Value::as_object_mut) {
+                port.retain(|name, value| name != "protocol" || *value != "");
+            }
+        }
     }
 }

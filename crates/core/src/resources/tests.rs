@@ -68,6 +68,21 @@ fn builds_leader_sts() {
 }
 
 #[test]
+fn empty_port_protocol_is_left_to_the_default() {
+    let ports = json!([
+        {"containerPort": 80, "protocol": ""},
+        {"containerPort": 53, "protocol": "UDP"},
+    ]);
+    let template = json!({"spec": {"containers": [{"name": "c", "ports": ports}]}});
+    let lws = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
+    let sts = build_worker_sts(&lws, &leader(), None);
+    assert_eq!(
+        sts["spec"]["template"]["spec"]["containers"][0]["ports"],
+        json!([{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP"}])
+    );
+}
+
+#[test]
 fn builds_worker_sts() {
     insta::assert_yaml_snapshot!(sorted(build_worker_sts(&default_lws(), &leader(), None)));
 }
