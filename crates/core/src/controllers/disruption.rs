@@ -31,6 +31,9 @@ use crate::status::conditions::{ConditionDetail, announce};
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
 /// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
 pub const BUDGET_MANAGED: &str = "BudgetManaged";
+/// The maximum number of leaders that a budget leaves out. The cache drops a selector that has more
+/// than 1,000 terms.
+const MAX_EXCLUDED: usize = 900;
 
 /// The PodDisruptionBudgets that an *owner*, a LeaderWorkerSet or a DisaggregatedSet, needs, and
 /// the existing ones that may select its pods.
@@ -55,9 +58,9 @@ struct Scope {
     policy: DisruptionPolicy,
     selector: BTreeMap<String, String>,
     leaders_by_lws: Vec<(Arc<Lws>, Vec<Arc<Pod>>)>,
-    /// The number of ready leaders whose group is not ready. A leader that is older than the policy
-    /// lacks the `group-ready` readiness gate, so Kubernetes counts it as healthy regardless.
-    overcounted: u32,
+    /// The group keys of the [overcounted](is_overcounted) leaders. The budget leaves them out, so
+    /// that they neither count as available nor block a drain.
+    excluded: BTreeSet<String>,
 }
 
 /// The budget that a scope currently has.
@@ -87,11 +90,12 @@ pub(super) enum PdbWrite<'a> {
 }
 
 impl<'a> PdbWrite<'a> {
-    /// Returns the write that gives `pdb` the `desired` spec. One with an edited selector is
+    /// Returns the write that gives `pdb` the `desired` spec. One that selects other labels is
     /// deleted, and a later reconcile recreates it.
     fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
         let stored = pdb.spec.unpack();
-        if stored.selector != desired.selector {
+        let labels = |spec: &PodDisruptionBudgetSpec| spec.selector.clone()?.match_labels;
+        if labels(&stored) != labels(&desired) {
             return Self::delete(pdb);
         }
         if stored == desired {
@@ -113,19 +117,12 @@ impl Scope {
         self.leaders_by_lws
             .push((lws.clone(), cache.leaders_of(lws.key()).cloned().collect()));
         for leader in cache.leaders_of(lws.key()) {
-            if is_overcounted(leader, cache) {
-                self.overcounted = self.overcounted.saturating_add(1);
+            if self.excluded.len() < MAX_EXCLUDED
+                && is_overcounted(leader, cache)
+                && let Some(group) = leader.meta.labels.get(label::GROUP_KEY)
+            {
+                self.excluded.insert(group.to_owned());
             }
-        }
-    }
-
-    /// Returns the budget's `minAvailable` for `replicas` desired groups, or `None` if the policy
-    /// is invalid.
-    fn min_available(&self, replicas: u32) -> Option<u32> {
-        match disruption_budget::min_available(&self.policy, replicas)? {
-            // No group has to stay, so even an overcounted leader can be evicted.
-            0 => Some(0),
-            groups => Some(groups.saturating_add(self.overcounted)),
         }
     }
 
@@ -153,7 +150,8 @@ impl Scope {
     }
 }
 
-/// Returns whether Kubernetes counts `leader` as healthy although its group is not ready.
+/// Returns whether Kubernetes counts `leader` as healthy although its group is not ready. A leader
+/// that is older than the policy lacks the `group-ready` readiness gate, which would prevent that.
 fn is_overcounted(leader: &Pod, cache: &Cache) -> bool {
     if leader.has_group_gate || leader.meta.is_terminating() || !leader.is_running_and_ready() {
         return false;
@@ -177,7 +175,7 @@ impl DisruptionBudgets {
                 policy,
                 selector: leader_selector(lws.key()),
                 leaders_by_lws: Vec::new(),
-                overcounted: 0,
+                excluded: BTreeSet::new(),
             };
             scope.add(lws, cache);
             scopes.insert(format!("{}-groups", lws.key().name), scope);
@@ -209,7 +207,7 @@ impl DisruptionBudgets {
                         (label::WORKER_INDEX, "0"),
                     ]),
                     leaders_by_lws: Vec::new(),
-                    overcounted: 0,
+                    excluded: BTreeSet::new(),
                 });
             scope.add(lws, cache);
         }
@@ -294,8 +292,8 @@ impl DisruptionBudgets {
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
             let desired = replicas(&scope.role)
-                .and_then(|replicas| scope.min_available(replicas))
-                .map(|min| disruption_budget::spec(&scope.selector, min));
+                .and_then(|replicas| disruption_budget::min_available(&scope.policy, replicas))
+                .map(|min| disruption_budget::spec(&scope.selector, &scope.excluded, min));
             match self.coverage(name, scope) {
                 Coverage::Missing => {
                     if let Some(spec) = desired {

@@ -71,23 +71,32 @@ fn every_policy_becomes_an_integer_min_available() {
 }
 
 #[test]
-fn ready_leader_of_an_unready_group_does_not_count_as_available() {
-    let incomplete = || leader("demo", 0).size(2);
+fn ready_leader_of_an_unready_group_is_left_out_of_the_budget() {
+    let group = |size: u32| leader("demo", 0).size(size).label(label::GROUP_KEY, "k");
     let gates = json!({"readinessGates": [{"conditionType": lws_api::names::GROUP_READY}]});
-    for (pod, max_unavailable, expected) in [
-        (incomplete().ready(), 1, 10),
-        (incomplete().ready(), 10, 0),
-        (incomplete().unready(), 1, 9),
-        (incomplete().ready().terminating(), 1, 9),
-        (incomplete().ready().spec(gates), 1, 9),
-        (leader("demo", 0).size(1).ready(), 1, 9),
+    let exclusion = json!([{"key": label::GROUP_KEY, "operator": "NotIn", "values": ["k"]}]);
+    for (pod, is_excluded) in [
+        (group(2).ready(), true),
+        (group(2).unready(), false),
+        (group(2).ready().terminating(), false),
+        (group(2).ready().spec(gates), false),
+        (group(1).ready(), false),
     ] {
+        let (stored, expected) = if is_excluded {
+            (&Value::Null, &exclusion)
+        } else {
+            (&exclusion, &Value::Null)
+        };
+        let pdb = owned(json!({"spec": {"selector": {"matchExpressions": stored}}}));
         let mut cache = Cache::default();
+        cache.put(Builder::<Pdb>::from_json(pdb).namespace("ns"));
         cache.put(pod);
-        let lws = lws(json!({"maxUnavailable": max_unavailable}));
-        let budgets = DisruptionBudgets::for_lws(&lws, &cache).unwrap();
+        let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
         let steps = budgets.plan(|_| Some(10));
-        assert_eq!(steps[0].body()["spec"]["minAvailable"], expected);
+        assert_eq!(step_reasons(&steps), [Reason::PdbDiffers]);
+        let spec = &steps[0].body()["spec"];
+        assert_eq!(spec["selector"], json!({"matchExpressions": expected}));
+        assert_eq!(spec["minAvailable"], 9);
     }
 }
 
