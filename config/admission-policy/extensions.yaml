@@ -24,6 +24,9 @@ spec:
     expression: >-
       request.kind.kind == 'DisaggregatedSet'
       || !('disaggregatedset.x-k8s.io/name' in object.metadata.?labels.orValue({}))
+  # The controller only stores its state, and that write must not change the spec.
+  - name: not-the-controller
+    expression: request.?options.?fieldManager.orValue('') != 'lws'
   - name: not-opted-out
     expression: >-
       object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/keep-extensions'].orValue('') != 'false'
