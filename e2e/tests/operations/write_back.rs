@@ -121,6 +121,7 @@ async fn running_groups_keep_their_pods(ctx: &TestContext) -> Result<()> {
 }
 
 async fn replace_keeps_the_stored_state(ctx: &TestContext) -> Result<()> {
+    // No volume is provisioned, so the set never becomes available, which would prune the count.
     let claim = json!({
         "metadata": {"name": "data", "labels": {"backup": "daily"}},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},

@@ -271,6 +271,22 @@ mod tests {
         assert_eq!(target(&ds, labeled.to_vec()), (HASH.to_owned(), false));
     }
 
+    /// Earlier builds included the readiness gate of a `disruptionPolicy` in the hash.
+    #[test]
+    fn upgrade_keeps_the_children_of_a_role_with_a_disruption_policy() {
+        let fields =
+            json!({"leaderWorkerTemplate": {"size": 2}, "disruptionPolicy": {"maxUnavailable": 1}});
+        let ds = nginx(fields, json!({}));
+        let mut children = ["prefill", "decode"].map(|role| built_child(&ds, 0, "cccccccc", role));
+        for child in &mut children {
+            set_content_hash(child, "cccccccc");
+        }
+        assert_eq!(
+            target(&ds, children.to_vec()),
+            ("cccccccc".to_owned(), true)
+        );
+    }
+
     #[test]
     fn adoption_ignores_empty_fields_and_added_labels() {
         let base = default_ds();
