@@ -107,7 +107,7 @@ async fn execute(arguments: Arguments) -> Result<ExitCode> {
     let colors = Colors::detect();
     match command {
         Command::Status(arguments) => status::run(&connection, &arguments, colors).await,
-        Command::Logs(arguments) => logs::run(&connection, &arguments).await,
+        Command::Logs(arguments) => logs::run(&connection, &arguments, colors).await,
         Command::Rollout(command) => rollout::run(&connection, &command, colors).await,
         Command::Preview(arguments) => preview::run(&connection, &arguments, colors).await,
         Command::Recover(arguments) => recover::run(&connection, &arguments).await,

@@ -54,13 +54,18 @@ pub struct Arguments {
 }
 
 /// Prints the selected logs. The exit code is 1 if any of them was unreadable.
-pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
+pub async fn run(
+    connection: &Connection,
+    arguments: &Arguments,
+    colors: Colors,
+) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let name = arguments.name.resolve(&cluster).await?;
     let logs = Logs {
         cluster,
         name,
         arguments,
+        colors,
     };
     let sources = arguments
         .filter
@@ -86,6 +91,7 @@ struct Logs<'a> {
     cluster: Cluster,
     name: ObjectName,
     arguments: &'a Arguments,
+    colors: Colors,
 }
 
 impl Logs<'_> {
@@ -95,6 +101,7 @@ impl Logs<'_> {
             cluster,
             name,
             arguments,
+            ..
         } = self;
         let (api, mut selector) = (cluster.api::<LeaderWorkerSet>(), name.selector());
         let failed = || format!("cannot read {name}");
@@ -201,7 +208,7 @@ impl Logs<'_> {
         let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
         // A long line wraps to the start of a row, where only the color tells it from a prefix.
-        let prefix = Colors::detect().paint(Style::Success, &format!("[{source}]"));
+        let prefix = self.colors.paint(Style::Success, &format!("[{source}]"));
         let mut line = Vec::new();
         while log.read_until(b'\n', &mut line).await? > 0 {
             output::print(&prefixed(&prefix, &line))?;

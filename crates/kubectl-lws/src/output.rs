@@ -251,9 +251,16 @@ pub fn print(text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Writes a line to stderr. Ignores a write error, as there is nowhere to report it.
-pub fn print_stderr(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{}", one_line(line));
+/// Writes a message to stderr. Ignores a write error, as there is nowhere to report it.
+pub fn print_stderr(message: &str) {
+    let _ = writeln!(std::io::stderr(), "{}", indented(message));
+}
+
+/// Indents all lines but the first, so that none can pass for another message. The error for a
+/// malformed manifest has several, because it quotes the file.
+fn indented(message: &str) -> String {
+    let lines: Vec<String> = message.lines().map(one_line).collect();
+    lines.join("\n    ")
 }
 
 /// Formats an error and its causes without repetitions. Shows only the message of an API error.
@@ -330,6 +337,11 @@ mod tests {
         let mut table = Table::new(&["a\u{1b}[2J\nx"]);
         table.text(Style::Error, "b\r\u{9b}c\n\u{8}\u{202e}d");
         assert_eq!(table.render(Colors::default()), "a [2J x\nb  c   d\n");
+    }
+
+    #[test]
+    fn further_lines_of_an_error_are_indented() {
+        assert_eq!(indented("error: a\n[p] b\rc"), "error: a\n    [p] b c");
     }
 
     #[test]
