@@ -20,6 +20,9 @@ pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 /// accumulate them in a group whose reconcile keeps failing.
 pub(super) const MAX_TOMBSTONES: usize = 256;
 
+/// The longest name of a pod. An annotation can have 256 KiB, which indexes and queues would copy.
+const MAX_NAME_LENGTH: usize = 253;
+
 /// The record of a deleted worker pod.
 ///
 /// A StatefulSet can replace a worker before its group is reconciled. If `llm-0-1` is deleted and
@@ -73,8 +76,8 @@ pub(super) fn group_of(pod: &Pod) -> ObjectKey {
 /// Returns a worker's `leader-name` annotation, or else its name without the ordinal.
 pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
     match state::leader_name(&pod.meta.annotations) {
-        Some(name) => Some(name),
-        None => Some(parse_ordinal(&pod.key().name)?.0),
+        Some(name) if name.len() <= MAX_NAME_LENGTH => Some(name),
+        Some(_) | None => Some(parse_ordinal(&pod.key().name)?.0),
     }
 }
 

@@ -70,10 +70,7 @@ pub(super) fn eligible<'a>(
         .iter()
         .filter(move |revision| match &revision.meta.controller_ref {
             Some(owner) => owner.uid == *lws_uid,
-            None => StoredData::of(revision)
-                .spec
-                .leader_worker_template
-                .is_some(),
+            None => revision.has_template,
         })
 }
 

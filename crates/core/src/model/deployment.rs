@@ -3,7 +3,9 @@
 use lws_api::packed::Packed;
 use serde_json::Value;
 
-use super::workload_fields::{leader_template, match_labels, template_annotations};
+use super::workload_fields::{
+    is_leader_workload, leader_template, match_labels, template_annotations,
+};
 use super::{CompactMap, Meta, ObjectKey, wire};
 
 /// The cached fields of a Deployment.
@@ -60,9 +62,13 @@ impl From<wire::WireDeployment> for Deployment {
         Self {
             leader_template: leader_template(&meta, template),
             template_annotations: template_annotations(template),
+            edited_fields: if is_leader_workload(&meta) {
+                deployment.metadata.edited_fields
+            } else {
+                Box::default()
+            },
             meta,
             metadata_hash: deployment.metadata.hash,
-            edited_fields: deployment.metadata.edited_fields,
             needs_managed_fields_upgrade: deployment.metadata.needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             strategy: spec.strategy.unwrap_or_default(),

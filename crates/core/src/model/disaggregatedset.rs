@@ -5,7 +5,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::ds_label;
 use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScalerStatus};
 
-use super::lws::drop_unnamed_claims;
+use super::lws::limit_claim_templates;
 use super::{Meta, ObjectKey};
 use crate::model::unsupported::Unsupported;
 
@@ -44,7 +44,7 @@ impl From<DisaggregatedSet> for Ds {
     fn from(mut ds: DisaggregatedSet) -> Self {
         if ds.metadata.deletion_timestamp.is_some() {
             for spec in ds.spec.roles.iter_mut().flat_map(|role| &mut role.spec) {
-                drop_unnamed_claims(spec);
+                limit_claim_templates(spec);
             }
         }
         Self {

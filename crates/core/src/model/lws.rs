@@ -36,7 +36,7 @@ impl Lws {
 impl From<LeaderWorkerSet> for Lws {
     fn from(mut lws: LeaderWorkerSet) -> Self {
         if lws.metadata.deletion_timestamp.is_some() {
-            drop_unnamed_claims(&mut lws.spec);
+            limit_claim_templates(&mut lws.spec);
         }
         Self {
             meta: Meta::all(&lws.metadata),
@@ -49,11 +49,13 @@ impl From<LeaderWorkerSet> for Lws {
     }
 }
 
-/// Removes the claim templates that match no claim from the spec of a terminating set. Admission
-/// allows any update of such a set, and an empty template takes 20 times its size in memory.
-pub(super) fn drop_unnamed_claims(spec: &mut LeaderWorkerSetSpec) {
+/// Limits the claim templates of a terminating set. Admission allows any update of such a set, and
+/// an incomplete template takes up to 20 times its size in memory.
+pub(super) fn limit_claim_templates(spec: &mut LeaderWorkerSetSpec) {
+    /// About the most volumes that a node can attach.
+    const MAX_TEMPLATES: usize = 128;
     if let Some(claims) = &mut spec.leader_worker_template.volume_claim_templates {
         let named = claims.iter().filter(|claim| !claim.name().is_empty());
-        *claims = named.cloned().collect();
+        *claims = named.take(MAX_TEMPLATES).cloned().collect();
     }
 }

@@ -15,6 +15,9 @@ pub struct Revision {
     pub number: i64,
     /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
     pub data: Packed,
+    /// Whether `data` has `spec.leaderWorkerTemplate`. Every group reconcile asks while it holds
+    /// the cache lock, so this is decoded once.
+    pub has_template: bool,
 }
 
 impl Revision {
@@ -38,10 +41,12 @@ impl Revision {
 
 impl From<apps::ControllerRevision> for Revision {
     fn from(revision: apps::ControllerRevision) -> Self {
+        let template = revision.data.0.pointer("/spec/leaderWorkerTemplate");
         Self {
             meta: Meta::filtered(&revision.metadata),
             number: revision.revision.unwrap_or_default(),
             data: Packed::new(&revision.data.0),
+            has_template: template.is_some_and(|template| !template.is_null()),
         }
     }
 }

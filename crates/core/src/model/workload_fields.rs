@@ -7,10 +7,15 @@ use lws_api::packed::Packed;
 use super::wire::RawTemplate;
 use super::{CompactMap, Meta};
 
-/// Packs the pod template if its pods are leaders. Worker templates are not cached, because there
-/// is one per group and no controller reads them.
+/// Returns whether a workload has the name and labels of the leader workload of a LeaderWorkerSet.
+/// Its owner does not count, because an orphan can be adopted.
+pub(super) fn is_leader_workload(meta: &Meta) -> bool {
+    meta.label(label::ROLE) == role::LEADER && meta.label(label::NAME) == &*meta.key.name
+}
+
+/// Packs the pod template of a leader workload. No controller reads that of any other workload.
 pub(super) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Packed> {
-    if meta.label(label::ROLE) != role::LEADER {
+    if !is_leader_workload(meta) {
         return None;
     }
     template?.pack()
@@ -37,13 +42,14 @@ mod tests {
 
     #[test]
     fn only_leader_templates_are_cached() {
-        let kept = |role: &str| {
+        let kept = |name: &str, role: &str| {
             let labels = json!({label::NAME: "demo", label::ROLE: role});
-            let meta = serde_json::from_value(json!({"labels": labels})).unwrap();
+            let meta = serde_json::from_value(json!({"name": name, "labels": labels})).unwrap();
             let template = serde_json::from_value(json!({})).unwrap();
             leader_template(&Meta::filtered(&meta), Some(&template))
         };
-        assert!(kept("leader").is_some());
-        assert!(kept("worker").is_none());
+        assert!(kept("demo", "leader").is_some());
+        assert!(kept("demo", "worker").is_none());
+        assert!(kept("other", "leader").is_none());
     }
 }

@@ -272,19 +272,24 @@ impl Executor {
             Intent::DryRun { .. } | Intent::Verify { .. } => {}
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
-        if matches!(
-            step.intent,
+        match step.intent {
             Intent::Create {
                 upgrade_managed_fields: true,
                 ..
+            } => {
+                self.record(StepResult::Performed(object.clone()));
+                self.upgrading = Some(object);
+                self.state = State::UpgradingAfterCreate;
             }
-        ) {
-            self.record(StepResult::Performed(object.clone()));
-            self.upgrading = Some(object);
-            self.state = State::UpgradingAfterCreate;
-        } else {
-            self.record(StepResult::Performed(object));
-            self.advance();
+            // A plan can verify hundreds of a tenant's objects, each of which can be large.
+            Intent::Verify { .. } => {
+                self.record(StepResult::Performed(Value::Null));
+                self.advance();
+            }
+            _ => {
+                self.record(StepResult::Performed(object));
+                self.advance();
+            }
         }
     }
 

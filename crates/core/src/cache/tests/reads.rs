@@ -220,6 +220,20 @@ fn relist_shares_only_unchanged_objects_with_the_cache() {
     assert!(Arc::ptr_eq(cached, &leader(0).build().share(&cache)));
     let changed = leader(0).terminating().build();
     assert_eq!(*changed.clone().share(&cache), changed);
+
+    cache.put(testing::deployment("x"));
+    let cached = cache.deployment(&key("x")).unwrap();
+    let listed = testing::deployment("x").build();
+    assert!(Arc::ptr_eq(cached, &listed.share(&cache)));
+}
+
+#[test]
+fn leader_name_that_no_pod_can_have_is_not_indexed() {
+    let name = "a".repeat(254);
+    let mut cache = Cache::default();
+    cache.put(worker(0).annotation(annotation::LEADER_NAME, &name));
+    assert!(cache.group(&key(&name)).is_none());
+    assert!(cache.group(&key("x-0")).is_some());
 }
 
 #[test]

@@ -13,9 +13,9 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// Returns `json` with an [estimated](JsonSize) memory of at most about `max_bytes`.
 ///
-/// The field sets in `managedFields` are dropped first, which is no error because the cache ignores
-/// them. Then whole second-level fields follow, such as `spec.template`, the largest first. The
-/// fields that identify an object are small, so they stay.
+/// The field sets in `managedFields` are dropped first. That is no error, because they only tell
+/// which client edited a template. Whole second-level fields follow, such as `spec.template`, the
+/// largest first. The fields that identify an object are small, so they stay.
 pub(super) fn shrink<'a>(
     json: &'a str,
     max_bytes: usize,

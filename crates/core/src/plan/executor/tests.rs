@@ -405,6 +405,8 @@ fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
         executor.handle_response(response);
         assert_eq!(executor.step().unwrap().batch, next_batch);
         assert_eq!(executor.outcome().failure.is_some(), is_error);
+        let kept = executor.outcome().results[0].response();
+        assert!(kept.is_none_or(Value::is_null), "{kept:?}");
     }
 }
 
