@@ -1,13 +1,14 @@
 //! Bounds the memory that hostile objects cost, for every watched kind.
 //!
-//! The real watches list and watch a fake API server. The test counts the heap of the whole
-//! process, so it has its own binary and runs its cases in sequence.
+//! The real watches list and watch a fake API server. The tests count the heap of the whole
+//! process, so they have their own binary and take turns. `--nocapture` shows their measurements.
 
 #![allow(clippy::unwrap_used, reason = "helpers of a test")]
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use http::{Request, Response};
@@ -20,13 +21,17 @@ use lws::metrics::Metrics;
 use lws::runtime::SharedRuntime;
 use lws::watches;
 use lws_api::json_size::JsonSize;
+use lws_api::names::label;
 use lws_core::model::SchedulerProvider;
 use parking_lot::Mutex;
 use peak_alloc::PeakAlloc;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
+/// Held by the test that measures [`HEAP`].
+static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The most that the cache may keep for each byte of an object that one list or map has inflated.
 const MAX_FACTOR: f64 = 2.5;
@@ -44,6 +49,7 @@ const REVISIONS: &str = "apps/v1/controllerrevisions";
 const PODS: &str = "v1/pods";
 const SERVICES: &str = "v1/services";
 const PDBS: &str = "policy/v1/poddisruptionbudgets";
+const VOLCANO_GROUPS: &str = "scheduling.volcano.sh/v1beta1/podgroups";
 /// The watched resources that a tenant can create.
 const NAMESPACED: [&str; 14] = [
     LWS,
@@ -55,17 +61,17 @@ const NAMESPACED: [&str; 14] = [
     PODS,
     SERVICES,
     PDBS,
+    VOLCANO_GROUPS,
     "disaggregatedset.x-k8s.io/v1/disaggregatedsetrolescalers",
     "v1/persistentvolumeclaims",
     "scheduling.k8s.io/v1beta1/workloads",
     "scheduling.k8s.io/v1beta1/podgroups",
-    "scheduling.volcano.sh/v1beta1/podgroups",
 ];
-const CLUSTER_SCOPED: [&str; 2] = ["v1/nodes", "v1/namespaces"];
-
-/// Labels that make the cache keep the most of an object.
-const LABELS: &str =
-    r#""leaderworkerset.sigs.k8s.io/name":"a","leaderworkerset.sigs.k8s.io/role":"leader""#;
+const CLUSTER_SCOPED: [&str; 3] = [
+    "v1/nodes",
+    "v1/namespaces",
+    "scheduling.k8s.io/v1/priorityclasses",
+];
 
 /// The path of a list or map, and its item, in which `#` is a unique name. A `[]` in the path is a
 /// list with one item.
@@ -75,6 +81,7 @@ const NESTED: &str = r##""#":{"":{"":{"":{"":{"":{"":{"":{}}}}}}}}"##;
 const TOLERATION: &str = r##"{"key":"#"}"##;
 const ENTRY: &str = r##""#":"""##;
 const NAME: &str = r##""#""##;
+const EDITED_FIELDS: &str = "metadata.managedFields[].fieldsV1.f:spec.f:template";
 
 /// The shapes that every kind can have.
 const METADATA_SHAPES: [Shape; 6] = [
@@ -93,10 +100,12 @@ const METADATA_SHAPES: [Shape; 6] = [
 ];
 
 #[rustfmt::skip]
-const OTHER_SHAPES: [(&str, Shape); 21] = [
+const OTHER_SHAPES: [(&str, Shape); 26] = [
     (LWS, ("spec.leaderWorkerTemplate.workerTemplate.spec.tolerations", TOLERATION)),
     (LWS, ("spec.leaderWorkerTemplate.leaderTemplate.metadata.labels", ENTRY)),
     (LWS, ("spec.leaderWorkerTemplate.volumeClaimTemplates", "{}")),
+    (LWS, ("spec.leaderWorkerTemplate.volumeClaimTemplates", r##"{"metadata":{"name":"#"}}"##)),
+    (LWS, ("spec.scheduling.schedulingConstraints.topology", r##"{"key":"#"}"##)),
     (DS, ("spec.roles[].spec.leaderWorkerTemplate.workerTemplate.spec.containers", "{}")),
     (DS, ("spec.roles[].spec.leaderWorkerTemplate.volumeClaimTemplates", "{}")),
     (DS, ("spec.roles[].metadata.labels", ENTRY)),
@@ -104,6 +113,8 @@ const OTHER_SHAPES: [(&str, Shape); 21] = [
     (STATEFUL_SETS, ("spec.template.spec.tolerations", TOLERATION)),
     (STATEFUL_SETS, ("spec.selector.matchLabels", ENTRY)),
     (STATEFUL_SETS, ("spec.volumeClaimTemplates", r#"{"spec":{"resources":{}}}"#)),
+    (STATEFUL_SETS, (EDITED_FIELDS, NESTED)),
+    (DEPLOYMENTS, (EDITED_FIELDS, NESTED)),
     (DEPLOYMENTS, ("spec.template.spec.tolerations", TOLERATION)),
     // The escape selects the slower way of decoding.
     (DEPLOYMENTS, ("spec.template.spec.containers[].env", r#"{"name":"\u0001"}"#)),
@@ -116,10 +127,12 @@ const OTHER_SHAPES: [(&str, Shape); 21] = [
     (SERVICES, ("spec.selector", ENTRY)),
     (SERVICES, ("spec.ports", r#"{"port":1}"#)),
     (PDBS, ("spec.selector.matchLabels", ENTRY)),
+    (VOLCANO_GROUPS, ("spec.minResources", ENTRY)),
 ];
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hostile_objects_of_every_watched_kind_cost_about_their_size() {
+    let _turn = TURN.lock().await;
     let idle = measure(PODS, Vec::new()).await;
     let expected = NAMESPACED.into_iter().chain(CLUSTER_SCOPED);
     assert_eq!(idle.watched, expected.map(String::from).collect());
@@ -129,48 +142,62 @@ async fn hostile_objects_of_every_watched_kind_cost_about_their_size() {
         cases.extend(METADATA_SHAPES.map(|shape| (resource, shape)));
     }
     let mut failures = Vec::new();
-    let mut check = |is_within: bool, measurement: String| {
-        println!("{measurement}");
-        if !is_within {
-            failures.push(measurement);
-        }
-    };
     for (resource, shape) in cases {
-        // Few enough items that the cache drops none.
+        // Few enough items that no object loses a field for its size.
         let objects: Vec<_> = (0..8).map(|index| object(index, shape, 900)).collect();
         let wire: usize = objects.iter().map(Bytes::len).sum();
         let kept = measure(resource, objects).await.kept;
         let percent = u32::try_from(100 * kept.saturating_sub(idle.kept) / wire).unwrap();
         let factor = f64::from(percent) / 100.0;
-        check(
-            factor <= MAX_FACTOR,
-            format!("{resource} {shape:?}: keeps {factor} times its size"),
-        );
-        // All kinds share the code that limits metadata, and custom resources need the most.
-        if resource == LWS || !METADATA_SHAPES.contains(&shape) {
-            let peak = measure(resource, largest_objects(shape)).await.peak >> 20;
-            check(
-                peak <= MAX_PEAK_MIB,
-                format!("{resource} {shape:?}: needs {peak} MiB"),
-            );
+        println!("factor {factor:.2}: {resource} {shape:?}");
+        if factor > MAX_FACTOR {
+            failures.push((resource, shape, factor));
         }
     }
+    assert!(failures.is_empty(), "{failures:?}");
+}
 
-    // The CRD limits these lists, so they are cached as typed values.
+/// These lists are cached as typed values, which take more than [`MAX_FACTOR`] times their size.
+#[tokio::test(start_paused = true)]
+async fn lists_that_the_crd_limits_add_a_bounded_amount() {
+    let _turn = TURN.lock().await;
     let list = |item: &str, count| vec![item; count].join(",");
-    let (sub_roles, rules) = (list(r#"{"name":"a"}"#, 32), list("{}", 20));
-    let spec = format!(r#"{{"failurePolicy":{{"rules":[{rules}]}}}}"#);
+    let sub_roles = list(r#"{"name":"a"}"#, 32);
+    let rule = format!(r#"{{"onPodConditions":[{}]}}"#, list(r#"{"type":"a"}"#, 20));
+    let spec = format!(r#"{{"failurePolicy":{{"rules":[{}]}}}}"#, list(&rule, 20));
     let role = format!(r#"{{"subRoles":[{sub_roles}],"spec":{spec}}}"#);
-    let kept = measure(DS, vec![object(0, ("spec.roles", &role), 10)]).await;
-    let kept = (kept.kept - idle.kept) >> 10;
-    check(kept <= 128, format!("the limited lists take {kept} KiB"));
+    let ds = object(0, ("spec.roles", &role), 10);
+    let kib = measure(DS, vec![ds]).await.kept >> 10;
+    println!("the limited lists take {kib} KiB");
+    assert!(kib <= 300);
+}
 
+#[tokio::test(start_paused = true)]
+async fn list_is_not_held_in_memory_as_a_whole() {
+    let _turn = TURN.lock().await;
     // The cache keeps nothing of these, so only the pages of the list count.
     let text = format!(r#""a":"{}""#, "a".repeat(1 << 20));
     let objects = (0..24).map(|index| object(index, ("metadata.annotations", &text), 1));
-    let peak = measure(PODS, objects.collect()).await.peak >> 20;
-    check(peak < 24, format!("a list of 24 MiB needs {peak} MiB"));
-    assert!(failures.is_empty(), "{failures:#?}");
+    let mib = measure(PODS, objects.collect()).await.peak >> 20;
+    println!("a list of 24 MiB needs {mib} MiB");
+    assert!(mib < 24);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "suite scale: decodes about 70 MB"]
+async fn largest_objects_are_decoded_in_bounded_memory() {
+    let _turn = TURN.lock().await;
+    // All kinds share the code that limits metadata, and custom resources need the most.
+    let in_metadata = METADATA_SHAPES.map(|shape| (LWS, shape));
+    let mut failures = Vec::new();
+    for (resource, shape) in OTHER_SHAPES.into_iter().chain(in_metadata) {
+        let mib = measure(resource, largest_objects(shape)).await.peak >> 20;
+        println!("peak {mib} MiB: {resource} {shape:?}");
+        if mib > MAX_PEAK_MIB {
+            failures.push((resource, shape, mib));
+        }
+    }
+    assert!(failures.is_empty(), "{failures:?}");
 }
 
 /// Returns the largest object that is decoded completely, and the largest that can be stored.
@@ -195,10 +222,12 @@ fn object(index: usize, (path, item): (&str, &str), count: usize) -> Bytes {
         "deletionTimestamp":"2026-01-01T00:00:00Z""#
     )
     .replace('\n', "");
+    // The labels of a leader workload make the cache keep the most of an object.
+    let labels = format!(r#""{}":"a{index}","{}":"leader""#, label::NAME, label::ROLE);
     if path == "metadata.labels" {
-        items = format!("{LABELS},{items}");
+        items = format!("{labels},{items}");
     } else {
-        metadata = format!(r#"{metadata},"labels":{{{LABELS}}}"#);
+        metadata = format!(r#"{metadata},"labels":{{{labels}}}"#);
     }
     let mut value = if item.starts_with('"') && item.contains(':') {
         format!("{{{items}}}")
@@ -273,9 +302,13 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     }
     let before = HEAP.current_usage();
     HEAP.reset_peak_usage();
-    runtime.wait_for_sync().await;
-    server.delivered.notified().await;
-    let peak = HEAP.peak_usage() - before;
+    // The clock is paused, so time passes only while the watches make no progress.
+    let cached = timeout(Duration::from_secs(10), async {
+        runtime.wait_for_sync().await;
+        server.delivered.notified().await;
+    });
+    assert!(cached.await.is_ok(), "the watch of {resource} fails");
+    let peak = HEAP.peak_usage().saturating_sub(before);
 
     // What remains without the watches and their buffers is the cache.
     for mut tasks in tasks {
@@ -284,7 +317,7 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     let with_cache = HEAP.current_usage();
     drop(Arc::into_inner(runtime).unwrap());
     Measurement {
-        kept: with_cache - HEAP.current_usage(),
+        kept: with_cache.saturating_sub(HEAP.current_usage()),
         peak,
         watched: server.watched.lock().clone(),
     }

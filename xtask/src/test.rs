@@ -222,16 +222,21 @@ impl Suite {
             Self::Failover => report.step("failover", |report| {
                 on_dedicated_clusters(report, &["--ignored", "leader_election::"])
             }),
-            Self::Scale => report.step("scale", |report| {
-                let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
-                tests.args([
-                    "--ignored",
-                    "lws::large_rollout::",
-                    "operations::tenant_isolation::",
-                    SCALE_TESTS_ON_SHARED_CLUSTER,
-                ]);
-                on_shared_cluster(report, newest, &mut tests)
-            }),
+            Self::Scale => {
+                report.step("decoding of large objects", |report| {
+                    report.tests(&mut cargo(&["test", "--test=memory", "--", "--ignored"]))
+                });
+                report.step("scale", |report| {
+                    let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
+                    tests.args([
+                        "--ignored",
+                        "lws::large_rollout::",
+                        "operations::tenant_isolation::",
+                        SCALE_TESTS_ON_SHARED_CLUSTER,
+                    ]);
+                    on_shared_cluster(report, newest, &mut tests)
+                });
+            }
             Self::KubernetesVersions => {
                 for version in [Kubernetes::V1_35, Kubernetes::V1_36, newest] {
                     report.step(&format!("Kubernetes {}", version.name()), |report| {

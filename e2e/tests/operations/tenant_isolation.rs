@@ -71,7 +71,7 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
 /// Measures the whole process, including its reconciles. The manager's test `memory` covers the
 /// cache for every watched kind.
 #[tokio::test]
-#[ignore = "stores 70 MB; run `cargo xtask test --suite scale`"]
+#[ignore = "stores 90 MB; run `cargo xtask test --suite scale`"]
 async fn large_objects_cost_the_manager_a_bounded_amount_of_memory() -> Result<()> {
     on_own_cluster("tenant-memory", async |ctx| {
         let tenant = create_tenant(ctx).await?;
@@ -125,12 +125,13 @@ fn tolerations(count: usize) -> Value {
 
 /// Returns 30 MB of Deployments that pose as leader workloads. Some are too large to be decoded.
 fn large_deployments() -> Vec<Vec<u8>> {
-    let labels = json!({label::NAME: "a", label::ROLE: "leader"});
     let sizes = std::iter::repeat_n(30_000, 20).chain(std::iter::repeat_n(18_000, 42));
     let deployment = |(index, count)| {
+        let name = format!("large-{index}");
+        let labels = json!({label::NAME: name, label::ROLE: "leader"});
         let containers = json!([{"name": "c", "image": "i"}]);
         let object = json!({
-            "metadata": {"name": format!("large-{index}"), "labels": labels},
+            "metadata": {"name": name, "labels": labels},
             "spec": {"replicas": 0, "paused": true, "selector": {"matchLabels": labels}, "template": {
                 "metadata": {"labels": labels},
                 "spec": {"containers": containers, "tolerations": tolerations(count)},
@@ -154,15 +155,18 @@ fn large_revisions() -> Vec<Vec<u8>> {
     sizes.enumerate().map(revision).collect()
 }
 
-/// Returns sets of nearly the largest size that admission allows, as many as the quota does. The
-/// first one runs groups.
+/// Returns sets that take 30 MB with their revisions and StatefulSets. Four have nearly as many
+/// list entries as admission allows, and the first of those runs groups.
 fn large_sets() -> Vec<Vec<u8>> {
     let set = |index| {
         let replicas = if index == 0 { 6 } else { 0 };
-        let lws = LwsBuilder::new(&format!("large{index}"), replicas, 2);
-        let mut lws = lws.json();
-        let group = &mut lws["spec"]["leaderWorkerTemplate"];
-        group["workerTemplate"]["spec"]["tolerations"] = tolerations(7_400);
+        let mut lws = LwsBuilder::new(&format!("large{index}"), replicas, 2).json();
+        let pod = &mut lws["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
+        if index < 4 {
+            pod["tolerations"] = tolerations(7_400);
+        } else {
+            pod["containers"][0]["args"] = json!(["a".repeat(1_100_000)]);
+        }
         lws.to_string().into_bytes()
     };
     (0..12).map(set).collect()
