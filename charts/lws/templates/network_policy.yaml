@@ -25,7 +25,7 @@ spec:
       {{- toYaml $policy.webhookFrom | nindent 6 }}
   {{- with $policy.metricsFrom }}
   - ports:
-    - port: {{ include "lws.metricsPort" . }}
+    - port: {{ include "lws.metricsPort" $ }}
       protocol: TCP
     from:
       {{- toYaml . | nindent 6 }}
