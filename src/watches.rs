@@ -45,7 +45,7 @@ use crate::{informer, pages};
 /// `name` label, so they are excluded by their `hash` label.
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
 
-/// Returns the kinds that a gang scheduler needs. Not every cluster serves them.
+/// Returns the kinds without which a provider cannot work. Not every cluster serves them.
 pub fn gang_scheduling_kinds(provider: SchedulerProvider) -> &'static [Watched] {
     match provider {
         SchedulerProvider::Kubernetes => &[
@@ -91,7 +91,7 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
-/// Starts the watches of [`gang_scheduling_kinds`]. They run until the result is dropped.
+/// Starts the watches of a gang scheduling provider. They run until the result is dropped.
 pub fn start_gang_scheduling(
     provider: SchedulerProvider,
     client: &Client,
@@ -140,7 +140,7 @@ pub fn start_gang_scheduling(
     watches.tasks
 }
 
-/// Starts all watches except those of [`gang_scheduling_kinds`]. They run until the result is
+/// Starts all watches except those of [`start_gang_scheduling`]. They run until the result is
 /// dropped.
 pub fn start(
     client: &Client,

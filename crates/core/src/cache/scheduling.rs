@@ -170,13 +170,20 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of PriorityClasses. It enqueues nothing, because the class of a PodGroup is
-    /// chosen once.
+    /// Applies a change of PriorityClasses. Such changes are rare, so all groups with a Volcano
+    /// PodGroup are enqueued, whichever classes they name.
     pub fn apply_priority_classes(&mut self, change: Change<PriorityClass>) -> Triggers {
-        for delta in deltas(&self.gangs.priority_classes, change) {
-            replace(Arc::make_mut(&mut self.gangs.priority_classes), &delta);
+        let changed = deltas(&self.gangs.priority_classes, change);
+        for delta in &changed {
+            replace(Arc::make_mut(&mut self.gangs.priority_classes), delta);
         }
-        Triggers::default()
+        let mut triggers = Triggers::default();
+        if !changed.is_empty() {
+            for group in self.gangs.volcano.objects.values() {
+                self.trigger_pod_group_users(&group.meta, &mut triggers);
+            }
+        }
+        triggers
     }
 
     /// Applies a change of Volcano PodGroups.

@@ -354,15 +354,19 @@ impl Cache {
         triggers: &mut Triggers,
     ) {
         for version in delta.versions() {
-            let meta = version.meta();
-            triggers.groups.extend(controlling_pod(meta));
-            let index = meta.label(label::GROUP_INDEX);
-            if let Some(labeled) = meta.lws_key() {
-                self.trigger_group_index(labeled, index, triggers);
-            }
-            if let Some(controller) = controlling_lws(meta) {
-                self.trigger_group_index(controller, index, triggers);
-            }
+            self.trigger_pod_group_users(version.meta(), triggers);
+        }
+    }
+
+    /// Enqueues the groups and LeaderWorkerSets that the owner or the labels of a PodGroup name.
+    pub(super) fn trigger_pod_group_users(&self, pod_group: &Meta, triggers: &mut Triggers) {
+        triggers.groups.extend(controlling_pod(pod_group));
+        let index = pod_group.label(label::GROUP_INDEX);
+        if let Some(labeled) = pod_group.lws_key() {
+            self.trigger_group_index(labeled, index, triggers);
+        }
+        if let Some(controller) = controlling_lws(pod_group) {
+            self.trigger_group_index(controller, index, triggers);
         }
     }
 

@@ -1,5 +1,4 @@
-//! Volcano PodGroups. The controller never changes a setting of one, so the cache keeps only
-//! whether it is present.
+//! Volcano PodGroups. Of their spec, the cache keeps only what shows whether it is incomplete.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +13,8 @@ use super::{Meta, ObjectKey};
 pub struct VolcanoGroup {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Whether `spec.priorityClassName` is set.
-    pub has_priority_class: bool,
+    /// `spec.priorityClassName`, or empty if it is not set.
+    pub priority_class: String,
     /// The number of resources that `spec.minResources` lists.
     pub resource_count: usize,
 }
@@ -33,7 +32,7 @@ impl VolcanoGroup {
     pub fn new(meta: &ObjectMeta, spec: &VolcanoGroupSpec) -> Self {
         Self {
             meta: Meta::filtered(meta),
-            has_priority_class: !spec.priority_class_name.is_empty(),
+            priority_class: spec.priority_class_name.clone(),
             resource_count: spec.min_resources.len(),
         }
     }

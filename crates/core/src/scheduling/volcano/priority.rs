@@ -8,9 +8,7 @@ use crate::model::ObjectKey;
 use crate::resources::group_size;
 
 /// Returns the class of the group's most important pod, because losing any pod stops the group.
-///
-/// If a class is not cached, as when the manager may not list PriorityClasses, the values cannot be
-/// compared. The result is then the leader's class, or the workers' if the leader has none.
+/// If a class is not cached, the result is the [`provisional_class`].
 pub(super) fn priority_class<'a>(
     spec: &'a LeaderWorkerSetSpec,
     classes: &PriorityClasses,
@@ -24,8 +22,16 @@ pub(super) fn priority_class<'a>(
     match (priority(leader, classes), priority(worker, classes)) {
         (Some(of_leader), Some(of_worker)) if of_worker > of_leader => worker,
         (Some(_), Some(_)) => leader,
-        (None, _) | (_, None) => leader.or(worker),
+        (None, _) | (_, None) => provisional_class(spec),
     }
+}
+
+/// Returns the class that a group has while its classes cannot be compared, because one does not
+/// exist yet or the manager may not list them: the leader's, or else the workers'.
+pub(super) fn provisional_class(spec: &LeaderWorkerSetSpec) -> Option<&str> {
+    let group = &spec.leader_worker_template;
+    let leader = group.leader_template().priority_class_name();
+    leader.or_else(|| group.worker_template.priority_class_name())
 }
 
 /// Returns the priority that the API server gives a pod of this class, or `None` if it is unknown.

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::annotations::{NetworkTopology, VolcanoAnnotations};
 use super::names::is_member;
-use super::priority::priority_class;
+use super::priority::{priority_class, provisional_class};
 use crate::model::{Kind, Lws, Pod, VolcanoGroup};
 use crate::plan::events::Reference;
 use crate::plan::ownership::{ExpectedController, controller};
@@ -114,7 +114,8 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
 }
 
 /// Builds the merge patch that adds the priority class and the resources that `stored` lacks, as a
-/// PodGroup from upstream does. Returns `None` if it lacks neither.
+/// PodGroup from upstream does. Returns `None` if it lacks neither. A [`provisional_class`] counts
+/// as lacking, but a class that another writer chose is kept.
 ///
 /// The queue and the topology are left alone: Volcano could evict a running group to enforce the
 /// quota of another queue, or be unable to replace a pod within a new topology.
@@ -123,9 +124,10 @@ pub(super) fn missing_fields(
     stored: &VolcanoGroup,
 ) -> Option<Value> {
     let mut spec = Map::new();
-    if !stored.has_priority_class
-        && let Some(class) = priority_class(input.spec, &input.gangs.priority_classes)
-    {
+    let class = priority_class(input.spec, &input.gangs.priority_classes);
+    let current = stored.priority_class.as_str();
+    let is_replaceable = current.is_empty() || provisional_class(input.spec) == Some(current);
+    if is_replaceable && current != class.unwrap_or_default() {
         spec.insert("priorityClassName".to_owned(), json!(class));
     }
     if let Some(requests) = input.min_resources()

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::fixture::{Fixture, assert_blocked};
 use super::hash;
 use super::node_loss::start_and_lose_node;
-use crate::cache::Change;
+use crate::cache::{Change, Triggers};
 use crate::model::{Capabilities, Kind, PriorityClass, ServedKinds};
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
@@ -320,16 +320,42 @@ fn pod_group_has_the_higher_priority_class() {
         spec["leaderWorkerTemplate"]["size"] = json!(size);
         let mut fixture = with_volcano(spec);
         fixture.annotate("x-0", annotation::SIZE, &size.to_string());
-        for (name, value) in [("negative", -1), ("low", 10), ("high", 1000)] {
-            let class = json!({"metadata": {"name": name}, "value": value, "globalDefault": name == global_default});
-            let class: scheduling::PriorityClass = serde_json::from_value(class).unwrap();
-            let change = Change::Applied(PriorityClass::from(class));
-            fixture.cache.apply_priority_classes(change);
+
+        // The result is the same if the PodGroup is created before the classes are known.
+        let mut late = fixture.clone();
+        late.reconcile("x-0");
+        let triggers = list_priority_classes(&mut late, global_default);
+        assert!(triggers.groups.iter().any(|key| &*key.name == "x-0"));
+        list_priority_classes(&mut fixture, global_default);
+        for group in [created(fixture), created(late)] {
+            let actual = group["spec"]["priorityClassName"].as_str();
+            assert_eq!(actual, expected, "{leader:?} and {worker:?}");
         }
-        let group = created(fixture);
-        let actual = group["spec"]["priorityClassName"].as_str();
-        assert_eq!(actual, expected, "{leader:?} and {worker:?}");
     }
+}
+
+#[test]
+fn higher_priority_class_is_kept_while_the_classes_are_unknown() {
+    let pod = |class: &str| json!({"spec": {"priorityClassName": class}});
+    let mut fixture = with_volcano(with_templates(pod("low"), pod("high")));
+    list_priority_classes(&mut fixture, "");
+    fixture.reconcile("x-0");
+    fixture
+        .cache
+        .apply_priority_classes(Change::Relisted(Vec::new()));
+    assert_eq!(created(fixture)["spec"]["priorityClassName"], "high");
+}
+
+/// Caches the PriorityClasses `negative`, `low` and `high`.
+fn list_priority_classes(fixture: &mut Fixture, global_default: &str) -> Triggers {
+    let classes = [("negative", -1), ("low", 10), ("high", 1000)].map(|(name, value)| {
+        let is_default = name == global_default;
+        let class =
+            json!({"metadata": {"name": name}, "value": value, "globalDefault": is_default});
+        PriorityClass::from(serde_json::from_value::<scheduling::PriorityClass>(class).unwrap())
+    });
+    let change = Change::relisted(classes.to_vec());
+    fixture.cache.apply_priority_classes(change)
 }
 
 #[test]
