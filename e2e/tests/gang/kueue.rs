@@ -133,7 +133,7 @@ fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
         let role = if is_leader { "leader" } else { "worker" };
         assert_eq!(pod.annotation(ROLE), Some(role), "{pod:?}");
         assert_eq!(pod.annotation(GROUP_SIZE), Some("3"), "{pod:?}");
-        let workload = pod.label(GROUP_NAME).unwrap_or_default();
+        let workload = pod.annotation(GROUP_NAME).unwrap_or_default();
         let index = pod.label(label::GROUP_INDEX).unwrap_or_default();
         assert!(
             workload.starts_with(&format!("leaderworkerset-{set}-{index}-")),
