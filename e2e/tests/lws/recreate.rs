@@ -254,6 +254,29 @@ async fn recreate_after_start_annotation_behaves_like_the_policy() -> Result<()>
     .await
 }
 
+#[tokio::test]
+async fn init_container_retry_before_the_start_is_forgiven() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 1, 2)
+            .group(json!({"restartPolicy": "RecreateGroupAfterStart"}))
+            .init_container();
+        ctx.create(set.manual_readiness()).await?;
+        ctx.wait_for_pods("demo", 2).await?;
+        let before = ctx.state().group_uids("demo", 0);
+        ctx.restart_container("demo-0-1", "i").await?;
+        ctx.wait_for("the retry is recorded", |state| {
+            !state.events("RestartIgnored").is_empty()
+        })
+        .await?;
+        ctx.make_group_ready("demo", 0).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().group_uids("demo", 0), before);
+        Ok(())
+    })
+    .await
+}
+
 async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(set.manual_readiness()).await?;
@@ -272,11 +295,6 @@ async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
         );
 
         ctx.make_ready("demo-0-2").await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        let after = ctx.state().group_uids("demo", 0);
-        assert_eq!(after, before, "the restart preceded the start");
-
         ctx.restart_container("demo-0", "c").await?;
         ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.drive_rollout("demo").await?;

@@ -31,7 +31,6 @@ mod recreate;
 mod respond;
 mod rules;
 mod snapshot;
-mod start;
 mod steps;
 mod upkeep;
 mod verdict;

@@ -36,10 +36,10 @@ pub struct Restart {
     pub container: Box<str>,
     /// Whether it is an init container.
     pub init: bool,
-    /// Whether it is an init container that runs to completion before the pod starts, unlike a
-    /// sidecar. This is not stored with a failure.
+    /// Whether it is an *init retry*: an init container, or a sidecar, failed before the regular
+    /// containers of its pod started. This is not stored with a failure.
     #[serde(skip)]
-    pub blocks_start: bool,
+    pub is_init_retry: bool,
     /// The number of restarts since the pod was created (`restartCount`).
     pub count: i32,
     /// `lastState.terminated.exitCode`, or `None` if the kubelet reports no last termination.
@@ -96,9 +96,6 @@ pub struct Pod {
     pub conditions: PodConditions,
     /// `spec.terminationGracePeriodSeconds`, 30 if absent.
     pub grace_period_seconds: u32,
-    /// The latest start of a running container that has not restarted, from the node's clock. The
-    /// pod was Pending at least until then.
-    pub pending_until: Option<jiff::Timestamp>,
     /// The init containers and containers that have restarted.
     pub restarts: Box<[Restart]>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
@@ -226,7 +223,6 @@ impl From<wire::WirePod> for Pod {
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             restarts: restarts(&spec, &status),
-            pending_until: pending_until(&status),
             has_group_gate: spec
                 .readiness_gates
                 .iter()
@@ -306,30 +302,45 @@ fn phase(text: Option<&str>) -> Phase {
     }
 }
 
-fn pending_until(status: &wire::PodStatus) -> Option<jiff::Timestamp> {
-    let containers = status.container_statuses.iter().flatten();
-    containers
-        .filter(|container| container.restart_count == 0)
-        .filter_map(|container| container.state.as_ref()?.running.as_ref())
-        .filter_map(|running| Some(running.started_at.as_ref()?.0))
-        .max()
-}
-
 fn restarts(spec: &wire::PodSpec, status: &wire::PodStatus) -> Box<[Restart]> {
     let init = status.init_container_statuses.iter().flatten();
     let regular = status.container_statuses.iter().flatten();
-    init.map(|container| (container, true))
+    let mut restarts: Box<[Restart]> = init
+        .map(|container| (container, true))
         .chain(regular.map(|container| (container, false)))
         .filter(|(container, _)| container.restart_count > 0)
-        .map(|(container, is_init)| restart(spec, container, is_init))
-        .collect()
+        .map(|(container, is_init)| restart(container, is_init))
+        .collect();
+    for restart in restarts.iter_mut().filter(|restart| restart.init) {
+        restart.is_init_retry = precedes_containers(spec, status, restart);
+    }
+    restarts
 }
 
-fn restart(spec: &wire::PodSpec, container: &wire::ContainerStatus, init: bool) -> Restart {
+/// Returns whether an init container failed before the regular containers started. Only a sidecar
+/// can fail later.
+fn precedes_containers(spec: &wire::PodSpec, status: &wire::PodStatus, restart: &Restart) -> bool {
     let is_sidecar = spec.init_containers.iter().flatten().any(|declared| {
-        declared.restart_policy.as_deref() == Some("Always")
-            && declared.name.as_ref() == Some(&container.name)
+        declared.name.as_deref() == Some(&*restart.container)
+            && declared.restart_policy.as_deref() == Some("Always")
     });
+    if !is_sidecar || phase(status.phase.as_deref()) == Phase::Pending {
+        return true;
+    }
+    let first_start = status
+        .container_statuses
+        .iter()
+        .flatten()
+        .filter_map(|container| container.state.as_ref()?.running.as_ref())
+        .filter_map(|running| Some(running.started_at.as_ref()?.0))
+        .min();
+    match (restart.finished, first_start) {
+        (Some(failed), Some(started)) => failed < started,
+        (None, _) | (_, None) => false,
+    }
+}
+
+fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
     let terminated = container
         .last_state
         .as_ref()
@@ -337,7 +348,7 @@ fn restart(spec: &wire::PodSpec, container: &wire::ContainerStatus, init: bool) 
     Restart {
         container: container.name.as_str().into(),
         init,
-        blocks_start: init && !is_sidecar,
+        is_init_retry: false,
         count: container.restart_count,
         exit_code: terminated.map(|state| state.exit_code),
         reason: terminated

@@ -12,11 +12,11 @@ use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
 use super::failure::{FailureKind, PodFailure};
+use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
-use super::{rules, start};
 use crate::cache::{Tombstone, leader_name};
 use crate::model::state::{self, WorkerRecord};
-use crate::model::{GroupView, Lws, Pod, Uid};
+use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
 /// The result of checking a group for failures.
@@ -57,12 +57,10 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         return detection;
     }
     let record = WorkerRecord::read(&group.leader.meta);
+    let has_started = record.is_some_and(|record| record.started);
     let has_lost_worker =
         record.is_some_and(|record| !record.matches(&group.first_workers(record.count)));
-    let is_starting = |pod: &Pod| start::is_starting(group, pod);
-    detection.postponed = group
-        .members()
-        .any(|pod| pod.has_restarted() && is_starting(pod));
+    let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
 
     let mut failures = Vec::new();
     for failure in existing_pod_failures(group) {
@@ -75,8 +73,7 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
 
     // A newly elected manager can still hold tombstones from before the group started. All are that
     // old if the workers that were recorded at the start still exist.
-    let deleted_before_start =
-        group.waits_for_start() && start::is_recorded(group) && !has_lost_worker;
+    let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
         if deleted_before_start || !belongs_to_group(group, tombstone) {
@@ -187,6 +184,18 @@ fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
     tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
         && group.snapshot.has_worker_name(&tombstone.pod)
         && was_worker_of(&group.leader.meta, tombstone)
+}
+
+/// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
+/// unless a pod of the same name has replaced it.
+fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
+    let size = group.annotated_size(failed);
+    let mut members: Vec<_> = group.members().collect();
+    if members.iter().all(|pod| pod.key() != failed.key()) {
+        members.push(failed);
+    }
+    u32::try_from(members.len()) != Ok(size)
+        || members.iter().any(|pod| pod.phase == Phase::Pending)
 }
 
 /// Returns the pod that exceeded a deadline, or else requeues for the time at which the current

@@ -3,8 +3,7 @@
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 
 use super::context::GroupContext;
-use super::start::precedes_start;
-use crate::model::state::IgnoredRestarts;
+use crate::model::state::{IgnoredRestarts, WorkerRecord};
 use crate::model::{Pod, Restart};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
@@ -66,16 +65,26 @@ fn matches_code(codes: &ExitCodes, code: i32) -> bool {
 }
 
 /// Returns the restart with the most severe action, and of those the latest, unless all are
-/// ignored or precede the start of the group.
+/// ignored or [forgiven](is_forgiven).
 pub(super) fn worst_restart<'a>(
     group: &GroupContext<'_>,
     pod: &'a Pod,
 ) -> Option<(FailureAction, &'a Restart)> {
     new_restarts(pod)
-        .filter(|restart| !precedes_start(group, pod, restart))
+        .filter(|restart| !is_forgiven(group, restart))
         .map(|restart| (action(group, pod, Some(restart)), restart))
         .filter(|(action, _)| *action != FailureAction::Ignore)
         .max_by_key(|(action, restart)| (*action, restart.finished))
+}
+
+/// Returns whether `restart` is an [init retry](Restart::is_init_retry) that precedes the start of
+/// a group under `RecreateGroupAfterStart`.
+///
+/// Other early restarts are only postponed, because a peer may have connected to the process that
+/// exited, and would wait for it forever.
+fn is_forgiven(group: &GroupContext<'_>, restart: &Restart) -> bool {
+    let has_started = WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
+    restart.is_init_retry && group.recreates_on_failure() && group.waits_for_start() && !has_started
 }
 
 /// Returns a restart that is not yet in the pod's [`IgnoredRestarts`], if no such restart is a

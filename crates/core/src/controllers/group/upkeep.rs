@@ -31,7 +31,7 @@ enum DueRecord<'a> {
     Workers { pods: Vec<&'a Pod>, started: bool },
     /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
     /// removal of a rule would recreate every group that it ever applied to, and the start of a
-    /// group would make its earlier restarts count.
+    /// group would make the retries of its init containers count.
     IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
 }
 
@@ -49,7 +49,7 @@ pub(super) fn assess<'a>(
     };
     // A record has a resourceVersion precondition, which an earlier write could invalidate. For
     // the same reason, only one kind of record is written at a time. Restarts come first, because
-    // those before the start are no longer recognized once the start is recorded.
+    // init retries are no longer forgiven once the start is recorded.
     let record = if children.has_changes() || gates.is_some() {
         None
     } else {

@@ -5,8 +5,8 @@ use lws_api::names::annotation;
 use super::{Annotation, UidBinding};
 use crate::model::{Meta, Pod, Restart};
 
-/// The container restarts of a pod that matched an `Ignore` rule of the `failurePolicy`, or that
-/// preceded the start of the group under `RecreateGroupAfterStart`.
+/// The container restarts of a pod that matched an `Ignore` rule of the `failurePolicy`, and the
+/// retries of its init containers before the group started under `RecreateGroupAfterStart`.
 ///
 /// The format is `<pod UID>,<container>=<restart count>,...`. A pod that is restored from a backup
 /// counts from 0 again, so the list has a [`UidBinding`].

@@ -53,62 +53,76 @@ fn default_policy_does_not_wait_for_pending_workers() {
 }
 
 #[test]
-fn after_start_forgives_a_restart_while_a_worker_is_pending() {
+fn after_start_waits_for_a_pending_worker() {
     let mut fixture = after_start();
     fixture.set_phase("x-0-2", "Pending");
     fixture.restart("x-0-1");
-    assert_forgiven(&fixture.reconcile("x-0"), "x-0-1");
+    assert_waits(&fixture.reconcile("x-0"), 10);
     fixture.set_phase("x-0-2", "Running");
-    assert_no_op(&fixture.clone().reconcile("x-0"));
-    let again = json!({"status": {"containerStatuses": [restarted("c", 2)]}});
-    fixture.edit_pod("x-0-1", again);
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
 }
 
-/// Asserts that a reconcile only records the restarts of `pod` as ignored.
+/// Reports the `count`-th restart of the init container `download` or `sidecar` of worker 1, which
+/// failed at second 0.
+fn restart_init(fixture: &mut Fixture, container: &str, count: i32) {
+    let declared = json!([{"name": "sidecar", "restartPolicy": "Always"}, {"name": "download"}]);
+    let status = json!({"initContainerStatuses": [restarted(container, count)]});
+    let patch = json!({"spec": {"initContainers": declared}, "status": status});
+    fixture.edit_pod("x-0-1", patch);
+}
+
+/// Asserts that a reconcile only records the restarts of worker 1 as ignored.
 #[track_caller]
-fn assert_forgiven(result: &Reconciled, pod: &str) {
-    assert_eq!(result.writes(), [format!("patch Pod {pod}")]);
+fn assert_forgiven(result: &Reconciled) {
+    assert_eq!(result.writes(), ["patch Pod x-0-1"]);
     assert_eq!(result.steps()[0].reason, Reason::RestartIgnored);
 }
 
 #[test]
-fn after_start_forgives_unobserved_restarts_that_precede_the_start() {
-    let (init, regular) = ("initContainerStatuses", "containerStatuses");
-    let (after_start, default) = ("RecreateGroupAfterStart", "RecreateGroupOnPodRestart");
-    // The container fails at second 0, and the last pod starts at `start`.
-    for (restart_policy, list, container, start, is_recorded, is_forgiven) in [
-        (after_start, init, "download", 0, false, true),
-        (after_start, init, "download", 0, true, true),
-        (default, init, "download", 5, false, false),
-        (after_start, init, "sidecar", 5, false, true),
-        (after_start, init, "sidecar", 0, false, false),
-        (after_start, regular, "c", 5, false, true),
-        (after_start, regular, "c", 0, false, false),
-        // The start was observed, so the clock of one of the nodes is wrong.
-        (after_start, regular, "c", 5, true, false),
+fn after_start_forgives_init_retries_only_before_the_start() {
+    for container in ["download", "sidecar"] {
+        let mut fixture = after_start();
+        fixture.set_phase("x-0-1", "Pending");
+        restart_init(&mut fixture, container, 1);
+        assert_forgiven(&fixture.reconcile("x-0"));
+        fixture.set_phase("x-0-1", "Running");
+        // The first reconcile records the start.
+        assert_no_op(&fixture.reconcile("x-0"));
+        assert_no_op(&fixture.reconcile("x-0"));
+        restart_init(&mut fixture, container, 2);
+        assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
+    }
+}
+
+#[test]
+fn after_start_forgives_init_retries_that_no_manager_observed() {
+    // The regular container of the pod has run since the second `start`.
+    for (restart_policy, container, start, is_forgiven) in [
+        ("RecreateGroupAfterStart", "download", 0, true),
+        ("RecreateGroupAfterStart", "sidecar", 5, true),
+        ("RecreateGroupAfterStart", "sidecar", 0, false),
+        ("RecreateGroupOnPodRestart", "download", 5, false),
     ] {
         let mut fixture = Fixture::running(policy(restart_policy));
         let state = json!({"running": {"startedAt": time(start).to_string()}});
         let running = json!([{"name": "c", "restartCount": 0, "state": state}]);
-        fixture.edit_pod("x-0-2", json!({"status": {regular: running}}));
-        if is_recorded {
-            fixture.reconcile("x-0");
-        }
-        let declared =
-            json!([{"name": "sidecar", "restartPolicy": "Always"}, {"name": "download"}]);
-        let status = json!({list: [restarted(container, 1)]});
-        let patch = json!({"spec": {"initContainers": declared}, "status": status});
-        fixture.edit_pod("x-0-1", patch);
+        fixture.edit_pod("x-0-1", json!({"status": {"containerStatuses": running}}));
+        restart_init(&mut fixture, container, 1);
+        let result = fixture.reconcile("x-0");
         if is_forgiven {
-            assert_forgiven(&fixture.reconcile("x-0"), "x-0-1");
-            // The first reconcile records the start.
-            assert_no_op(&fixture.reconcile("x-0"));
-            assert_no_op(&fixture.reconcile("x-0"));
+            assert_forgiven(&result);
         } else {
-            assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
+            assert_recreated(&result, "x-0-1");
         }
     }
+}
+
+#[test]
+fn init_retries_are_not_recorded_for_a_group_that_is_never_recreated() {
+    let mut fixture = Fixture::running(policy("None"));
+    fixture.annotate_lws(annotation::RECREATE_AFTER_START, "true");
+    restart_init(&mut fixture, "download", 1);
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
@@ -116,14 +130,6 @@ fn after_start_counts_a_terminating_worker_as_present() {
     let mut fixture = after_start();
     fixture.terminate(Kind::Pod, "x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
-}
-
-#[test]
-fn after_start_checks_a_terminating_worker_again_while_another_is_pending() {
-    let mut fixture = after_start();
-    fixture.set_phase("x-0-2", "Pending");
-    fixture.terminate(Kind::Pod, "x-0-1");
-    assert_waits(&fixture.reconcile("x-0"), 10);
 }
 
 #[test]
@@ -173,7 +179,6 @@ fn skipped_recreation_warns_of_an_unschedulable_pod() {
         );
         assert_no_op(&fixture.reconcile("x-0"));
         fixture.restart("x-0-1");
-        assert_forgiven(&fixture.reconcile("x-0"), "x-0-1");
         assert_eq!(fixture.reconcile("x-0").events(), events, "{reason}");
     }
 }
@@ -185,7 +190,7 @@ fn annotation_with_any_value_enables_after_start() {
         fixture.annotate_lws(annotation::RECREATE_AFTER_START, value);
         fixture.set_phase("x-0-2", "Pending");
         fixture.restart("x-0-1");
-        assert_forgiven(&fixture.reconcile("x-0"), "x-0-1");
+        assert_waits(&fixture.reconcile("x-0"), 10);
     }
 }
 
@@ -522,7 +527,7 @@ fn after_start_waits_for_a_worker_that_was_never_created() {
     fixture.add_worker_sts(0);
     fixture.add_worker(0, 1);
     fixture.restart("x-0");
-    assert_forgiven(&fixture.reconcile("x-0"), "x-0");
+    assert_waits(&fixture.reconcile("x-0"), 10);
 }
 
 #[test]

@@ -361,10 +361,8 @@ fn recreate_after_start_policy_waits_for_a_pending_worker() {
     fixture.reconcile(LEADER);
     fixture.set_phase("x-c6da7bcc-2", "Pending");
     fixture.restart("x-c6da7bcc-1");
-    fixture.assert_writes(LEADER, ["patch Pod x-c6da7bcc-1"]);
-    fixture.set_phase("x-c6da7bcc-2", "Running");
     assert_no_op(&fixture.reconcile(LEADER));
-    fixture.restart("x-c6da7bcc-2");
+    fixture.set_phase("x-c6da7bcc-2", "Running");
     fixture.assert_writes(LEADER, [format!("delete Pod {LEADER}")]);
 }
 
