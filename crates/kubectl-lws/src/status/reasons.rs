@@ -276,6 +276,12 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
         // The finalizer keeps the pods of a group that exceeded `maxGroupRestarts`.
         return "kept for inspection".to_owned();
     }
+    if pod.metadata.deletion_grace_period_seconds == Some(0) && !pod.finalizers().is_empty() {
+        return format!(
+            "terminating, and kept by the finalizer {}",
+            pod.finalizers().join(", ")
+        );
+    }
     match node_problem(snapshot, pod) {
         Some(node) => {
             format!("stuck terminating because {node}; see docs/tasks/troubleshooting.md")

@@ -174,6 +174,14 @@ fn explains_why_a_pod_is_not_ready() {
             "kept for inspection",
         ),
         (
+            json!({"metadata": {
+                "deletionTimestamp": "1970-01-01T00:00:00Z",
+                "deletionGracePeriodSeconds": 0,
+                "finalizers": ["example.com/job"],
+            }}),
+            "kept by the finalizer example.com/job",
+        ),
+        (
             json!({"status": {"phase": "Failed", "reason": "Evicted", "message": "low on memory", "conditions": []}}),
             "failed: Evicted: low on memory",
         ),

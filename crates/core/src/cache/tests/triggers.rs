@@ -395,6 +395,27 @@ fn pod_deletions_trigger_gated_groups() {
     }
 }
 
+#[test]
+fn stopped_hash_pod_with_a_finalizer_triggers_the_lws_of_a_gated_leader() {
+    let terminating = || worker(0).hash_identity().terminating();
+    for (finalizers, grace, is_triggered) in [
+        (vec!["example.com/job"], 0, true),
+        (vec!["example.com/job"], 30, false),
+        (vec![], 0, false),
+    ] {
+        let mut cache = Cache::default();
+        cache.relist([leader(1).hash_identity().gated(), terminating()]);
+        let metadata =
+            serde_json::json!({"finalizers": finalizers, "deletionGracePeriodSeconds": grace});
+        let triggers = cache.apply_pods(applied(terminating().version(2).metadata(metadata)));
+        assert_eq!(
+            triggers.lws.contains(&key("x")),
+            is_triggered,
+            "{finalizers:?} {grace}"
+        );
+    }
+}
+
 /// Builds a LeaderWorkerSet with this `exclusive-topology` annotation and leaders 0 to 2 on node
 /// `node1`. Only leader 1 has its worker StatefulSet.
 fn exclusive(topology: &str) -> Cache {

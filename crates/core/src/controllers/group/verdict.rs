@@ -111,6 +111,11 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         let workers = workers_to_stop(snapshot, leader, is_parallel(lws));
+        // The LeaderWorkerSet controller first takes the claims away from their StatefulSet.
+        if workers.is_some() && snapshot.endangers_claims {
+            timers.requeue(OWNERSHIP_INTERVAL);
+            return GroupVerdict::Wait.handling(all_tombstones());
+        }
         return GroupVerdict::tear_down(workers, Vec::new()).handling(all_tombstones());
     }
     if !snapshot.is_leader_owned(lws) {
@@ -232,12 +237,12 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
     let Some(leader) = &snapshot.leader else {
         return GroupVerdict::tear_down(None, retained);
     };
-    let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
-    // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
-    let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
     if leader.is_exhausted() {
         return GroupVerdict::tear_down(None, retained);
     }
+    let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
+    // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
+    let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
     let workers = workers_to_stop(snapshot, leader, by_spec || by_annotation);
     GroupVerdict::tear_down(workers, retained)
 }

@@ -9,7 +9,7 @@ use super::history::History;
 use super::read;
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
-use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
+use crate::apiserver::{Change, Commit, Key, Kind, Store, finalizers, is_terminating, str_at};
 use crate::invariants::objects::{controller_uid, is_by_manager, is_serving, starts_deletion};
 use crate::invariants::status::check_status_update;
 use crate::invariants::{Invariant, Violation, WriteContext};
@@ -95,7 +95,15 @@ fn check_leader_stops_first(
             .list(kind)
             .find(|(_, owner)| reference["uid"] == uid(owner))
     };
+    // The containers of such a leader have exited, and only another program keeps the object.
+    let is_held = |leader: &Value| {
+        leader["metadata"]["deletionGracePeriodSeconds"] == 0
+            && finalizers(leader)
+                .iter()
+                .any(|name| *name != "foregroundDeletion")
+    };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
+        Some((_, leader)) if is_held(leader) => Ok(()),
         Some((leader, _)) => {
             Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))
         }

@@ -213,3 +213,17 @@ fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_fina
         }
     }
 }
+
+#[test]
+fn workers_are_not_stopped_early_while_their_deletion_would_delete_claims() {
+    for policy in ["Sequential", "Parallel"] {
+        let mut fixture = group(policy);
+        fixture.terminate(Kind::Pod, "x-0");
+        let held = json!({"finalizers": ["example.com/job"], "deletionGracePeriodSeconds": 0});
+        fixture.edit_pod("x-0", json!({"metadata": held}));
+        fixture.endanger_claims();
+        let result = fixture.reconcile("x-0");
+        assert!(result.writes().is_empty(), "{policy}");
+        assert_eq!(result.requeue_seconds(), Some(1), "{policy}");
+    }
+}
