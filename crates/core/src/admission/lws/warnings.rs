@@ -95,8 +95,8 @@ fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
         (true, true) | (false, false) => return,
     };
     errors.warn(format!(
-        "the first subgroup has {hosts} pods that request {TPU_RESOURCE}, although subGroupSize is \
-         {size}; the leader should request them only if subGroupSize divides size"
+        "the TPU slice of the first subgroup has a size of {hosts}, not {size}; the leader should \
+         request {TPU_RESOURCE} if and only if subGroupSize divides size"
     ));
 }
 
@@ -179,11 +179,11 @@ mod tests {
     fn warns_of_a_tpu_slice_of_another_size_than_the_subgroups() {
         let pod = |tpus: i32| json!({"spec": {"containers": [{"resources": {"limits": {TPU_RESOURCE: tpus}}}]}});
         for (size, type_, leader, expected) in [
-            (3, "LeaderWorker", 4, Some("has 3 pods")),
+            (3, "LeaderWorker", 4, Some("size of 3, not 2")),
             (3, "LeaderWorker", 0, None),
             (3, "LeaderExcluded", 4, None),
             (4, "LeaderWorker", 4, None),
-            (4, "LeaderWorker", 0, Some("has 1 pods")),
+            (4, "LeaderWorker", 0, Some("size of 1, not 2")),
         ] {
             let group = json!({
                 "size": size, "subGroupPolicy": {"subGroupSize": 2, "subGroupPolicyType": type_},

@@ -235,12 +235,15 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
             return Some(Kind::Service);
         }
     }
+    if !cache.group_view(leader).lacks_worker_sts() {
+        return None;
+    }
     let is_followed =
         state::exclusive_topology(&leader.meta).is_some() || leader_topology(&lws.spec).is_some();
     let workers_wait = leader.is_gated()
         || (is_followed && leader.node.is_empty())
         || GroupView::of_leader(leader).waits_for_leader_containers(lws.spec.startup_policy());
-    if workers_wait || !cache.group_view(leader).lacks_worker_sts() {
+    if workers_wait {
         return None;
     }
     Some(Kind::StatefulSet)
