@@ -3,48 +3,62 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::Value;
 
 /// Returns the names in `before` that `name` in `after` may have had, which is `name` itself if it
 /// is not new. The values tell entries apart: a [`RoleContent`], or `()` for sub-roles.
 ///
-/// A new name replaces the removed ones with its content. If there are none, it replaces those
-/// whose content has not moved to another new name. Names that `had_scaler` take precedence,
-/// because only a name with a scaler needs a predecessor.
+/// `is_scaled` tells whether a removed name had a scaler, or an added one has. A role usually keeps
+/// its scaling mode through a rename, so such names are first matched only with each other.
 pub(crate) fn previous_names<'a, T: PartialEq>(
     name: &str,
     before: &BTreeMap<&'a str, T>,
     after: &BTreeMap<&str, T>,
-    had_scaler: impl Fn(&str) -> bool,
+    is_scaled: impl Fn(&str) -> bool,
 ) -> Vec<&'a str> {
     if let Some((name, _)) = before.get_key_value(name) {
         return vec![*name];
     }
-    let (removed, added) = (difference(before, after), difference(after, before));
-    let count = |entries: &[(&str, &T)], content: &T| {
-        entries
-            .iter()
-            .filter(|(_, other)| *other == content)
-            .count()
+    let Some(content) = after.get(name) else {
+        return Vec::new();
     };
-    let is_same = |content: &T| after.get(name) == Some(content);
-    let is_left_over = |content: &T| count(&removed, content) > count(&added, content);
-    let matches: [&dyn Fn(&T) -> bool; 2] = [&is_same, &is_left_over];
-    for needs_scaler in [true, false] {
-        for is_match in matches {
-            let found: Vec<_> = removed
-                .iter()
-                .filter(|(old, content)| (!needs_scaler || had_scaler(old)) && is_match(content))
-                .map(|(old, _)| *old)
-                .collect();
-            if !found.is_empty() {
-                return found;
-            }
-        }
+    let (removed, added) = (difference(before, after), difference(after, before));
+    let (mut scaled_removed, mut scaled_added) = (removed.clone(), added.clone());
+    scaled_removed.retain(|(name, _)| is_scaled(name));
+    scaled_added.retain(|(name, _)| is_scaled(name));
+    let among_scaled = candidates(content, &scaled_removed, &scaled_added);
+    if !among_scaled.is_empty() {
+        return among_scaled;
     }
-    Vec::new()
+    candidates(content, &removed, &added)
+}
+
+/// Returns the removed names that had `content`, or else those whose content has not moved to an
+/// added name.
+fn candidates<'a, T: PartialEq>(
+    content: &T,
+    removed: &[(&'a str, &T)],
+    added: &[(&str, &T)],
+) -> Vec<&'a str> {
+    let same = names_with(content, removed);
+    if !same.is_empty() {
+        return same;
+    }
+    removed
+        .iter()
+        .filter(|(_, old)| names_with(*old, removed).len() > names_with(*old, added).len())
+        .map(|(name, _)| *name)
+        .collect()
+}
+
+fn names_with<'a, T: PartialEq>(content: &T, entries: &[(&'a str, &T)]) -> Vec<&'a str> {
+    entries
+        .iter()
+        .filter(|(_, other)| *other == content)
+        .map(|(name, _)| *name)
+        .collect()
 }
 
 /// Returns the entries of `all` whose name is not in `except`.
@@ -56,6 +70,21 @@ fn difference<'a, 'm, T>(
         .filter(|(name, _)| !except.contains_key(**name))
         .map(|(name, content)| (*name, content))
         .collect()
+}
+
+/// Returns whether `ds` has a role of this name that is scaled externally, itself or in a sub-role.
+pub(crate) fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
+    let is_scaled = |role: &Role| {
+        if !role.has_sub_roles() {
+            return role.scaling_mode() == ScalingMode::External;
+        }
+        role.sub_roles()
+            .iter()
+            .any(|sub_role| sub_role.scaling_mode() == ScalingMode::External)
+    };
+    ds.roles
+        .iter()
+        .any(|role| role.name == name && is_scaled(role))
 }
 
 /// The size and the containers of a role, by which it is recognized under another name. A role and
@@ -72,16 +101,9 @@ impl RoleContent {
         let templates = [group.leader_template(), &group.worker_template];
         let mut values = Vec::new();
         for container in templates.into_iter().flat_map(|pod| pod.containers()) {
-            for field in ["image", "command", "args", "resources"] {
+            for field in ["image", "command", "args", "env", "resources"] {
                 values.extend(container.get(field).cloned());
             }
-            let env = container.get("env").and_then(Value::as_array);
-            values.extend(
-                env.into_iter()
-                    .flatten()
-                    .filter(|entry| !is_injected(entry))
-                    .cloned(),
-            );
         }
         let size = spec.size();
         Self { size, values }
@@ -94,11 +116,6 @@ impl RoleContent {
             .map(|role| (role.name.as_str(), role.spec.as_ref().map(Self::new)))
             .collect()
     }
-}
-
-fn is_injected(variable: &Value) -> bool {
-    let name = variable.get("name").and_then(Value::as_str);
-    name.is_some_and(|name| name.starts_with("DISAGGREGATEDSET_"))
 }
 
 #[cfg(test)]
@@ -126,11 +143,12 @@ mod tests {
             ("A=1 B=2", "X=3 Y=1", "B"),
             ("A=1 b=2", "X=2 Y=1", "b"),
             ("A=1", "X=2 Y=1", ""),
+            ("A=1", "X=2 y=1", "A"),
             ("A=1 B=1", "X=1 Y=1", "AB"),
             ("A=1 B=2", "X=3 Y=4", "AB"),
         ] {
-            let had_scaler = |name: &str| name.chars().all(char::is_uppercase);
-            let found = previous_names("X", &entries(before), &entries(after), had_scaler);
+            let is_scaled = |name: &str| name.chars().all(char::is_uppercase);
+            let found = previous_names("X", &entries(before), &entries(after), is_scaled);
             assert_eq!(found.concat(), expected, "{before} -> {after}");
         }
     }

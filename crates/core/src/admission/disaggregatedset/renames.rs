@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode};
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role};
 
 use super::role::{RoleView, static_replicas};
 use crate::model::ErrorList;
-use crate::model::rename::{RoleContent, previous_names};
+use crate::model::rename::{RoleContent, has_scaler, previous_names};
 
 pub(super) fn check(
     spec: &DisaggregatedSetSpec,
@@ -16,22 +16,23 @@ pub(super) fn check(
 ) {
     let (before, after) = (RoleContent::of_roles(old), RoleContent::of_roles(spec));
     let old_role = |name: &str| old.roles.iter().find(|role| role.name == name);
-    let had_scaler = |name: &str| old_role(name).is_some_and(has_scaler);
+    let had_scaler = |name: &str| has_scaler(old, name);
+    let is_scaled = |name: &str| had_scaler(name) || has_scaler(spec, name);
     for view in roles {
         let name = view.role.name.as_str();
-        let previous = previous_names(name, &before, &after, had_scaler);
+        let previous = previous_names(name, &before, &after, is_scaled);
         if let [previous] = previous.as_slice()
             && let Some(previous) = old_role(previous)
         {
             check_sub_roles(view, previous, errors);
-            if has_scaler(previous) && !has_scaler(view.role) {
+            if had_scaler(&previous.name) && !has_scaler(spec, name) {
                 errors.warn(format!(
                     "role {name}: is no longer scaled externally, and changes to {} replicas",
                     view.replicas()
                 ));
             }
         }
-        if has_scaler(view.role) {
+        if has_scaler(spec, name) {
             check_unambiguous(&view.path, &previous, had_scaler, errors);
         }
         // Names are swapped or shifted, so that a role gets a name that was in use.
@@ -84,13 +85,4 @@ fn check_unambiguous(
 fn sub_role_names(role: &Role) -> BTreeMap<&str, ()> {
     let sub_roles = role.sub_roles().iter();
     sub_roles.map(|sub_role| (&*sub_role.name, ())).collect()
-}
-
-/// Returns whether the role or one of its sub-roles is scaled externally.
-fn has_scaler(role: &Role) -> bool {
-    if !role.has_sub_roles() {
-        return role.scaling_mode() == ScalingMode::External;
-    }
-    let mut sub_roles = role.sub_roles().iter();
-    sub_roles.any(|sub_role| static_replicas(sub_role).is_none())
 }

@@ -11,7 +11,7 @@ use lws_api::disaggregatedset::{Role, ScalingMode};
 use super::children::{DsChild, DsChildren};
 use super::sub_roles::{self, SubRoleCounts, distribute};
 use super::targets::{LeafKey, external_leaves};
-use crate::model::rename::{RoleContent, previous_names};
+use crate::model::rename::{RoleContent, has_scaler, previous_names};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
 
@@ -108,7 +108,7 @@ pub fn initial_replicas(
         .collect();
     let previous = |name: &str| PreviousRole::new(name, children, &scaler);
     let desired = RoleContent::of_roles(&ds.spec);
-    let had_scaler = |name: &str| !previous(name).scalers.is_empty();
+    let is_scaled = |name: &str| has_scaler(&ds.spec, name) || !previous(name).scalers.is_empty();
     let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
     let size = |name: &str| {
         let previous = previous(name);
@@ -123,7 +123,7 @@ pub fn initial_replicas(
             None => 1,
         }
     };
-    let names = previous_names(&leaf.role, &running, &desired, had_scaler);
+    let names = previous_names(&leaf.role, &running, &desired, is_scaled);
     names.into_iter().map(size).max().unwrap_or(1)
 }
 
