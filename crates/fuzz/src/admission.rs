@@ -48,7 +48,7 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let Some((sent, old)) = request(bytes) else {
         return Ok(());
     };
-    let sent = schema::defaulted(Kind::LeaderWorkerSet, &sent)?;
+    let sent = decoded(Kind::LeaderWorkerSet, &sent)?;
     let resource = patched(&sent, lws::mutate(&sent))?;
     let again = lws::mutate(&resource);
     ensure!(again.is_none(), "defaulting is not idempotent: {again:?}");
@@ -70,7 +70,7 @@ fn check(kind: Kind, resource: &Value, old: Option<&Value>) -> Result<()> {
         Kind::LeaderWorkerSet => lws::validate,
         Kind::DisaggregatedSet => disaggregatedset::validate,
     };
-    let resource = &schema::defaulted(kind, &with_name(resource))?;
+    let resource = &decoded(kind, &with_name(resource))?;
     let matches_schema = schema::structural_errors(kind, resource)?.is_none();
     for capabilities in capability_sets() {
         let errors = validate(resource, old, &capabilities);
@@ -85,6 +85,11 @@ fn check(kind: Kind, resource: &Value, old: Option<&Value>) -> Result<()> {
             .with_context(|| format!("accepted: {is_accepted}, {capabilities:?}"))?;
     }
     Ok(())
+}
+
+/// Returns the resource as the API server passes it to a webhook: pruned and with its defaults.
+fn decoded(kind: Kind, resource: &Value) -> Result<Value> {
+    schema::defaulted(kind, &schema::pruned(kind, resource)?)
 }
 
 /// Sets the name and namespace, which the API server guarantees.

@@ -104,6 +104,44 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
     }
 }
 
+/// Returns the object without unknown fields, as the API server stores it unless the client asks
+/// for strict validation.
+///
+/// # Errors
+/// Fails if the embedded CRDs cannot be loaded.
+pub fn pruned(kind: Kind, object: &Value) -> Result<Value> {
+    let mut pruned = object.clone();
+    prune(schema_of(kind)?, &mut pruned);
+    // The CRD does not describe `metadata`, which is decoded as in any other kind.
+    if let (Some(sent), Value::Object(fields)) = (object.get("metadata"), &mut pruned) {
+        let metadata = match ObjectMeta::deserialize(sent) {
+            Ok(decoded) => json!(decoded),
+            Err(_) => sent.clone(),
+        };
+        fields.insert("metadata".to_owned(), metadata);
+    }
+    Ok(pruned)
+}
+
+fn prune(schema: &Value, value: &mut Value) {
+    if let Value::Array(items) = value {
+        for item in items {
+            prune(&schema["items"], item);
+        }
+    }
+    let Value::Object(fields) = value else {
+        return;
+    };
+    if schema["x-kubernetes-preserve-unknown-fields"] != true {
+        fields.retain(|name, _| field_schema(schema, name).is_some());
+    }
+    for (name, field) in fields {
+        if let Some(schema) = field_schema(schema, name) {
+            prune(schema, field);
+        }
+    }
+}
+
 /// The results of a traversal of an object and its schema.
 #[derive(Default)]
 struct Validator {
@@ -400,6 +438,17 @@ mod tests {
             let violated = violated_rules(Kind::LeaderWorkerSet, &new, old.as_ref()).unwrap();
             assert_eq!(violated.is_none(), is_valid, "{new}: {violated:?}");
         }
+    }
+
+    #[test]
+    fn prunes_unknown_fields_at_every_level() {
+        let role = json!({"name": "a", "metadata": {"labels": {"any": "key"}}});
+        let known = json!({"metadata": {"name": "llm"}, "spec": {"roles": [role]}});
+        let mut sent = known.clone();
+        for parent in ["", "/metadata", "/spec", "/spec/roles/0"] {
+            sent.pointer_mut(parent).unwrap()["unknown"] = json!(1);
+        }
+        assert_eq!(pruned(Kind::DisaggregatedSet, &sent).unwrap(), known);
     }
 
     #[test]
