@@ -309,11 +309,16 @@ fn check_exclusive_placement(store: &Store, sts: &Value, leader: &Value) -> Resu
 }
 
 /// Checks that a new leader template has a new revision. Otherwise old leaders would count as
-/// updated. The exception is a restoration, which another writer must have caused.
+/// updated. The exceptions are a restoration, which another writer must have caused, and a webhook
+/// that changes a Deployment after ours, whose rollout then keeps the budget.
 fn check_leader_template(store: &Store, before: &Value, new: &Value) -> Result<(), Violation> {
     let same = label(before, labels::REVISION) == label(new, labels::REVISION);
     let is_changed = before["spec"]["template"] != new["spec"]["template"];
-    if same && is_changed && !is_justified_restoration(store, before, new) {
+    let is_imposed = new["kind"] == "Deployment"
+        && store
+            .foreign_webhook()
+            .is_some_and(|webhook| webhook.has_last_word());
+    if same && is_changed && !is_imposed && !is_justified_restoration(store, before, new) {
         return Invariant::RevisionConsistency
             .fail("leaders have another template under the same revision");
     }
