@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_shared_cluster, wait_for};
-use serde_json::json;
+use lws_e2e::{
+    DsBuilder, ForeignWebhook, Kind, LwsBuilder, TestContext, Verb, on_shared_cluster, wait_for,
+};
+use serde_json::{Value, json};
 
 /// The name and `groupIdentity` of the sets that [`create_parallel_sets`] creates.
 const SETS: [(&str, &str); 2] = [("ordinal", "Ordinal"), ("hash", "Hash")];
@@ -69,6 +71,22 @@ async fn orphaning_deletion_of_a_set_keeps_its_pods() -> Result<()> {
         set_finalizers(&[]).await?;
         assert_eq!(ctx.state().names(Kind::Pod).len(), 12);
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn orphaning_deletion_of_a_set_keeps_its_pods_beside_a_newer_webhook() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        create_parallel_sets(ctx).await?;
+        let annotate = |workload: &mut Value| {
+            if let Some(template) = workload.pointer_mut("/spec/template") {
+                template["metadata"]["annotations"]["admitted"] = json!("true");
+            }
+        };
+        let _webhook = ForeignWebhook::start(ctx, "z", "Never", annotate).await?;
+        assert_orphaning_keeps_pods(ctx, "lws/ordinal lws/hash").await
     })
     .await
 }

@@ -12,7 +12,8 @@
 //!
 //! The controller changes a template without intending to if another mutating webhook rewrites its
 //! request. Such a webhook can run before or after ours, so mutation asks to be reinvoked, and
-//! validation checks the final object.
+//! validation checks the final object. The same happens to the garbage collector when it orphans a
+//! child, so that change is undone too.
 
 use json_patch::jsonptr::Pointer;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
@@ -58,6 +59,9 @@ impl ObjectUpdate<'_> {
             if self.has_new_revision() || self.restores_template() || self.retires_workers() {
                 return None;
             }
+            return Some(Patch(vec![self.undo(TEMPLATE)]));
+        }
+        if self.orphans_child_of(Kind::LeaderWorkerSet) || self.orphans_child_of(Kind::Pod) {
             return Some(Patch(vec![self.undo(TEMPLATE)]));
         }
         controller_name(self.new, Kind::LeaderWorkerSet)?;
@@ -109,9 +113,9 @@ impl ObjectUpdate<'_> {
     }
 
     /// Returns the operations that keep the pod templates of either kind of set when a controller
-    /// updates it, for example to scale it. No controller ever intends to change them.
+    /// updates it, for example to scale or orphan it. No controller ever intends to change them.
     pub fn mutate_set(self) -> Vec<PatchOperation> {
-        if !self.is_by_controller() {
+        if !self.is_by_controller() && !self.orphans_child_of(Kind::DisaggregatedSet) {
             return Vec::new();
         }
         LWS_TEMPLATES
@@ -175,6 +179,14 @@ impl ObjectUpdate<'_> {
 
     fn is_by_controller(self) -> bool {
         [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&self.field_manager)
+    }
+
+    /// Returns whether the update removes a controller of this kind, as the garbage collector does
+    /// in a deletion with `--cascade=orphan`. Unlike kubectl, it names no field manager.
+    fn orphans_child_of(self, kind: Kind) -> bool {
+        self.field_manager.is_empty()
+            && controller_name(self.old, kind).is_some()
+            && controller_name(self.new, kind).is_none()
     }
 
     fn has_new_revision(self) -> bool {

@@ -167,6 +167,27 @@ fn controller_never_changes_the_templates_of_a_set() {
 }
 
 #[test]
+fn garbage_collector_keeps_the_template_of_a_child_that_it_orphans() {
+    let orphaned = |object| merged(object, &json!({"metadata": {"ownerReferences": null}}));
+    for (old, field_manager, image) in [
+        (stateful_set("LeaderWorkerSet"), "", "v1"),
+        (deployment("LeaderWorkerSet"), "", "v1"),
+        (stateful_set("Pod"), "", "v1"),
+        (deployment("LeaderWorkerSet"), OTHER, "v2"),
+        (deployment("Other"), "", "v2"),
+    ] {
+        let stored = admit(orphaned(edited(&old)), &old, field_manager).unwrap();
+        assert_eq!(raw(&stored, TEMPLATE), &template(image), "{old}");
+    }
+    let [old, edit] = ["v1", "v2"].map(|image| lws(json!({"workerTemplate": template(image)})));
+    for (new, expected) in [(orphaned(edit.clone()), &old), (edit.clone(), &edit)] {
+        let mut stored = new.clone();
+        json_patch::patch(&mut stored, &update(&new, &old, "").mutate_set()).unwrap();
+        assert_eq!(stored["spec"], expected["spec"]);
+    }
+}
+
+#[test]
 fn child_is_not_restarted_if_its_limits_miss_a_budget_of_its_set() {
     let (full_size, sub_roles) = (
         ds_annotation::INITIAL_REPLICAS,
