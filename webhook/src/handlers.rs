@@ -154,10 +154,12 @@ impl Webhook {
             Self::MutateLws | Self::MutateDs => {
                 // The stored state, the templates and the defaults are in different fields, so
                 // their patches are independent.
-                let mut patch = match old {
+                let restored = match old {
                     Some(old) => write_back::restore_state(object, old, field_manager(request)),
-                    None => Default::default(),
+                    None => write_back::RestoredState::default(),
                 };
+                response.warnings = restored.warning.map(|warning| vec![warning]);
+                let mut patch = restored.patch;
                 if let Some(update) = update {
                     patch.0.extend(update.mutate_set());
                 }

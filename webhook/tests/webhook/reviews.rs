@@ -139,6 +139,13 @@ async fn warnings_reach_the_client() {
     let response = admit(&server, VALIDATE_LWS, &create(&object)).await;
     assert_eq!(response["allowed"], true);
     assert_eq!(response["warnings"].as_array().unwrap().len(), 1);
+
+    let mut old = object.clone();
+    old["metadata"]["annotations"] =
+        json!({"leaderworkerset.sigs.k8s.io/group-restart-counts": "{}"});
+    let response = admit(&server, MUTATE_LWS, &review("UPDATE", &object, &old)).await;
+    assert_eq!(patched(&response, &object)["metadata"], old["metadata"]);
+    assert_eq!(response["warnings"].as_array().unwrap().len(), 1);
 }
 
 #[tokio::test]

@@ -22,13 +22,22 @@ const DELIBERATE_MANAGERS: [&str; 4] = [
     "kubectl-patch",
 ];
 
-/// Returns the JSON patch that puts back the [stored state](state::ON_SETS) that an update of
-/// either kind of set omits. It is empty if nothing is missing.
+/// The response to an update that may omit stored state.
+#[derive(Debug, Default)]
+pub struct RestoredState {
+    /// The JSON patch that puts the state back. It is empty if nothing is missing.
+    pub patch: Patch,
+    /// The warning for a client that may have meant to remove the state. Admission cannot tell a
+    /// patch that does from an update that omits it.
+    pub warning: Option<String>,
+}
+
+/// Puts back the [stored state](state::ON_SETS) that an update of either kind of set omits.
 ///
 /// `field_manager` comes from the options of the request, and is empty if they name none.
-pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> Patch {
+pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredState {
     if DELIBERATE_MANAGERS.contains(&field_manager) || is_terminating(new) {
-        return Patch::default();
+        return RestoredState::default();
     }
     let mut missing = Map::new();
     for &key in state::ON_SETS {
@@ -39,15 +48,29 @@ pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> Patch {
         }
     }
     if missing.is_empty() {
-        return Patch::default();
+        return RestoredState::default();
     }
+    // A manifest never has these annotations, so replacing a set with one is no cause for concern.
+    let warning = if field_manager == "kubectl-replace" {
+        None
+    } else {
+        let keys: Vec<&str> = missing.keys().map(String::as_str).collect();
+        Some(format!(
+            "this update omits the controller's state in {}, which is kept; to remove it, use \
+             `kubectl annotate`",
+            keys.join(", ")
+        ))
+    };
     let sent = json!({"metadata": raw(new, "/metadata")});
     let mut restored = sent.clone();
     json_patch::merge(
         &mut restored,
         &json!({"metadata": {"annotations": missing}}),
     );
-    json_patch::diff(&sent, &restored)
+    RestoredState {
+        patch: json_patch::diff(&sent, &restored),
+        warning,
+    }
 }
 
 /// Warns if an update removes fields that upstream v1.0.0 lacks. It cannot be denied or reverted,
@@ -81,7 +104,7 @@ mod tests {
     fn annotations_after(sent: Value, stored: &Value, field_manager: &str) -> Value {
         let mut new = json!({"metadata": sent});
         let old = json!({"metadata": {"annotations": stored}});
-        let patch = restore_state(&new, &old, field_manager);
+        let patch = restore_state(&new, &old, field_manager).patch;
         json_patch::patch(&mut new, &patch).unwrap();
         new["metadata"]["annotations"].take()
     }
@@ -104,6 +127,21 @@ mod tests {
         assert_eq!(annotations_after(sent, &stored, ""), reset);
         for field_manager in [FIELD_MANAGER, "kubectl-annotate"] {
             assert!(annotations_after(json!({}), &stored, field_manager).is_null());
+        }
+    }
+
+    #[test]
+    fn client_that_may_have_meant_to_remove_the_state_is_warned() {
+        let old = json!({"metadata": {"annotations": {GROUP_RESTART_COUNTS: "{}"}}});
+        let bare = json!({"metadata": {}});
+        let warning = restore_state(&bare, &old, "").warning.unwrap();
+        assert!(warning.contains(GROUP_RESTART_COUNTS), "{warning}");
+        for (new, field_manager) in [
+            (&old, ""),
+            (&bare, "kubectl-replace"),
+            (&bare, "kubectl-annotate"),
+        ] {
+            assert_eq!(restore_state(new, &old, field_manager).warning, None);
         }
     }
 
