@@ -10,6 +10,7 @@ mod permissions;
 mod stored;
 mod switch_back;
 mod watches;
+mod webhook_rules;
 
 #[cfg(test)]
 mod tests;

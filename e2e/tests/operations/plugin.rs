@@ -199,7 +199,12 @@ async fn doctor_probes_the_webhooks() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let output = ctx.plugin(&["doctor", "-o", "json"]).await?;
         let checks: Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
-        for area in ["Kubernetes version", "LWS webhook", "pod webhook"] {
+        for area in [
+            "Kubernetes version",
+            "webhook rules",
+            "LWS webhook",
+            "pod webhook",
+        ] {
             let check = checks
                 .as_array()
                 .and_then(|checks| checks.iter().find(|check| check["area"] == area));

@@ -9,7 +9,7 @@ use serde::Serialize;
 use x509_parser::pem::Pem;
 
 use super::installation::{DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
-use super::{gang, permissions};
+use super::{gang, permissions, webhook_rules};
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -17,7 +17,7 @@ pub const CRDS: [&str; 3] = [
     "disaggregatedsets.disaggregatedset.x-k8s.io",
     "disaggregatedsetrolescalers.disaggregatedset.x-k8s.io",
 ];
-/// The webhook configurations of an installation, each with the names of its webhooks.
+/// The webhook configurations of an installation, each with the webhooks that no set works without.
 const WEBHOOKS: [(&str, &[&str]); 2] = [
     (MUTATING, &["mleaderworkerset.kb.io", "mpod.kb.io"]),
     (
@@ -104,6 +104,7 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
         checks.push(crd(name, lookup));
     }
     checks.extend(webhooks(installation));
+    checks.push(webhook_rules::check(installation));
     checks.push(check_dry_run("LWS webhook", &installation.lws_dry_run));
     checks.push(check_dry_run("pod webhook", &installation.pod_dry_run));
     checks.push(secret(installation));

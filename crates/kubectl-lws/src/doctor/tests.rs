@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::checks::{CRDS, Check, CheckStatus, checks};
 use super::installation::{DryRunResult, Installation, Lookup};
 use super::permissions::{Permission, required};
-use super::render;
+use super::{render, webhook_rules};
 use crate::fixtures::from_json;
 use crate::output::Colors;
 
@@ -29,6 +29,17 @@ fn hooks(names: &[&str]) -> Value {
     let bundle = json!(ByteString(pem(2040).into_bytes()));
     let hook = |name: &&str| json!({"name": name, "admissionReviewVersions": ["v1"], "sideEffects": "None", "clientConfig": {"caBundle": bundle}});
     json!({"metadata": {}, "webhooks": names.iter().map(hook).collect::<Vec<_>>()})
+}
+
+/// Returns the webhook configuration of this release that has this kind, with a certificate.
+fn shipped_hooks(kind: &str) -> Value {
+    let mut configurations = webhook_rules::shipped().unwrap().into_iter();
+    let mut configuration = configurations.find(|found| found["kind"] == kind).unwrap();
+    let bundle = json!(ByteString(pem(2040).into_bytes()));
+    for hook in configuration["webhooks"].as_array_mut().unwrap() {
+        hook["clientConfig"]["caBundle"] = bundle.clone();
+    }
+    configuration
 }
 
 fn held_lease(namespace: &str) -> Lease {
@@ -67,11 +78,8 @@ fn healthy() -> Installation {
     Installation {
         version: Ok("v1.37.2".to_owned()),
         crds: CRDS.iter().map(crd).collect(),
-        mutating: existing(hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"])),
-        validating: existing(hooks(&[
-            "vleaderworkerset.kb.io",
-            "vdisaggregatedset.kb.io",
-        ])),
+        mutating: existing(shipped_hooks("MutatingWebhookConfiguration")),
+        validating: existing(shipped_hooks("ValidatingWebhookConfiguration")),
         lws_dry_run: DryRunResult::Mutated,
         pod_dry_run: DryRunResult::Mutated,
         secret: secret_expiring_in(2040),
@@ -137,7 +145,7 @@ fn healthy_installation_passes() {
 #[test]
 fn reports_each_problem_with_advice() {
     // The message of each expected check is a substring of the actual one.
-    let cases: [(Mutation, Check); 19] = [
+    let cases: [(Mutation, Check); 21] = [
         (
             |state| {
                 state.leases = Ok(vec![
@@ -174,6 +182,18 @@ fn reports_each_problem_with_advice() {
                 state.mutating = existing(invalid);
             },
             Check::broken("webhook configuration", "mpod.kb.io has no caBundle"),
+        ),
+        (
+            |state| state.validating = existing(hooks(&["vleaderworkerset.kb.io"])),
+            Check::warning("webhook rules", "vworkload.kb.io is missing"),
+        ),
+        (
+            |state| {
+                let mut outdated = shipped_hooks("MutatingWebhookConfiguration");
+                outdated["webhooks"][0]["reinvocationPolicy"] = json!("Never");
+                state.mutating = existing(outdated);
+            },
+            Check::warning("webhook rules", "mleaderworkerset.kb.io is outdated"),
         ),
         (
             |state| {

@@ -1,0 +1,66 @@
+//! Checks that the webhook configurations are those of this release, which they are not after an
+//! upgrade of only the image.
+
+use serde_json::{Value, json};
+
+use super::checks::Check;
+use super::installation::Installation;
+
+const AREA: &str = "webhook rules";
+const CONFIGURATIONS: &str = include_str!("../../../../config/webhook/configurations.yaml");
+/// The fields that decide which writes a webhook sees. Selectors and match conditions are left out,
+/// because administrators and cloud providers add their own.
+const COMPARED_FIELDS: [&str; 2] = ["rules", "reinvocationPolicy"];
+
+/// Warns of each webhook of this release that is missing or has other rules.
+pub fn check(installation: &Installation) -> Check {
+    let (Ok(Some(mutating)), Ok(Some(validating))) =
+        (&installation.mutating, &installation.validating)
+    else {
+        return Check::unknown(AREA, "skipped because a webhook configuration is unknown");
+    };
+    let shipped = match shipped() {
+        Ok(shipped) => shipped,
+        Err(error) => return Check::unreadable(AREA, &error.to_string()),
+    };
+    let installed = [json!(mutating), json!(validating)];
+    let problems: Vec<String> = webhooks(&shipped)
+        .filter_map(|expected| problem(expected, &installed))
+        .collect();
+    if problems.is_empty() {
+        return Check::good(AREA, "match this release");
+    }
+    Check::warning(AREA, problems.join(", ")).advise(
+        "reapply the webhook configurations of this release; until then, other programs can \
+         restart groups outside the rollout budget",
+    )
+}
+
+/// Returns the mutating and the validating webhook configuration of this release.
+pub fn shipped() -> Result<Vec<Value>, serde_saphyr::Error> {
+    serde_saphyr::from_multiple(CONFIGURATIONS)
+}
+
+/// Describes how the `installed` configurations fall short of the webhook `expected`, if they do.
+fn problem(expected: &Value, installed: &[Value]) -> Option<String> {
+    let name = expected.get("name")?.as_str()?;
+    let Some(found) = webhooks(installed).find(|found| found.get("name") == expected.get("name"))
+    else {
+        return Some(format!("{name} is missing"));
+    };
+    // The API server defaults a field that the manifests omit.
+    let is_current = COMPARED_FIELDS
+        .into_iter()
+        .all(|field| expected.get(field).is_none() || expected.get(field) == found.get(field));
+    if is_current {
+        return None;
+    }
+    Some(format!("{name} is outdated"))
+}
+
+fn webhooks(configurations: &[Value]) -> impl Iterator<Item = &Value> {
+    configurations
+        .iter()
+        .filter_map(|configuration| configuration.get("webhooks")?.as_array())
+        .flatten()
+}
