@@ -94,6 +94,11 @@ impl Discovery {
             recorder: recorder.clone(),
             capabilities_tx: watch::Sender::new(capabilities),
         };
+        // Nothing waits for this watch, so it needs a head start on the first PodGroup.
+        if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
+            let tasks = watches::start_priority_classes(&clients.watches, runtime, recorder);
+            tokio::spawn(tasks.join_all());
+        }
         if let Some(provider) = capabilities.scheduler_provider {
             capabilities.served = discovery.discover(provider).await.unwrap_or_default();
             if are_required_kinds_served(provider, capabilities.served) {

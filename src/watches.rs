@@ -129,19 +129,35 @@ pub fn start_gang_scheduling(
                 trim::<VolcanoPodGroup, _>,
                 Cache::apply_volcano_groups,
             );
-            watches.add(
-                Watched::PriorityClass,
-                watcher::Config::default(),
-                trim::<PriorityClass, _>,
-                Cache::apply_priority_classes,
-            );
         }
     }
     watches.tasks
 }
 
-/// Starts all watches except those of [`start_gang_scheduling`]. They run until the result is
+/// Starts the watch of PriorityClasses, for Volcano's PodGroups. It runs until the result is
 /// dropped.
+pub fn start_priority_classes(
+    client: &Client,
+    runtime: &Arc<SharedRuntime>,
+    recorder: &EventRecorder,
+) -> JoinSet<()> {
+    let mut watches = Watches {
+        client,
+        runtime,
+        recorder,
+        tasks: JoinSet::new(),
+    };
+    watches.add(
+        Watched::PriorityClass,
+        watcher::Config::default(),
+        trim::<PriorityClass, _>,
+        Cache::apply_priority_classes,
+    );
+    watches.tasks
+}
+
+/// Starts all watches except those of [`start_gang_scheduling`] and [`start_priority_classes`].
+/// They run until the result is dropped.
 pub fn start(
     client: &Client,
     runtime: &Arc<SharedRuntime>,

@@ -293,7 +293,10 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     let runtime = Arc::new(SharedRuntime::new(1, 1, 1));
     let recorder = EventRecorder::new(Arc::new(Metrics::new().unwrap()));
 
-    let mut tasks = vec![watches::start(&client, &runtime, &recorder)];
+    let mut tasks = vec![
+        watches::start(&client, &runtime, &recorder),
+        watches::start_priority_classes(&client, &runtime, &recorder),
+    ];
     for provider in [SchedulerProvider::Kubernetes, SchedulerProvider::Volcano] {
         runtime.require_sync(watches::gang_scheduling_kinds(provider));
         tasks.push(watches::start_gang_scheduling(
