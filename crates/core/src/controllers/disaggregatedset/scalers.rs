@@ -85,8 +85,8 @@ impl Scalers {
 /// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
 /// that a leaf had before the latest edit.
 ///
-/// A running role keeps its size, even if it is renamed. A new role starts at 1, because a
-/// HorizontalPodAutoscaler does not scale up from 0.
+/// A running role keeps its size, even if it is renamed, and so does one whose scaler is at 0. A
+/// new role starts at 1, because a HorizontalPodAutoscaler does not scale up from 0.
 ///
 /// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
 /// `External`. The scaler of `generate` starts at 6. Admission denies an edit in which it could
@@ -115,9 +115,11 @@ pub fn initial_replicas(
         if let (Some(role), Some(sub_role)) = (role, leaf.sub_role.as_deref()) {
             return initial_sub_role_replicas(role, &previous, revision, sub_role);
         }
-        let scaled = previous.scalers.get(&None).copied();
-        match scaled.or_else(|| current_size(&previous.children, revision)) {
-            // A role that was scaled to 0 stays there, unless it comes back under a new name.
+        if let Some(scaled) = previous.scalers.get(&None) {
+            return *scaled;
+        }
+        match current_size(&previous.children, revision) {
+            // Under a new name, nothing shows that the role's autoscaler can scale up from 0.
             Some(size) if name == &*leaf.role => size,
             Some(size) => size.max(1),
             None => 1,
@@ -192,8 +194,8 @@ fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     Some(intended.unwrap_or_else(current))
 }
 
-/// Returns the initial replicas of a sub-role's scaler. The result is at least 1, because a
-/// HorizontalPodAutoscaler does not scale up from 0.
+/// Returns the initial replicas of a sub-role's scaler. Unless it replaces a scaler at 0, the
+/// result is at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
 fn initial_sub_role_replicas(
     role: &Role,
     previous: &PreviousRole<'_>,
@@ -224,7 +226,8 @@ fn initial_sub_role_replicas(
     }
 }
 
-/// Returns the groups that `recorded` lists for a sub-role, which may be renamed, and at least 1.
+/// Returns the replicas of the previous scaler of a sub-role, which may be renamed, or else the
+/// groups that `recorded` lists for it and at least 1.
 fn recorded_size(
     role: &Role,
     previous: &PreviousRole<'_>,
@@ -236,23 +239,27 @@ fn recorded_size(
         .iter()
         .map(|entry| (&*entry.name, ()))
         .collect();
-    // Removed sub-roles stay recorded with a count of 0. If `sub_role` has that count, it is being
-    // added again, so it does not count as running.
+    let scaled = |name: &str| previous.scalers.get(&Some(Arc::from(name))).copied();
+    // Removed sub-roles stay recorded with a count of 0, but have no scaler. If that holds for
+    // `sub_role`, it is being added again, so it does not count as running.
     let running = recorded
         .iter()
         .flat_map(SubRoleCounts::iter)
         .map(|(name, count)| (&**name, count))
-        .filter(|(name, count)| *count > 0 || (*name != sub_role && desired.contains_key(name)))
+        .filter(|(name, count)| {
+            *count > 0
+                || scaled(name).is_some()
+                || (*name != sub_role && desired.contains_key(name))
+        })
         .map(|(name, _)| (name, ()))
         .collect();
-    let scaled = |name: &str| previous.scalers.get(&Some(Arc::from(name))).copied();
     let size = |name: &str| {
         let counts = recorded.iter().map(|counts| counts.get(name));
         let counts = counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX));
-        scaled(name).unwrap_or_else(|| sum(counts))
+        scaled(name).unwrap_or_else(|| sum(counts).max(1))
     };
     let names = previous_names(sub_role, &running, &desired, |name| scaled(name).is_some());
-    names.into_iter().map(size).fold(1, u32::max)
+    names.into_iter().map(size).max().unwrap_or(1)
 }
 
 /// Returns the initial replicas of an externally scaled sub-role when a role first gets sub-roles.
@@ -409,6 +416,31 @@ mod tests {
             })
         };
         assert_eq!((initial("a", None), initial("c", Some("x"))), (4, 5));
+    }
+
+    #[test]
+    fn renamed_scaler_at_zero_stays_at_zero() {
+        let ds = sample_ds();
+        for (a, c, x) in [
+            ("was-a", "c", "x"),
+            ("a", "was-c", "x"),
+            ("a", "c", "was-x"),
+        ] {
+            let counts = format!(r#"{{"s":2,"{x}":0,"y":1}}"#);
+            let patch = annotated(ds_annotation::SUBROLE_REPLICAS, counts.as_str());
+            let children = owned(vec![
+                sized("old", a, "0", 0),
+                sized("old", "b", "1", 1),
+                child("pd", 0, "old", c, patch),
+            ]);
+            let scalers = Scalers::new(&ds, &[scaler("pd", a, "", 0), scaler("pd", c, x, 0)]);
+            for leaf in [LeafKey::new("a", None), LeafKey::new("c", Some("x"))] {
+                let actual = initial_replicas(&ds, &children, "new", &leaf, |leaf| {
+                    scalers.last_replicas(leaf)
+                });
+                assert_eq!(actual, 0, "{leaf} after {a} and {c}/{x}");
+            }
+        }
     }
 
     #[test]
