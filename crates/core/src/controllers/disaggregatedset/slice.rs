@@ -12,8 +12,10 @@ mod scaling;
 mod state;
 mod sync;
 
-pub use self::actions::{Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict};
-pub use self::creation::{CreationHold, MissingChild};
+pub use self::actions::{
+    MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
+};
+pub use self::creation::CreationHold;
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice};
 use super::planner::SliceRollout;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::creation::MissingChild;
 use crate::controllers::disaggregatedset::planner::Violation;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SyncStep};
 use crate::plan::OnError;
@@ -104,6 +103,17 @@ pub enum SliceAction {
         /// Name of the child.
         child: Arc<str>,
     },
+}
+
+/// A child of the target revision that does not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingChild {
+    /// The name of its role in the spec.
+    pub role: Arc<str>,
+    /// `spec.replicas` to start with.
+    pub replicas: u64,
+    /// Annotation `initial-replicas`.
+    pub initial_replicas: u64,
 }
 
 /// A change of `spec.replicas`.

@@ -3,21 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::actions::SliceAction;
+use super::actions::{MissingChild, SliceAction};
 use super::revisions::Revisions;
 use super::state::Slice;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-
-/// A child of the target revision that does not exist.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MissingChild {
-    /// The name of its role in the spec.
-    pub role: Arc<str>,
-    /// `spec.replicas` to start with.
-    pub replicas: u64,
-    /// Annotation `initial-replicas`.
-    pub initial_replicas: u64,
-}
 
 /// The creations that must wait for a reason outside the slice. The default holds back nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 use std::sync::Arc;
 
-use super::actions::{Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict};
-use super::creation::{self, CreationHold, MissingChild};
+use super::actions::{
+    MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
+};
+use super::creation::{self, CreationHold};
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};

@@ -1,8 +1,8 @@
 //! Scales a slice that has no old revision. Rollout limits do not apply, so each role moves
 //! directly to its desired replicas.
 
-use super::actions::{Scale, SliceAction, SlicePlan, SliceVerdict};
-use super::creation::{CreationHold, MissingChild};
+use super::actions::{MissingChild, Scale, SliceAction, SlicePlan, SliceVerdict};
+use super::creation::CreationHold;
 use super::revisions::Revisions;
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
