@@ -145,13 +145,15 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
 /// StatefulSet or ReplicaSet replaces it. The garbage collector deletes the workers, unless
-/// `delete_group` has done so to give them the shorter grace period of a crash.
+/// `delete_group` has done so to give them the shorter grace period of a crash, or they must
+/// [stop before their leader is gone](workers_to_stop).
 ///
 /// A group is also replaced if someone else deletes its leader, which is not counted as a failure:
 ///
 /// - In a rollout, the StatefulSet or ReplicaSet controller of Kubernetes does. With
 ///   `groupIdentity: Ordinal`, `leaderworkerset::ordinal` deletes the outdated leaders that the
-///   StatefulSet controller would not.
+///   StatefulSet controller would not. An edit of the leaders' pod template by another client
+///   starts a rollout too.
 /// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
 /// - A user or another controller can delete or evict it, as any pod.
 ///
@@ -187,7 +189,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 4. A container restarted or a pod was deleted, now or before a backoff, and no rule of
-    //    `failurePolicy` ignores it.
+    //    `failurePolicy` ignores it. `RecreateGroupAfterStart` postpones a restart until the group
+    //    has started, and forgives the retries of init containers until then.
     if let Some(failure) = detection.failed {
         return assess_failure(group, failure, handled, timers);
     }
