@@ -277,6 +277,10 @@ async fn examples_keep_their_templates(ctx: &TestContext) -> Result<()> {
     for (kind, mut set) in example_sets()? {
         // The quota must not hold back a rollout by failing its dry run.
         set["metadata"]["annotations"][annotation::SKIP_DRY_RUN] = json!("true");
+        // The cluster lacks the feature gate for this field, which is in no template.
+        if let Some(Value::Object(replica)) = set.pointer_mut("/spec/scheduling/replica") {
+            replica.remove("schedulingConstraints");
+        }
         created.push((kind, ctx.create(set).await?));
     }
     ctx.wait_for_steady_state().await?;
