@@ -11,7 +11,8 @@ use serde_json::Value;
 /// is not new. The values tell entries apart: a [`RoleContent`], or `()` for sub-roles.
 ///
 /// `is_scaled` tells whether a removed name had a scaler, or an added one has. A role usually keeps
-/// its scaling mode through a rename, so such names are first matched only with each other.
+/// its scaling mode through a rename, so such names are first matched only with each other. If
+/// more of them are added than removed, some cannot have had a scaler, and the content tells which.
 pub(crate) fn previous_names<'a, T: PartialEq>(
     name: &str,
     before: &BTreeMap<&'a str, T>,
@@ -28,6 +29,14 @@ pub(crate) fn previous_names<'a, T: PartialEq>(
     let (mut scaled_removed, mut scaled_added) = (removed.clone(), added.clone());
     scaled_removed.retain(|(name, _)| is_scaled(name));
     scaled_added.retain(|(name, _)| is_scaled(name));
+    let same = names_with(content, &removed);
+    let had_no_scaler = scaled_added.len() > scaled_removed.len()
+        && names_with(content, &scaled_removed).is_empty()
+        // Otherwise one of the added names with this content may replace a scaled one.
+        && same.len() >= names_with(content, &added).len();
+    if had_no_scaler {
+        return same;
+    }
     let among_scaled = candidates(content, &scaled_removed, &scaled_added);
     if !among_scaled.is_empty() {
         return among_scaled;
@@ -142,6 +151,11 @@ mod tests {
             ("A=1 B=2", "X=2 Y=1", "B"),
             ("A=1 B=2", "X=3 Y=1", "B"),
             ("A=1 b=2", "X=2 Y=1", "b"),
+            ("A=1 b=2", "X=2 Y=3", "b"),
+            ("A=1 b=2", "X=3 Y=2", "A"),
+            ("A=1 b=2", "X=2 Y=2", "A"),
+            ("A=1 b=1", "X=1 Y=2", "A"),
+            ("A=1 B=2 c=3", "X=3 Y=4 Z=5", "c"),
             ("A=1", "X=2 Y=1", ""),
             ("A=1", "X=2 y=1", "A"),
             ("A=1 B=1", "X=1 Y=1", "AB"),

@@ -305,7 +305,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        child, ds, owned, patched_scaler, scaler,
+        built_child, child, ds, owned, patched_scaler, scaler,
     };
     use crate::testing::{annotated, terminating};
 
@@ -416,6 +416,29 @@ mod tests {
             })
         };
         assert_eq!((initial("a", None), initial("c", Some("x"))), (4, 5));
+    }
+
+    #[test]
+    fn renamed_role_that_becomes_external_keeps_its_own_size() {
+        let role = |name: &str, image: &str, mode: &str| {
+            let pod = json!({"spec": {"containers": [{"name": "c", "image": image}]}});
+            let template = json!({"size": 1, "workerTemplate": pod});
+            let spec = json!({"replicas": 1, "leaderWorkerTemplate": template});
+            json!({"name": name, "scaling": {"mode": mode}, "spec": spec})
+        };
+        let old = [role("a", "a:1", "External"), role("b", "b:1", "Static")];
+        let new = [role("q", "z:2", "External"), role("p", "b:1", "External")];
+        let [old, new] = [old, new].map(|roles| ds("pd", json!({"roles": roles})));
+        let children = ["a", "b"].map(|role| built_child(&old, 0, "old", role));
+        let children = owned(children.into());
+        let scalers = Scalers::new(&new, &[scaler("pd", "a", "", 3)]);
+        for (role, expected) in [("q", 3), ("p", 1)] {
+            let leaf = LeafKey::new(role, None);
+            let actual = initial_replicas(&new, &children, "new", &leaf, |leaf| {
+                scalers.last_replicas(leaf)
+            });
+            assert_eq!(actual, expected, "{role}");
+        }
     }
 
     #[test]
